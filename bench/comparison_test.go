@@ -144,16 +144,16 @@ func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 		c.measure(b, w, 2*step)
 		return
 	}
-	least, most := time.Duration(0), r.warmup
+	least, greatest := time.Duration(0), r.warmup
 	if !r.warmed[c.nodes[0]] {
 		least = min(r.warmup, 40*time.Second)
-		most += least
+		greatest += least
 	}
 	r.warmed[c.nodes[0]] = true
 	var steps samples
 	var speeds []string
 	began := time.Now()
-	for time.Since(began) < least || !steps.level() && time.Since(began) < most {
+	for time.Since(began) < least || !steps.level() && time.Since(began) < greatest {
 		s := c.measure(b, w, step)
 		steps = append(steps, s)
 		speeds = append(speeds, formatNumber(s[throughput]))

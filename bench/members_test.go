@@ -113,7 +113,7 @@ func (c *crew) await(b *testing.B) {
 }
 
 func (c *crew) stable() bool {
-	owned, fewest, most := 0, c.partitions, 0
+	owned, fewest, greatest := 0, c.partitions, 0
 	for _, m := range c.members {
 		if m.owes || m.epoch != c.members[0].epoch || m.epoch == 0 {
 			return false
@@ -122,9 +122,9 @@ func (c *crew) stable() bool {
 		for _, t := range m.owns {
 			n += len(t.Partitions)
 		}
-		owned, fewest, most = owned+n, min(fewest, n), max(most, n)
+		owned, fewest, greatest = owned+n, min(fewest, n), max(greatest, n)
 	}
-	return owned == c.partitions && most-fewest <= 1
+	return owned == c.partitions && greatest-fewest <= 1
 }
 
 // disperse lets everybody beat some time between now and the interval's end, as members do that have been there for long:

@@ -267,8 +267,8 @@ func (s *Schema) Cached(key any, make func() any) any {
 func (s *Schema) Check(v Value) error { return s.check("value", v) }
 
 func (s *Schema) check(where string, v Value) error {
-	const whereMost = 1000 // each inner value copies it
-	where = where[:min(len(where), whereMost)]
+	const maxWhere = 1000 // each inner value copies it
+	where = where[:min(len(where), maxWhere)]
 	if v.IsNull() {
 		if s.s.optional || s.s.hasDef {
 			return nil

@@ -16,7 +16,7 @@ import (
 )
 
 // How long an answer of the backup's store is cached. Each one lists the store, and a bucket charges for that.
-const backupFreshLeast, backupFreshMost = 5 * time.Second, 5 * time.Minute
+const backupFreshLeast, maxBackupFresh = 5 * time.Second, 5 * time.Minute
 
 var errBackup = fault{http.StatusBadGateway, "BACKUP_UNREADABLE"}
 
@@ -85,7 +85,7 @@ func backupPointOf(h format.Header) *backupPoint {
 
 // askBackup reads from the backup's store through a cache. A location without a backup gives the zero value.
 func askBackup[T any](c *Console, r *call, cache *cached[T], read func(context.Context, store.Store) (T, error)) (T, error) {
-	answer, err := cache.getWithin(r.Context(), c.asks, backupFreshLeast, backupFreshMost, func(ctx context.Context) (none T, _ error) {
+	answer, err := cache.getWithin(r.Context(), c.asks, backupFreshLeast, maxBackupFresh, func(ctx context.Context) (none T, _ error) {
 		s, err := store.Open(c.cfg.Backup)
 		if err != nil {
 			return none, err

@@ -10,7 +10,7 @@ import (
 // under way for at most a tenth of the time, whatever the number of browsers.
 const (
 	freshLeast = 2 * time.Second
-	freshMost  = time.Minute
+	maxFresh   = time.Minute
 	freshTimes = 10
 )
 
@@ -35,11 +35,11 @@ type question[T any] struct {
 
 // get returns the cached answer, or asks for a new one. The request outlives the caller that started it. Errors are not cached.
 func (c *cached[T]) get(ctx context.Context, by *background, ask func(context.Context) (T, error)) (T, error) {
-	return c.getWithin(ctx, by, freshLeast, freshMost, ask)
+	return c.getWithin(ctx, by, freshLeast, maxFresh, ask)
 }
 
 // getWithin is get with other bounds for the time that an answer stays fresh.
-func (c *cached[T]) getWithin(ctx context.Context, by *background, least, most time.Duration, ask func(context.Context) (T, error)) (T, error) {
+func (c *cached[T]) getWithin(ctx context.Context, by *background, least, greatest time.Duration, ask func(context.Context) (T, error)) (T, error) {
 	c.mu.Lock()
 	if time.Now().Before(c.until) {
 		defer c.mu.Unlock()
@@ -53,7 +53,7 @@ func (c *cached[T]) getWithin(ctx context.Context, by *background, least, most t
 			begin := time.Now()
 			q.value, q.err = ask(ctx)
 			took := time.Since(begin)
-			c.answered(q, took, min(max(least, freshTimes*took), most))
+			c.answered(q, took, min(max(least, freshTimes*took), greatest))
 		})
 	}
 	if time.Now().Before(c.usable) {

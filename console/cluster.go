@@ -24,8 +24,8 @@ func (c *Console) clusterRoutes() []route {
 	return slices.Concat([]route{answers("GET /api/cluster", anyRight, c.showCluster)}, c.findingRoutes(), c.historyRoutes(), c.flowRoutes())
 }
 
-// troubleMost is how many partitions are listed that are in trouble; the counts have all.
-const troubleMost = 200
+// maxTrouble is how many partitions are listed that are in trouble; the counts have all.
+const maxTrouble = 200
 
 // clusterView is the answer of GET /api/cluster.
 type clusterView struct {
@@ -101,7 +101,7 @@ func (c *Console) showCluster(r *call) (any, error) {
 		asking sync.WaitGroup
 	)
 	asking.Go(func() { // it needs a permission of its own, and waits for brokers that are down; unknown sizes are null
-		ctx, cancel := context.WithTimeout(r.ctx, nodePatience)
+		ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
 		defer cancel()
 		disks, _ = c.disk(ctx)
 	})
@@ -184,13 +184,13 @@ func (v *clusterView) count(m kadm.Metadata) {
 			}
 			if p.Leader >= 0 {
 				broker(p.Leader).Leaders++
-			} else if v.OfflineTotal++; len(v.Offline) < troubleMost {
+			} else if v.OfflineTotal++; len(v.Offline) < maxTrouble {
 				v.Offline = append(v.Offline, placeOf(p))
 			}
 			if len(p.ISR) >= len(p.Replicas) {
 				continue
 			}
-			if v.UnderReplicatedTotal++; len(v.UnderReplicated) < troubleMost {
+			if v.UnderReplicatedTotal++; len(v.UnderReplicated) < maxTrouble {
 				v.UnderReplicated = append(v.UnderReplicated, placeOf(p))
 			}
 		}
@@ -282,8 +282,8 @@ var noMark = kversion.SkipKeys(4, 5, 6, 7, 27, 56, 57, 58, 67, 71, 72, 94)
 var versionMark = regexp.MustCompile(`\bv(\d)`)
 
 const (
-	// nodePatience is how long a broker has to show that it is up.
-	nodePatience = 3 * time.Second
+	// nodeTimeout is how long a broker has to show that it is up.
+	nodeTimeout = 3 * time.Second
 	// healthFresh bounds the caching of health. The answer is slow when nodes are down, which is when it has to be current.
 	healthFresh = 5 * time.Second
 )
@@ -300,8 +300,8 @@ func (c *Console) askQuorum(ctx context.Context) (q quorum, err error) {
 	if err != nil {
 		return q, err
 	}
-	q.health, _ = health.Read(ctx, c.client, m, nodePatience) // old brokers and missing permissions leave parts out
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	q.health, _ = health.Read(ctx, c.client, m, nodeTimeout) // old brokers and missing permissions leave parts out
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	var guesses []string
 	for _, b := range m.Brokers { // each directly: kadm would retry a broker that is down

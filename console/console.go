@@ -116,9 +116,9 @@ type Service struct {
 
 // The bounds of what browsers can ask for at once.
 const (
-	callsMost    = 64 // API calls
-	searchesMost = 8  // searches through records
-	tailsMost    = 64 // pages that follow a topic
+	maxCalls    = 64 // API calls
+	maxSearches = 8  // searches through records
+	maxTails    = 64 // pages that follow a topic
 )
 
 // Console is a console. The client of a cluster connects with the first request for it.
@@ -192,7 +192,7 @@ func New(cfg Config) (*Console, error) {
 // open adds a cluster.
 func (s *site) open(id string, cfg Config) error {
 	c := &Console{site: s, id: id, cfg: cfg, jobs: &jobs{},
-		calls: make(chan struct{}, callsMost), searches: make(chan struct{}, searchesMost), tails: make(chan struct{}, tailsMost)}
+		calls: make(chan struct{}, maxCalls), searches: make(chan struct{}, maxSearches), tails: make(chan struct{}, maxTails)}
 	if err := c.open(); err != nil {
 		return err
 	}
@@ -233,14 +233,14 @@ func (c *Console) open() (err error) {
 		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}),
 		// This timeout would count from the timestamp, which a resend may keep. Each write has a deadline instead.
 		kgo.RecordDeliveryTimeout(0),
-		kgo.ProducerBatchMaxBytes(bodyMost), kgo.ProducerBatchCompression(kgo.NoCompression()), // max.message.bytes decides
+		kgo.ProducerBatchMaxBytes(maxBody), kgo.ProducerBatchCompression(kgo.NoCompression()), // max.message.bytes decides
 	)})
 	if err != nil {
 		c.client.Close()
 		return err
 	}
 	c.groupClient = live.NewGroupClient(c.client)
-	c.examiner = health.NewExaminer(c.client, nodePatience)
+	c.examiner = health.NewExaminer(c.client, nodeTimeout)
 	c.admin = kadm.NewClient(c.client)
 	c.admin.SetTimeoutMillis(int32(callTimeout / time.Millisecond))
 	return nil

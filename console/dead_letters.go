@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/transfer"
 )
 
-// lettersMost is how many dead letters an answer lists.
-const lettersMost = 200
+// maxLetters is how many dead letters an answer lists.
+const maxLetters = 200
 
 // lettersView is the answer of GET /api/groups/{group}/dead-letters.
 type lettersView struct {
@@ -72,7 +72,7 @@ func (c *Console) listLetters(r *call) (any, error) {
 			line.Key, line.Value = key.show(d.room), value.show(d.room)
 		}
 		v.Letters = append(v.Letters, line)
-		if len(v.Letters) == 2*lettersMost {
+		if len(v.Letters) == 2*maxLetters {
 			v.Letters = newest(v.Letters)
 		}
 	})
@@ -89,7 +89,7 @@ func newest(all []letterLine) []letterLine {
 	slices.SortFunc(all, func(a, b letterLine) int {
 		return cmp.Or(cmp.Compare(b.Timestamp, a.Timestamp), cmp.Compare(b.Offset, a.Offset), cmp.Compare(a.Record, b.Record))
 	})
-	return all[:min(len(all), lettersMost)]
+	return all[:min(len(all), maxLetters)]
 }
 
 // resendLetters starts to send dead letters back.

@@ -77,7 +77,7 @@ func (f Flow) problem() *string {
 }
 
 func (c *Console) allFlows(ctx context.Context) ([]Flow, error) {
-	return c.watch.flows.getWithin(ctx, c.asks, flowsFresh, freshMost, func(ctx context.Context) ([]Flow, error) {
+	return c.watch.flows.getWithin(ctx, c.asks, flowsFresh, maxFresh, func(ctx context.Context) ([]Flow, error) {
 		measure := c.cfg.Flows
 		if measure == nil {
 			measure = c.flowsByHeartbeats

@@ -68,15 +68,15 @@ func (c *Console) eventsOf(ctx context.Context, group string) (*groups.Explanati
 	return nodes.Explain(ctx, group)
 }
 
-// agesMost is in how many partitions the next record is read: those with the most lag.
-const agesMost = 16
+// maxAges is in how many partitions the next record is read: those with the most lag.
+const maxAges = 16
 
 // explainLag reads the next records of a group, and adds what they show to an explanation.
 func (c *Console) explainLag(ctx context.Context, g backlog, v *groupExplanation) {
 	waiting := slices.DeleteFunc(slices.Clone(g.lags), func(l groups.Lag) bool { return l.Retained == nil || *l.Retained == 0 })
 	slices.SortStableFunc(waiting, func(a, b groups.Lag) int { return cmp.Compare(*b.Retained, *a.Retained) })
 	next := make(map[kafka.TopicPartition]int64)
-	for _, l := range waiting[:min(len(waiting), agesMost)] {
+	for _, l := range waiting[:min(len(waiting), maxAges)] {
 		next[l.TopicPartition] = max(*l.Start, *cmp.Or(l.At, l.Start))
 	}
 	var oldest time.Time

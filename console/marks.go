@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// hitsMost is how many hits of one search text are marked in a key or a value.
-	hitsMost = 20
-	// brokenMost is how many runs of broken bytes are marked. The others are written as escapes, too.
-	brokenMost = 1000
+	// maxHits is how many hits of one search text are marked in a key or a value.
+	maxHits = 20
+	// maxBroken is how many runs of broken bytes are marked. The others are written as escapes, too.
+	maxBroken = 1000
 	// The bytes of an excerpt before its hit, of the hit, and behind it.
 	excerptBefore = 40
 	excerptHit    = 200
@@ -29,7 +29,7 @@ type excerpt struct {
 // find adds the places of texts in lower case to the hits.
 func (c *content) find(lowers ...[]byte) {
 	for _, lower := range lowers {
-		for from, n := 0, 0; len(lower) > 0 && n < hitsMost; n++ {
+		for from, n := 0, 0; len(lower) > 0 && n < maxHits; n++ {
 			at := index(c.text[from:], lower)
 			if at < 0 {
 				break
@@ -121,7 +121,7 @@ func (w *textWriter) write(b []byte) {
 			fmt.Fprintf(w, `\x%02x`, b[0])
 			if n := len(w.broken); n > 0 && w.broken[n-1][1] == w.units {
 				w.broken[n-1][1] += 4
-			} else if n < brokenMost {
+			} else if n < maxBroken {
 				w.broken = append(w.broken, [2]int{w.units, w.units + 4})
 			}
 			w.units += 4

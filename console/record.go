@@ -11,8 +11,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/transfer"
 )
 
-// wholeMost is the length of the longest text of a record that is asked for alone. The download has all of a longer one.
-const wholeMost = 16 << 20
+// maxWhole is the length of the longest text of a record that is asked for alone. The download has all of a longer one.
+const maxWhole = 16 << 20
 
 var errMasked = fault{http.StatusForbidden, "MASKED"}
 
@@ -22,7 +22,7 @@ func (c *Console) showRecord(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := c.decoderFor(r.ctx, r, wholeMost)
+	d, err := c.decoderFor(r.ctx, r, maxWhole)
 	if err != nil {
 		return nil, err
 	}

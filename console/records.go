@@ -33,9 +33,9 @@ func (c *Console) recordRoutes() []route {
 // The size of an answer with records.
 const (
 	recordsUsual = 100
-	recordsMost  = 500
-	answerRoom   = 8 << 20 // for the text of all records; one alone is shown whole up to textMost
-	textMost     = 4 << 20
+	maxRecords   = 500
+	answerRoom   = 8 << 20 // for the text of all records; one alone is shown whole up to maxText
+	maxText      = 4 << 20
 	textLeast    = 1 << 10
 )
 
@@ -73,7 +73,7 @@ type recordsView struct {
 }
 
 func (c *Console) searchRecords(r *call) (any, error) {
-	limit, err := r.number("limit", 1, recordsMost, recordsUsual)
+	limit, err := r.number("limit", 1, maxRecords, recordsUsual)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if len(w.away) > 0 {
 		s.Mention("The search omits partitions without a leader: %s.", strings.Trim(fmt.Sprint(w.away), "[]"))
 	}
-	d, err := c.decoderFor(r.ctx, r, min(max(answerRoom/(int(limit)+len(lanes)), textLeast), textMost))
+	d, err := c.decoderFor(r.ctx, r, min(max(answerRoom/(int(limit)+len(lanes)), textLeast), maxText))
 	if err != nil {
 		return nil, err
 	}

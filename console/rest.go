@@ -21,8 +21,8 @@ import (
 const (
 	// callTimeout is how long a browser waits for an answer.
 	callTimeout = 15 * time.Second
-	// bodyMost is the longest request: a large record, or a schema.
-	bodyMost = 10 << 20
+	// maxBody is the longest request: a large record, or a schema.
+	maxBody = 10 << 20
 )
 
 // call is a request on its way.
@@ -188,7 +188,7 @@ var hasDocuments = regexp.MustCompile(` /api/(connect/|subjects/|sql$|topics/\{t
 
 // decode reads the body of a request, which has no other fields than into.
 func (r *call) decode(into any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, bodyMost))
+	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, maxBody))
 	if err == nil && !front.ReserveJSON(r.ctx, body) {
 		return errBusy.with("The console has no memory for the lists of this request; try again soon.")
 	}
@@ -214,7 +214,7 @@ func (r *call) decode(into any) error {
 		return errInvalid.with("The request has data after its JSON.")
 	}
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return errTooLarge.with("The request has more than the %d bytes that are allowed.", bodyMost)
+		return errTooLarge.with("The request has more than the %d bytes that are allowed.", maxBody)
 	}
 	if err == io.EOF {
 		return errInvalid.with("The request has no body.")
@@ -223,14 +223,14 @@ func (r *call) decode(into any) error {
 }
 
 // number reads a parameter of the query; otherwise stands for one that is not given.
-func (r *call) number(name string, least, most, otherwise int64) (int64, error) {
+func (r *call) number(name string, least, greatest, otherwise int64) (int64, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
 		return otherwise, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < least || n > most {
-		return 0, errInvalid.with("%s is %q; it is a number from %d to %d.", name, text, least, most)
+	if err != nil || n < least || n > greatest {
+		return 0, errInvalid.with("%s is %q; it is a number from %d to %d.", name, text, least, greatest)
 	}
 	return n, nil
 }

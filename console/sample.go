@@ -78,7 +78,7 @@ func (w *watch) pause(took time.Duration, failed bool) (time.Duration, bool) {
 	case alone < lookLasts && !failed:
 		return pauseLooking, true
 	}
-	return min(max(history.Hour.Step, pauseTimes*took), freshMost), true
+	return min(max(history.Hour.Step, pauseTimes*took), maxFresh), true
 }
 
 // Busy reports whether the console samples the cluster. Closing it loses the history.

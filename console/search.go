@@ -20,7 +20,7 @@ const (
 
 const (
 	// windowAim is what the next window should cost, in bytes. One that would cost more than windowCost is made smaller.
-	windowAim  = 2 * scan.ChunkMost
+	windowAim  = 2 * scan.MaxChunk
 	windowCost = 2 * windowAim
 )
 
@@ -72,7 +72,7 @@ func newSearch(back bool, limit int, filtered bool, lanes []*lane) *search {
 		l.want, l.bytes = limit/len(lanes)+1, scan.ChunkLeast
 		l.step = int64(l.want)
 		if filtered {
-			l.step, l.bytes = 1000, scan.ChunkMost
+			l.step, l.bytes = 1000, scan.MaxChunk
 		}
 		l.low = -1
 	}
@@ -191,7 +191,7 @@ func (s *search) advance(ctx context.Context, lanes []*lane) error {
 			offset = l.read
 		}
 		asks = append(asks, scan.Ask{Partition: l.partition, Offset: offset, Bytes: l.bytes})
-		l.bytes = min(2*l.bytes, scan.ChunkMost)
+		l.bytes = min(2*l.bytes, scan.MaxChunk)
 		byPartition[l.partition] = l
 	}
 	chunks, err := s.fetch(ctx, asks)

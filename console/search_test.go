@@ -238,7 +238,7 @@ func TestADamagedBatchIsMentioned(t *testing.T) {
 // A batch that unpacks to more than is allowed is mentioned, and those behind it are shown. Up to the bound it is read, whatever its size.
 func TestABatchThatIsTooLargeIsMentioned(t *testing.T) {
 	const size = 3 << 20
-	for most, want := range map[int]int{size / 2: 1, 2 * size: 3} {
+	for limit, want := range map[int]int{size / 2: 1, 2 * size: 3} {
 		l := &logs{batches: make([][]record.Batch, 1), dice: rand.New(rand.NewPCG(1, 1))}
 		for i, values := range [][]string{{strings.Repeat("x", size), "beside it"}, {"behind it"}} {
 			options := record.NewBuilderOptions()
@@ -250,14 +250,14 @@ func TestABatchThatIsTooLargeIsMentioned(t *testing.T) {
 			l.batches[0] = append(l.batches[0], record.Batch(b.Build(nil)))
 		}
 		s := newSearch(false, 10, false, []*lane{{end: l.end(0)}})
-		s.fetch, s.Unpacked = l.fetch, most
+		s.fetch, s.Unpacked = l.fetch, limit
 		s.look = func(r *scan.Record) *recordLine { return &recordLine{Offset: r.Offset} }
 		list, _, err := s.run(t.Context())
 		if len(list) != want || err != nil || list[len(list)-1].Offset != 2 {
 			t.Errorf("%d records are shown, want %d: %v", len(list), want, err)
 		}
-		if mentioned := strings.Contains(strings.Join(s.Problems, ""), fmt.Sprintf("offset 0 that cannot be read: it unpacks to more bytes than fetch.batch.unpacked.max.bytes allows (%d)", most)); mentioned != (want == 1) {
-			t.Errorf("with a bound of %d: %q", most, s.Problems)
+		if mentioned := strings.Contains(strings.Join(s.Problems, ""), fmt.Sprintf("offset 0 that cannot be read: it unpacks to more bytes than fetch.batch.unpacked.max.bytes allows (%d)", limit)); mentioned != (want == 1) {
+			t.Errorf("with a bound of %d: %q", limit, s.Problems)
 		}
 	}
 }

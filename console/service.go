@@ -19,8 +19,8 @@ import (
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
-// serviceMost is the longest answer of a service.
-const serviceMost = 64 << 20
+// maxService is the longest answer of a service.
+const maxService = 64 << 20
 
 // service is an HTTP API that answers in JSON: the schema registry, or a Connect worker.
 type service struct {
@@ -141,11 +141,11 @@ func (s *service) callAddress(ctx context.Context, method, path string, in, out 
 		return s.unreachable(err)
 	}
 	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, serviceMost+1))
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxService+1))
 	if err != nil {
 		return s.unreachable(err)
 	}
-	if len(text) > serviceMost {
+	if len(text) > maxService {
 		return s.away.with("The answer of %s is too long.", s.what)
 	}
 	if answer.StatusCode >= 300 {

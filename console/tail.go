@@ -27,8 +27,8 @@ const (
 	// tailPause is the interval of fetches. They do not wait for records, since they share the connections of the client with those of
 	// other browsers.
 	tailPause = 500 * time.Millisecond
-	// tailMost is how many records a browser gets in that time. Of more it gets the newest.
-	tailMost = 100
+	// maxTail is how many records a browser gets in that time. Of more it gets the newest.
+	maxTail = 100
 	// tailBehind is how long a page may lag before it skips to the end.
 	tailBehind = 3 * time.Second
 	// tailAlive is the interval of keep-alive comments. Writing them detects browsers that have disconnected.
@@ -105,7 +105,7 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 	if err != nil {
 		return nil, err
 	}
-	d, err := c.decoderFor(ctx, r, answerRoom/tailMost/2)
+	d, err := c.decoderFor(ctx, r, answerRoom/maxTail/2)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 func (t *tail) read(ctx context.Context) (full bool, err error) {
 	asks := make([]scan.Ask, 0, len(t.lanes))
 	for _, l := range t.lanes {
-		asks = append(asks, scan.Ask{Partition: l.partition, Offset: l.next, Bytes: scan.ChunkMost})
+		asks = append(asks, scan.Ask{Partition: l.partition, Offset: l.next, Bytes: scan.MaxChunk})
 	}
 	chunks, err := t.topic.Fetch(ctx, asks)
 	if err != nil {
@@ -139,7 +139,7 @@ func (t *tail) read(ctx context.Context) (full bool, err error) {
 		was := l.next
 		l.next, err = t.walker.Walk(ctx, p, l.next, func(r *scan.Record) bool {
 			if line := t.wanted.line(t.decoder, r); line != nil {
-				if t.lines = append(t.lines, line); len(t.lines) > tailMost {
+				if t.lines = append(t.lines, line); len(t.lines) > maxTail {
 					t.lines, t.skipped = t.lines[1:], t.skipped+1
 				}
 			}
@@ -148,7 +148,7 @@ func (t *tail) read(ctx context.Context) (full bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		full = full || len(p.Batches) >= scan.ChunkMost && l.next > was
+		full = full || len(p.Batches) >= scan.MaxChunk && l.next > was
 	}
 	switch {
 	case !full:

@@ -155,16 +155,16 @@ func TestStartTakesMilliseconds(t *testing.T) {
 			t.Errorf("a start waited for %v", waited)
 		}
 	})
-	const most = 100 * time.Millisecond
+	const limit = 100 * time.Millisecond
 	best := time.Hour
-	for tries := 0; best > most && tries < 50; tries++ {
+	for tries := 0; best > limit && tries < 50; tries++ {
 		t.Run("start", func(t *testing.T) {
 			begun := testrun.CPU()
 			kafkatest.Start(t)
 			best = min(best, testrun.CPU()-begun)
 		})
 	}
-	if best > most {
+	if best > limit {
 		t.Errorf("the cheapest of fifty starts took %v of processor time", best)
 	}
 }

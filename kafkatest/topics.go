@@ -46,8 +46,8 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 		c.t.Fatalf("kafkatest: create topic %s: %v", name, err)
 	}
 	// The controller answers before the leaders have opened their logs. A leader that the test has stopped never does.
-	const patience = 5 * time.Second
-	ctx, cancel = context.WithTimeout(ctx, patience)
+	const timeout = 5 * time.Second
+	ctx, cancel = context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, id := range c.runningBrokers() {
 		awaitTopic(ctx, client.Broker(id), name)
@@ -56,7 +56,7 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 	for p := range max(partitions, 1) {
 		all = append(all, kafka.TopicPartition{Topic: name, Partition: p})
 	}
-	offsets.Leaders{Client: client, Patience: patience}.List(ctx, all, kafka.TimestampLatest)
+	offsets.Leaders{Client: client, Timeout: timeout}.List(ctx, all, kafka.TimestampLatest)
 }
 
 func (c *Cluster) runningBrokers() (ids []int) {

@@ -118,7 +118,7 @@ func TestAPositionOfMirrorMakerGetsTheIDOfItsTopic(t *testing.T) {
 	produce(t, b, &kgo.Record{Topic: positions, Key: []byte(`["MirrorSourceConnector",{"cluster":"A","partition":0,"topic":"t"}]`), Value: []byte(javas)})
 	_, stop = run(t, a, b, flow)
 	stored := b.Client(kgo.ConsumeTopics(positions), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for seen, has := false, false; !has; {
 		stored.PollFetches(ctx).EachRecord(func(r *kgo.Record) {

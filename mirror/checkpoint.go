@@ -40,7 +40,7 @@ func onlyZero(_ connect.Config, at map[*connect.Partition]connect.Fields) error 
 	return nil
 }
 
-func (k *Connectors) planCheckpoints(ctx context.Context, c connect.Config, most int) ([]connect.Config, error) {
+func (k *Connectors) planCheckpoints(ctx context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
 	if !keyEnabled.Get(c) || !keyCheckpoints.Get(c) && !keyOffsets.Get(c) {
 		return nil, nil
 	}
@@ -62,7 +62,7 @@ func (k *Connectors) planCheckpoints(ctx context.Context, c connect.Config, most
 	for _, p := range positions {
 		names = append(names, escapeComma.Replace(p.group))
 	}
-	return deal(c, keyAssigned, slices.Compact(names), most), nil
+	return deal(c, keyAssigned, slices.Compact(names), maxTasks), nil
 }
 
 // The names of groups are listed with commas between, and may have some.

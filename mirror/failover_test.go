@@ -67,7 +67,7 @@ func startRegions(t *testing.T, more map[string]string, names ...string) *region
 
 func (m *regions) promote(region string) {
 	m.t.Helper()
-	took, err := m.runner.Promote(m.t.Context(), region, patience)
+	took, err := m.runner.Promote(m.t.Context(), region, testTimeout)
 	if err != nil || took.Missing() != 0 {
 		m.t.Fatalf("going to %s: %+v %v", region, took, err)
 	}
@@ -87,7 +87,7 @@ func member(t *testing.T, c *kafkatest.Cluster, n int) (got []string) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for len(got) < n {
 		fetches := client.PollRecords(ctx, n-len(got))
@@ -134,14 +134,14 @@ func TestAGroupLeavesALostRegion(t *testing.T) {
 	produce(t, m.clusters["eu"], &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"})
 	read(t, m.clusters["us"], "orders", 2)
 	commitAt(t, m.clusters["eu"], "orders", 1)
-	testrun.Await(t, patience, "a checkpoint", func() bool {
+	testrun.Await(t, testTimeout, "a checkpoint", func() bool {
 		ends, _ := kadm.NewClient(m.clusters["us"].Client()).ListEndOffsets(t.Context(), "eu.checkpoints.internal")
 		end, _ := ends.Lookup("eu.checkpoints.internal", 0)
 		return end.Offset > 0
 	})
 	m.stop()
 	m.clusters["eu"].StopNode(1)
-	took, err := m.runner.Promote(t.Context(), "us", patience)
+	took, err := m.runner.Promote(t.Context(), "us", testTimeout)
 	if err != nil || !took.Flows[0].Away || fmt.Sprint(took.Moved) != "[readers]" {
 		t.Fatalf("%+v %v", took, err)
 	}
@@ -151,7 +151,7 @@ func commitAt(t *testing.T, c *kafkatest.Cluster, topic string, at int64) {
 	t.Helper()
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, 0, at, -1)
-	testrun.Await(t, patience, "the commit", func() bool {
+	testrun.Await(t, testTimeout, "the commit", func() bool {
 		return kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "readers", offsets) == nil
 	})
 }
@@ -173,12 +173,12 @@ func TestOnlyGroupsThatGoBackNeedTheIndexInTheSource(t *testing.T) {
 	commitAt(t, a, "t", 4)
 	r, _ := run(t, a, b, "A->B.enabled=true\nemit.heartbeats.enabled=false\nsync.group.offsets.enabled=false")
 	read(t, b, "A.t", 10)
-	if took, err := r.Promote(t.Context(), "B", patience); err != nil || fmt.Sprint(took.Moved) != "[readers]" {
+	if took, err := r.Promote(t.Context(), "B", testTimeout); err != nil || fmt.Sprint(took.Moved) != "[readers]" {
 		t.Fatalf("%+v %v", took, err)
 	}
 	a.CreateTopic("B.t", 1)
 	commitAt(t, a, "B.t", 0)
-	if _, err := r.Promote(t.Context(), "B", patience); err == nil || !strings.Contains(err.Error(), index) {
+	if _, err := r.Promote(t.Context(), "B", testTimeout); err == nil || !strings.Contains(err.Error(), index) {
 		t.Errorf("with a group that goes back: %v", err)
 	}
 }
@@ -211,7 +211,7 @@ func TestAReaderOfSeveralRegions(t *testing.T) {
 		}
 	}
 	step := func() context.Context {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		t.Cleanup(cancel)
 		return ctx
 	}

@@ -186,7 +186,7 @@ func throughFaults(t *testing.T, names []string, length time.Duration, seed uint
 	for _, name := range names {
 		seen := map[string]int{}
 		client := clusters[name].Client(kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 		count := 0
 		for len(seen) < want && ctx.Err() == nil {
 			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { seen[string(r.Value)]++; count++ })

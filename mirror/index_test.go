@@ -26,8 +26,8 @@ func TestIndexAgainstAList(t *testing.T) {
 		}
 		downs := map[int64]int64{}  // of the last copies
 		firsts := map[int64]int64{} // of the first
-		up, down, most := int64(0), int64(0), int64(0)
-		for i := 0; i < 2000 || up <= most; i++ {
+		up, down, greatest := int64(0), int64(0), int64(0)
+		for i := 0; i < 2000 || up <= greatest; i++ {
 			switch n := r.IntN(100); {
 			case n < 10:
 				down += r.Int64N(3)
@@ -48,7 +48,7 @@ func TestIndexAgainstAList(t *testing.T) {
 			if _, again := firsts[up]; !again {
 				firsts[up] = down
 			}
-			most = max(most, up)
+			greatest = max(greatest, up)
 			up, down = up+1, down+1
 		}
 		write()

@@ -93,7 +93,7 @@ func TestACopyInATopicThatWasCreatedAgainHidesNoEarlierRecord(t *testing.T) {
 	r, stop := run(t, a, b, provenanceFlow)
 	read(t, b, "t", 1)
 	stop()
-	started, start := context.WithTimeout(t.Context(), patience)
+	started, start := context.WithTimeout(t.Context(), testTimeout)
 	r.Started = func(string, string) { start() }
 	begin(t, r)
 	<-started.Done()

@@ -155,7 +155,7 @@ func TestADeletedMarkerIsNoGap(t *testing.T) {
 	r, stop := run(t, a, b, plainFlow)
 	positions := b.Client(kgo.ConsumeTopics("mm2-offsets.A.internal"), kgo.MetadataMinAge(50*time.Millisecond))
 	read(t, b, "A.t", 1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for passed := false; !passed; {
 		positions.PollFetches(ctx).EachRecord(func(r *kgo.Record) { passed = passed || bytes.Contains(r.Value, []byte(`"offset":1`)) })

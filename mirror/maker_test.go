@@ -71,7 +71,7 @@ func TestMakerCopiesAsAGroup(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "orders-v2") {
 			t.Fatalf("it ended with %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		testrun.TimedOut(t, "the maker does not end at a record that the target refuses")
 	}
 	dropping := &mirror.Maker{Handler: rename, Drop: true}

@@ -239,7 +239,7 @@ const maxMessageBytes = "max.message.bytes"
 func (w *writer) limit(topic string, configs topicConfigs) {
 	if limit := configs.limit(maxMessageBytes); limit != noLimit {
 		w.batches.Learn(topic, int32(limit))
-	} else if w.batches.Most(topic) == maxRequestBytes { // without DescribeConfigs, Kafka's default applies, unless max.request.size is set
+	} else if w.batches.MaxBytes(topic) == maxRequestBytes { // without DescribeConfigs, Kafka's default applies, unless max.request.size is set
 		w.batches.Learn(topic, live.UsualLimit)
 	}
 }
@@ -250,7 +250,7 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 	if err != nil {
 		return nil, err
 	}
-	batches := &live.Batches{Most: probe.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32), Large: &m.large}
+	batches := &live.Batches{MaxBytes: probe.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32), Large: &m.large}
 	probe.Close()
 	producer, err := target.open("producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytesFn(batches.Size))

@@ -23,8 +23,8 @@ var (
 	ErrStalled    = errors.New("stalled")
 )
 
-// probePatience is how long a running flow may take to copy a waiting record.
-const probePatience = 15 * time.Second
+// probeTimeout is how long a running flow may take to copy a waiting record.
+const probeTimeout = 15 * time.Second
 
 // Probe checks that a flow is copying, given a recent result of [Runner.Status] without an error. It returns [ErrNotRunning] if no
 // process runs the flow, and [ErrStalled] if one of its tasks has failed, or if the offsets of groups are stale.
@@ -106,7 +106,7 @@ func (s *session) awaitProgress(ctx context.Context, measured Status) error {
 		return nil
 	}
 	waiting := slices.Clone(measured.waits)
-	limit := delay + probePatience
+	limit := delay + probeTimeout
 	deadline := time.Now().Add(limit)
 	for backoff := retry.Between(250*time.Millisecond, 3*time.Second); len(waiting) > 0; {
 		if time.Now().After(deadline) {

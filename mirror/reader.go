@@ -26,8 +26,8 @@ import (
 // vectorForm begins the metadata of an offset that say what a group has read: CLUSTER/TOPIC-ID/EPOCH/OFFSET by origin, with spaces between.
 const vectorForm = "mirror/1"
 
-// vectorMost is how long metadata may be by default (offset.metadata.max.bytes).
-const vectorMost = 4096
+// maxVector is how long metadata may be by default (offset.metadata.max.bytes).
+const maxVector = 4096
 
 func vectorText(v provenance.Held) string {
 	var words []string
@@ -36,7 +36,7 @@ func vectorText(v provenance.Held) string {
 	}
 	slices.Sort(words)
 	text := vectorForm + " " + strings.Join(words, " ")
-	if len(words) == 0 || len(text) > vectorMost {
+	if len(words) == 0 || len(text) > maxVector {
 		return "" // some records are read again
 	}
 	return text

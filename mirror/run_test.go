@@ -23,11 +23,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-const patience = time.Minute
+const testTimeout = time.Minute
 
 func await(t *testing.T, what string, f func() bool) {
 	t.Helper()
-	testrun.Await(t, patience, what, f)
+	testrun.Await(t, testTimeout, what, f)
 }
 
 func plain(props map[string]string) ([]kgo.Opt, error) {
@@ -138,7 +138,7 @@ func TestARunnerOfALayoutAlone(t *testing.T) {
 func read(t *testing.T, c *kafkatest.Cluster, topic string, n int) map[int32][]*kgo.Record {
 	t.Helper()
 	client := c.Client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	out := map[int32][]*kgo.Record{}
 	for n > 0 {

@@ -54,7 +54,7 @@ func (k *Connectors) source() connect.Source {
 }
 
 // planSource makes the topics that are missing in the target and deals out the partitions.
-func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int) ([]connect.Config, error) {
+func (k *Connectors) planSource(ctx context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
 	if !keyEnabled.Get(c) {
 		return nil, nil
 	}
@@ -117,12 +117,12 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 			}
 		}
 	}
-	return deal(shareReadAhead(c, min(most, len(partitions))), keyPartitions, partitions, most), nil
+	return deal(shareReadAhead(c, min(maxTasks, len(partitions))), keyPartitions, partitions, maxTasks), nil
 }
 
 // deal gives each task its part of the work.
-func deal(c connect.Config, key *connect.Key[string], work []string, most int) (tasks []connect.Config) {
-	shares := make([][]string, min(most, len(work)))
+func deal(c connect.Config, key *connect.Key[string], work []string, maxTasks int) (tasks []connect.Config) {
+	shares := make([][]string, min(maxTasks, len(work)))
 	for i, w := range work {
 		shares[i%len(shares)] = append(shares[i%len(shares)], w)
 	}

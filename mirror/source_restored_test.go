@@ -48,7 +48,7 @@ func (s *site) backUp(topics ...string) (restoreTopics func()) {
 		s.w.must(err)
 		_, err = s.admin.DeleteTopics(ctx, topics...)
 		s.w.must(err)
-		r, err := restore.Prepare(ctx, restore.Options{Client: s.client, Backup: saved, Patience: time.Minute,
+		r, err := restore.Prepare(ctx, restore.Options{Client: s.client, Backup: saved, Timeout: time.Minute,
 			Request: restore.Request{Topics: topics}})
 		s.w.must(err)
 		defer r.Close()

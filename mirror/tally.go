@@ -107,14 +107,14 @@ func (v *verifying) ranges(ctx context.Context, topic string) error {
 		case !t.distrust():
 			t.report()
 			return nil
-		case readings == readingsMost:
+		case readings == maxReadings:
 			return errShrinking
 		}
 	}
 }
 
-// readingsMost bounds the readings of a topic. Two are enough unless retention deletes records meanwhile.
-const readingsMost = 5
+// maxReadings bounds the readings of a topic. Two are enough unless retention deletes records meanwhile.
+const maxReadings = 5
 
 var errShrinking = errors.New("retention deletes records faster than they are compared")
 

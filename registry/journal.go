@@ -62,7 +62,7 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 	}
 	options := append([]kgo.Opt{
 		kgo.FetchMaxWait(5 * time.Second), kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxPartitionBytes(4 << 20), kgo.MaxConcurrentFetches(1),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(state.RecordMost),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(state.MaxRecord),
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.AllowIdempotentProduceCancellation(), // a write ends in time while brokers are away; the next term fences its records
 	}, cfg.Kafka...)
@@ -109,8 +109,8 @@ func prepare(ctx context.Context, cfg *Config) (clusterID string, err error) {
 		if factor == 0 {
 			factor = min(3, max(1, len(metadata.Brokers)))
 		}
-		compact, most := "compact", fmt.Sprint(state.RecordMost)
-		_, err := admin.CreateTopic(ctx, 1, int16(factor), map[string]*string{"cleanup.policy": &compact, "max.message.bytes": &most}, cfg.Topic)
+		compact, limit := "compact", fmt.Sprint(state.MaxRecord)
+		_, err := admin.CreateTopic(ctx, 1, int16(factor), map[string]*string{"cleanup.policy": &compact, "max.message.bytes": &limit}, cfg.Topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) { // another instance was faster
 			err = nil
 		}

@@ -23,8 +23,8 @@ import (
 // The media types of answers, and of the bodies of requests. The first one is that of clients without a wish.
 var mediaTypes = []string{"application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json"}
 
-// bodyMost bounds the body of a request: a schema of format.MaxText, escaped.
-const bodyMost = format.MaxText + format.MaxText/8
+// maxBody bounds the body of a request: a schema of format.MaxText, escaped.
+const maxBody = format.MaxText + format.MaxText/8
 
 // call is a request on its way.
 type call struct {
@@ -164,7 +164,7 @@ func accepted(request *http.Request) string {
 	if strings.TrimSpace(wishes) == "" {
 		return mediaTypes[0]
 	}
-	best, most := "", 0.0
+	best, greatest := "", 0.0
 	for _, kind := range mediaTypes {
 		for wish := range strings.SplitSeq(wishes, ",") {
 			name, parameters, _ := strings.Cut(strings.ToLower(wish), ";")
@@ -177,8 +177,8 @@ func accepted(request *http.Request) string {
 				q, _, _ = strings.Cut(q, ";")
 				weight, _ = strconv.ParseFloat(q, 64)
 			}
-			if weight > most {
-				best, most = kind, weight
+			if weight > greatest {
+				best, greatest = kind, weight
 			}
 		}
 	}
@@ -231,18 +231,18 @@ func readBody(w http.ResponseWriter, request *http.Request) ([]byte, error) {
 	var tooLarge *http.MaxBytesError
 	var body []byte
 	var err error
-	if request.ContentLength <= bodyMost {
-		body, err = io.ReadAll(http.MaxBytesReader(w, request.Body, bodyMost))
+	if request.ContentLength <= maxBody {
+		body, err = io.ReadAll(http.MaxBytesReader(w, request.Body, maxBody))
 	}
-	if errors.As(err, &tooLarge) || request.ContentLength > bodyMost {
-		io.CopyN(io.Discard, request.Body, 4*bodyMost) // a client that still writes would not read the answer
-		return nil, errTooLarge.with("the request has more than the %d bytes that are allowed", bodyMost)
+	if errors.As(err, &tooLarge) || request.ContentLength > maxBody {
+		io.CopyN(io.Discard, request.Body, 4*maxBody) // a client that still writes would not read the answer
+		return nil, errTooLarge.with("the request has more than the %d bytes that are allowed", maxBody)
 	}
 	if err != nil {
 		return nil, errBadRequest.with("the request was not read to its end: %v", err)
 	}
-	if elements, members := jsoncount.Of(body); elements+members > jsoncount.StoredMost {
-		return nil, errTooLarge.with("the request has %d JSON values; %d are allowed", elements+members, jsoncount.StoredMost)
+	if elements, members := jsoncount.Of(body); elements+members > jsoncount.MaxStored {
+		return nil, errTooLarge.with("the request has %d JSON values; %d are allowed", elements+members, jsoncount.MaxStored)
 	}
 	if !front.ReserveJSON(request.Context(), body) {
 		return nil, errorCode(http.StatusServiceUnavailable).with("no memory is left for the lists of this request; try again soon")

@@ -45,8 +45,8 @@ type parsed struct {
 	schema format.Parsed
 }
 
-// parsedMost is in bytes of text. A parsed schema takes about parsedFactor times as many, and its expansion.
-const parsedMost, parsedFactor = 16 << 20, 10
+// maxParsed is in bytes of text. A parsed schema takes about parsedFactor times as many, and its expansion.
+const maxParsed, parsedFactor = 16 << 20, 10
 
 func newSchemas() *schemas {
 	return &schemas{parsed: make(map[[16]byte]*list.Element), used: list.New()}
@@ -87,7 +87,7 @@ func (c *schemas) parse(s *state.Snapshot, subject string, schema *format.Schema
 		c.parsed[key] = c.used.PushFront(&parsed{key, size, p})
 		c.size += size
 	}
-	for c.size > parsedMost && c.used.Len() > 1 {
+	for c.size > maxParsed && c.used.Len() > 1 {
 		last := c.used.Remove(c.used.Back()).(*parsed)
 		delete(c.parsed, last.key)
 		c.size -= last.size

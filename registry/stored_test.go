@@ -35,7 +35,7 @@ func TestAnUnreadableVersionKeepsItsNumber(t *testing.T) {
 
 func TestARequestWithTooManyValuesIsRefused(t *testing.T) {
 	i := start(t, kafkatest.Start(t), nil)
-	many := `{"schema":"\"int\"","metadata":{"sensitive":[` + strings.Repeat(`"",`, jsoncount.StoredMost) + `""]}}`
+	many := `{"schema":"\"int\"","metadata":{"sensitive":[` + strings.Repeat(`"",`, jsoncount.MaxStored) + `""]}}`
 	if status, answer := i.do(t, "POST", "/subjects/s/versions", many); status != 422 || !strings.Contains(answer, "JSON values") {
 		t.Errorf("%d %.200s", status, answer)
 	}

@@ -19,8 +19,8 @@ type change struct {
 // errMoved is the error of a change that was decided on what has changed since. The snapshot of the registry has it by then.
 var errMoved = errors.New("what the change was decided on has changed")
 
-// changesMost bounds how many changes are written together.
-const changesMost = 256
+// maxChanges bounds how many changes are written together.
+const maxChanges = 256
 
 // change has the leader, which this instance must be, decide and write. It returns when the records are stored and
 // applied.
@@ -66,7 +66,7 @@ func (r *Registry) write(ctx context.Context) {
 			return
 		}
 	gather:
-		for len(batch) < changesMost {
+		for len(batch) < maxChanges {
 			select {
 			case c := <-r.changes:
 				batch = append(batch, c)

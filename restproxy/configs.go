@@ -113,9 +113,9 @@ func (l place) ofConfig(of configured, name string, e configs.Entry) configV3 {
 }
 
 const (
-	// resourcesMost is how many resources are in one answer: each topic has 22 KB of settings. The link to the next ones is in
+	// maxResources is how many resources are in one answer: each topic has 22 KB of settings. The link to the next ones is in
 	// metadata.next.
-	resourcesMost = 2000
+	maxResources = 2000
 	// describedAtOnce is how many of them are asked for, and held in memory, at a time.
 	describedAtOnce = 100
 )
@@ -132,7 +132,7 @@ func (p *Proxy) listConfigs(c *call, of configured) (any, error) {
 	out.Metadata.Self = self
 	if of.several {
 		query := c.URL.Query()
-		size, err := strconv.Atoi(cmp.Or(query.Get("page_size"), strconv.Itoa(resourcesMost)))
+		size, err := strconv.Atoi(cmp.Or(query.Get("page_size"), strconv.Itoa(maxResources)))
 		if err != nil || size < 1 {
 			return nil, badRequest("page_size is %q; it is a number from 1 on", query.Get("page_size"))
 		}
@@ -144,7 +144,7 @@ func (p *Proxy) listConfigs(c *call, of configured) (any, error) {
 			}
 			names = names[from:]
 		}
-		if size = min(size, resourcesMost); len(names) > size {
+		if size = min(size, maxResources); len(names) > size {
 			names = names[:size]
 			next := url.Values{"page_token": {names[size-1]}}
 			if query.Has("page_size") {

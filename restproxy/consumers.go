@@ -256,15 +256,15 @@ func readRecords(c *call, i *instance) (any, error) {
 			return nil, errFormat.with("The requested embedded data format does not match the deserializer for this consumer instance")
 		}
 	}
-	most, bounded, wait := i.proxy.cfg.Limits.Answer, false, i.wait
+	limit, bounded, wait := i.proxy.cfg.Limits.Answer, false, i.wait
 	query := c.URL.Query()
 	if given := query.Get("max_bytes"); given != "" {
 		n, err := strconv.ParseInt(given, 10, 64)
 		if err != nil {
 			return nil, notFound()
 		}
-		if n > 0 && n < most {
-			most, bounded = n, true
+		if n > 0 && n < limit {
+			limit, bounded = n, true
 		}
 	}
 	if given := query.Get("timeout"); given != "" {
@@ -276,7 +276,7 @@ func readRecords(c *call, i *instance) (any, error) {
 			wait = min(time.Duration(min(n, int64(callTimeout/time.Millisecond)))*time.Millisecond, wait)
 		}
 	}
-	return i.take(c.ctx, wait, most, bounded)
+	return i.take(c.ctx, wait, limit, bounded)
 }
 
 // offsetV2 is an offset with its partition.

@@ -103,9 +103,9 @@ func unquote(data []byte) (string, bool) {
 
 // beginning is what errors show of data.
 func beginning(data []byte) string {
-	const most = 60
-	if len(data) <= most {
+	const limit = 60
+	if len(data) <= limit {
 		return string(data)
 	}
-	return strings.ToValidUTF8(string(data[:most]), "") + "…"
+	return strings.ToValidUTF8(string(data[:limit]), "") + "…"
 }

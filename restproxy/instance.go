@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// fetchMost bounds what a consumer instance fetches ahead from a broker, before it is decompressed.
-	fetchMost = 2 << 20
-	// pollMost is how many records an instance takes from its client at once.
-	pollMost = 500
+	// maxFetch bounds what a consumer instance fetches ahead from a broker, before it is decompressed.
+	maxFetch = 2 << 20
+	// maxPoll is how many records an instance takes from its client at once.
+	maxPoll = 500
 	// quiet is how long a request that has records waits for more.
 	quiet = 50 * time.Millisecond
 	// askTimeout bounds the requests that an instance makes by itself.
@@ -90,7 +90,7 @@ func (i *instance) warn(notices []live.Notice) {
 func (i *instance) options() []kgo.Opt {
 	return slices.Concat([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka,
 		[]kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.Balancers(kgo.RangeBalancer())}, i.proxy.cfg.Consumer,
-		[]kgo.Opt{kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost / 2)})
+		[]kgo.Opt{kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch / 2)})
 }
 
 func newClient(options, more []kgo.Opt) (*kgo.Client, error) {
@@ -219,8 +219,8 @@ func (a *answered) length() int64 {
 	return int64(n)
 }
 
-// take returns the next records, with up to most bytes of keys and values. Where the client gave no bound of its own there is always one.
-func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bounded bool) ([]answered, error) {
+// take returns the next records, with up to maxBytes bytes of keys and values. Where the client gave no bound of its own there is always one.
+func (i *instance) take(ctx context.Context, wait time.Duration, maxBytes int64, bounded bool) ([]answered, error) {
 	i.work.Lock()
 	defer i.work.Unlock()
 	if i.consumer == nil {
@@ -236,7 +236,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 	until, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
-		full, err := i.hand(ctx, &out, &size, &length, most, bounded)
+		full, err := i.hand(ctx, &out, &size, &length, maxBytes, bounded)
 		if err != nil && len(out) == 0 {
 			return nil, err
 		}
@@ -267,7 +267,7 @@ func (i *instance) poll(wait context.Context, empty bool) (fetched bool, err err
 			return false, err
 		}
 	}
-	got := i.consumer.Wait(wait, pollMost)
+	got := i.consumer.Wait(wait, maxPoll)
 	i.warn(got.Notices)
 	if fetched = i.consumer.Peek() != nil; fetched || !empty {
 		return fetched, nil
@@ -297,7 +297,7 @@ func (i *instance) obstacle(errs []kgo.FetchError) error {
 
 // hand moves fetched records into an answer. It reports whether the next one does not fit.
 // size counts the bytes of keys and values, and length those of their JSON, which a schema can make thousands of times as many.
-func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, most int64,
+func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, maxBytes int64,
 	bounded bool) (full bool, err error) {
 	for {
 		r := i.consumer.Peek()
@@ -309,7 +309,7 @@ func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int6
 			continue
 		}
 		n := int64(len(r.Key) + len(r.Value))
-		if *size+n >= most && (bounded || len(*out) > 0) {
+		if *size+n >= maxBytes && (bounded || len(*out) > 0) {
 			return true, nil
 		}
 		a := answered{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}

@@ -25,8 +25,8 @@ import (
 // streamAhead is how many records of a stream may be on their way to the cluster. A client that sends more waits.
 const streamAhead = 1000
 
-// readMost bounds a read from a stream, and so what is read ahead of a record and stays in memory after it.
-const readMost = 64 << 10
+// maxRead bounds a read from a stream, and so what is read ahead of a record and stays in memory after it.
+const maxRead = 64 << 10
 
 // recordV3 is a record that version 3 writes.
 type recordV3 struct {
@@ -268,15 +268,15 @@ func javaTime(t time.Time) string {
 
 // bounded fails when a JSON object is longer than allowed. The decoder asks for more only while the object is not complete.
 type bounded struct {
-	from       io.Reader
-	read, most int64
+	from        io.Reader
+	read, limit int64
 }
 
 func (b *bounded) Read(into []byte) (int, error) {
-	if b.read >= b.most {
+	if b.read >= b.limit {
 		return 0, errTooLarge.with("Produce request size is larger than allowed threshold")
 	}
-	n, err := b.from.Read(into[:min(int64(len(into)), b.most-b.read, readMost)])
+	n, err := b.from.Read(into[:min(int64(len(into)), b.limit-b.read, maxRead)])
 	b.read += int64(n)
 	return n, err
 }
@@ -301,7 +301,7 @@ func newSplitter(from io.Reader, longest int64) *splitter {
 func (s *splitter) next() (text json.RawMessage, err error) {
 	const long = 64 << 10
 	began := s.offset + s.decoder.InputOffset()
-	s.from.most = began + s.longest
+	s.from.limit = began + s.longest
 	err = s.decoder.Decode(&text)
 	if end := s.offset + s.decoder.InputOffset(); end-began > long {
 		ahead, _ := io.ReadAll(s.decoder.Buffered())

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace-io/millrace/internal/front"
 )
 
-// depthMost is how deep the objects and arrays of a request may be nested.
-const depthMost = 1000
+// maxDepth is how deep the objects and arrays of a request may be nested.
+const maxDepth = 1000
 
 // call is a request on its way.
 type call struct {
@@ -240,18 +240,18 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, do operation) {
 func (p *Proxy) readBody(w http.ResponseWriter, r *http.Request) (body []byte, release func(), err error) {
 	held := p.memory.Body(r.Body)
 	release = held.Release
-	most := p.cfg.Limits.Body
-	if r.ContentLength > most {
-		return nil, release, errTooLarge.with("The request has more than the %d bytes that are allowed.", most)
+	limit := p.cfg.Limits.Body
+	if r.ContentLength > limit {
+		return nil, release, errTooLarge.with("The request has more than the %d bytes that are allowed.", limit)
 	}
-	body, err = io.ReadAll(io.LimitReader(held, most+1))
+	body, err = io.ReadAll(io.LimitReader(held, limit+1))
 	switch {
 	case errors.Is(err, front.ErrMemory):
 		return nil, release, busy()
 	case err != nil:
 		return nil, release, badRequest("the request was not read to its end: %v", err)
-	case int64(len(body)) > most:
-		return nil, release, errTooLarge.with("The request has more than the %d bytes that are allowed.", most)
+	case int64(len(body)) > limit:
+		return nil, release, errTooLarge.with("The request has more than the %d bytes that are allowed.", limit)
 	}
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil, release, nil
@@ -336,8 +336,8 @@ func checkJSON(text []byte) error {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if depth++; depth > depthMost {
-				return badRequest("the request is nested deeper than the %d levels that are allowed.", depthMost)
+			if depth++; depth > maxDepth {
+				return badRequest("the request is nested deeper than the %d levels that are allowed.", maxDepth)
 			}
 		case c == '}' || c == ']':
 			depth--

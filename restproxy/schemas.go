@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
-// schemasMost is how many schemas are remembered. What is registered does not change, so they may be forgotten at any time.
-const schemasMost = 10_000
+// maxSchemas is how many schemas are remembered. What is registered does not change, so they may be forgotten at any time.
+const maxSchemas = 10_000
 
 // schemas asks the registry for the schemas that clients name.
 type schemas struct {
@@ -60,7 +60,7 @@ func (s *schemas) remember(name schemaName, find func() (*registered, error)) (*
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.found) >= schemasMost {
+	if len(s.found) >= maxSchemas {
 		clear(s.found)
 	}
 	s.found[name] = found

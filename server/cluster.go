@@ -73,8 +73,8 @@ func (s *instance) connect(n *node) error {
 	return nil
 }
 
-// ownAddressPatience is how long the only broker tries its advertised address.
-const ownAddressPatience = time.Second
+// ownAddressTimeout is how long the only broker tries its advertised address.
+const ownAddressTimeout = time.Second
 
 // brokerNetwork reaches the brokers, this one included: it writes dead letters and decisions as a client. It reaches itself inside the
 // process if it has no sockets, or if it is the only broker and its advertised address does not answer, as behind a container's mapped port.
@@ -94,7 +94,7 @@ func (s *instance) brokerNetwork(n *node) peer.Network {
 			return tcp.DialContext(ctx, "tcp", address)
 		}
 		if !s.noSockets {
-			tcp.Timeout = ownAddressPatience
+			tcp.Timeout = ownAddressTimeout
 			if conn, err := tcp.DialContext(ctx, "tcp", address); err == nil {
 				return conn, nil
 			}

@@ -199,7 +199,7 @@ func (s *instance) startTransactions(n *node) error {
 		return err
 	}
 	n.between = &broker.Transactions{NodeID: s.cfg.NodeID, Image: n.loader.Image, Replicas: n.replicas, Groups: n.groups, Remote: n.remotes.At,
-		MarkerTimeout: s.cfg.values.millis("request.timeout.ms"), RetryBackoff: settings.RetryBackoff, RetryMost: settings.RetryMost}
+		MarkerTimeout: s.cfg.values.millis("request.timeout.ms"), RetryBackoff: settings.RetryBackoff, MaxRetryBackoff: settings.MaxRetryBackoff}
 	n.txns = txn.New(txn.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, ProducerID: n.broker.ProducerID, Markers: n.between, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {

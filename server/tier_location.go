@@ -27,8 +27,8 @@ const locationFile = "millrace-object-storage"
 
 // How long a listing may take: at a start with another location, and otherwise.
 const (
-	checkPatience = 10 * time.Second
-	lookPatience  = time.Second
+	checkTimeout = 10 * time.Second
+	lookTimeout  = time.Second
 )
 
 // tierLocation keeps those files.
@@ -89,7 +89,7 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 
 // probe notes the location if it has objects of the cluster. Otherwise it returns the end of a sentence about it.
 func (l *tierLocation) probe(t *tier.Tier) string {
-	ctx, cancel := context.WithTimeout(context.Background(), checkPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	switch used, err := t.Used(ctx); {
 	case err != nil:
@@ -135,7 +135,7 @@ func (l *tierLocation) look(ctx context.Context, t *tier.Tier, image *metadata.I
 	if l.noted.Load() || !controller.AnyTiered(image) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	if used, _ := t.Used(ctx); used { // after an error, the next look decides
 		l.note()

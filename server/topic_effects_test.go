@@ -409,9 +409,9 @@ func compressionLevel(t *testing.T, b *bench, codec, low, high string) {
 		b.produce(topic, &kgo.Record{Value: text(300_000)})
 		return b.batch(topic).Length
 	}
-	least, most := size("level-"+codec+"-"+low, low), size("level-"+codec+"-"+high, high)
-	if most >= least {
-		t.Errorf("%s=%s stores %d bytes, %s=%s %d", key, low, least, key, high, most)
+	least, greatest := size("level-"+codec+"-"+low, low), size("level-"+codec+"-"+high, high)
+	if greatest >= least {
+		t.Errorf("%s=%s stores %d bytes, %s=%s %d", key, low, least, key, high, greatest)
 	}
 }
 

@@ -55,9 +55,9 @@ func assign(members []member, tasks []taskID, stateful func(taskID) bool, standb
 	floor, extra := len(tasks)/len(ids), len(tasks)%len(ids)
 	room := func(id string) bool { return load(id) < floor || load(id) == floor && extra > 0 }
 	// The tasks of one subtopology do the same work: each member gets about as many of them.
-	most := map[int]int{}
+	greatest := map[int]int{}
 	for _, t := range tasks {
-		most[t.group]++
+		greatest[t.group]++
 	}
 	crowded := func(id string, t taskID) int {
 		same := 0
@@ -66,7 +66,7 @@ func assign(members []member, tasks []taskID, stateful func(taskID) bool, standb
 				same++
 			}
 		}
-		if same < (most[t.group]+len(ids)-1)/len(ids) {
+		if same < (greatest[t.group]+len(ids)-1)/len(ids) {
 			return 0
 		}
 		return 1

@@ -186,11 +186,11 @@ func (p *partition) Balance(counts map[string]int32) kgo.IntoSyncAssignment {
 	}
 	for group, names := range topics {
 		slices.Sort(names)
-		most := int32(0)
+		greatest := int32(0)
 		for _, name := range names {
-			most = max(most, counts[name])
+			greatest = max(greatest, counts[name])
 		}
-		for i := range most {
+		for i := range greatest {
 			tasks = append(tasks, taskID{group, i})
 		}
 	}

@@ -167,7 +167,7 @@ func (w *worker) join() (err error) {
 		}
 	}
 	w.batches.Large = &w.app.large
-	w.batches.Most = w.largestBatch
+	w.batches.MaxBytes = w.largestBatch
 	defaults := []kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(time.Second), kgo.TransactionTimeout(10 * time.Second)}
 	if len(w.watermarks) > 0 {
 		defaults = append(defaults, kgo.FetchMaxPartitionBytes(firstFetchBytes))

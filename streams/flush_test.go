@@ -30,7 +30,7 @@ func TestFlushReportsAResultLargerThanTheBuffer(t *testing.T) {
 	i.config.ApplicationID = "app"
 	for range 20 {
 		w := &worker{instance: i, client: client, produce: t.Context()}
-		w.batches.Most = func(string) int32 { return 1 << 20 }
+		w.batches.MaxBytes = func(string) int32 { return 1 << 20 }
 		w.batches.Large = new(live.LargeTopics)
 		w.write(&kgo.Record{Topic: "app-words", Value: []byte("word")}, w.produced)
 		if err := w.flush(); !errors.Is(err, kerr.MessageTooLarge) {

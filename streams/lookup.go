@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	stale    = 100 * time.Millisecond // how old the known end of an input may be for the decision whether to wait for it
-	patience = time.Second            // how long a worker waits for a new lookup before it serves its other tasks
-	haste    = 20 * time.Millisecond  // how long it waits just after its patience ran out: a leader that is away may delay many tasks
+	stale         = 100 * time.Millisecond // how old the known end of an input may be for the decision whether to wait for it
+	lookupTimeout = time.Second            // how long a worker waits for a new lookup before it serves its other tasks
+	haste         = 20 * time.Millisecond  // how long it waits just after its lookupTimeout ran out: a leader that is away may delay many tasks
 )
 
 // lookup finds the ends of a task's empty inputs. It has its own goroutine, so that a leader that is away delays only its own tasks.
@@ -58,14 +58,14 @@ func (w *worker) behind(ctx context.Context, t *running, first *input) bool {
 
 // await waits a while for the answer of a new lookup.
 func (w *worker) await(l *lookup) {
-	wait := patience
-	if time.Since(w.gaveUp) < patience {
+	wait := lookupTimeout
+	if time.Since(w.gaveUp) < lookupTimeout {
 		wait = haste
 	}
 	select {
 	case <-l.done:
 	case <-time.After(wait):
-		if wait == patience {
+		if wait == lookupTimeout {
 			w.gaveUp = time.Now()
 		}
 	}

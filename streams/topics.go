@@ -52,8 +52,8 @@ func restartIfChanged(err error) error {
 }
 
 // read polls a reader, and logs the events of its topics. It returns the errors that do not pass by themselves.
-func (i *instance) read(ctx context.Context, reader *live.Reader, most int) (kgo.Fetches, error) {
-	polled := reader.Poll(ctx, most)
+func (i *instance) read(ctx context.Context, reader *live.Reader, maxRecords int) (kgo.Fetches, error) {
+	polled := reader.Poll(ctx, maxRecords)
 	if err := i.notice(polled.Notices); err != nil {
 		return nil, err
 	}

@@ -83,8 +83,8 @@ func TestSlowWorkLeavesItsBacklogInTheCluster(t *testing.T) {
 				l.Fatal(err)
 			}
 		}
-		var waiting, most atomic.Int64
-		hook := onPolled(func(*kgo.Record) { most.Store(max(most.Load(), waiting.Add(size))) })
+		var waiting, peak atomic.Int64
+		hook := onPolled(func(*kgo.Record) { peak.Store(max(peak.Load(), waiting.Add(size))) })
 		stop, _ := l.run(streams.Config{Client: []kgo.Opt{kgo.WithHooks(hook)}}, func(b *streams.Builder) {
 			slowly := func([]byte) string { time.Sleep(1100 * time.Millisecond); waiting.Add(-size); return "done" }
 			streams.MapValues(streams.StreamFrom[[]byte, []byte](b, "in"), slowly).To("out")
@@ -93,8 +93,8 @@ func TestSlowWorkLeavesItsBacklogInTheCluster(t *testing.T) {
 		for range records {
 			l.results(1)
 		}
-		if most.Load() > 6<<20 {
-			l.Errorf("%d bytes have waited in memory", most.Load())
+		if peak.Load() > 6<<20 {
+			l.Errorf("%d bytes have waited in memory", peak.Load())
 		}
 	})
 }

@@ -34,7 +34,7 @@ type worker struct {
 	efforts map[taskID]effort // of this turn
 	purged  time.Time
 	renewed time.Time                  // see renewPositions
-	gaveUp  time.Time                  // when its patience with a lookup last ran out
+	gaveUp  time.Time                  // when its lookupTimeout with a lookup last ran out
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to

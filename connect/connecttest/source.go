@@ -78,12 +78,12 @@ func (s *Source) Err() error {
 }
 
 // poll polls for n records, or until the source has no more for now.
-func (s *Source) poll(n int, patience time.Duration) ([]connect.SourceRecord, error) {
+func (s *Source) poll(n int, timeout time.Duration) ([]connect.SourceRecord, error) {
 	s.t.Helper()
 	if err := s.open(); err != nil {
 		return nil, err
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for n < 0 || len(s.waits) < n {
 		if err := s.err(); err != nil {
 			return nil, err

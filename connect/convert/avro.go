@@ -329,10 +329,10 @@ func (r *avroReader) blocks(n *avroNode) (v connect.Value, err error) {
 			if err != nil {
 				return v, err
 			}
-			const most = 100_000
+			const limit = 100_000
 			if len(r.rest) == before {
-				if r.empty++; r.empty > most {
-					return v, fmt.Errorf("the record has more than %d items without a byte", most)
+				if r.empty++; r.empty > limit {
+					return v, fmt.Errorf("the record has more than %d items without a byte", limit)
 				}
 			}
 			switch {

@@ -88,10 +88,10 @@ func (c *schemaCache) get(text []byte) (s *connect.Schema, found bool) {
 }
 
 // put empties a full cache first.
-func (c *schemaCache) put(text []byte, s *connect.Schema, size int64, most int, bytesMost int64) {
+func (c *schemaCache) put(text []byte, s *connect.Schema, size int64, maxEntries int, maxBytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytes += size; c.known == nil || len(c.known) >= most || c.bytes > bytesMost {
+	if c.bytes += size; c.known == nil || len(c.known) >= maxEntries || c.bytes > maxBytes {
 		c.known, c.bytes = map[string]*connect.Schema{}, size
 	}
 	c.known[string(text)] = s

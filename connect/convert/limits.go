@@ -14,8 +14,8 @@ const valueSteps = 64
 
 // brief cuts the place of a value that errors name, since each inner value copies it.
 func brief(where string) string {
-	const most = 1000
-	return where[:min(len(where), most)]
+	const limit = 1000
+	return where[:min(len(where), limit)]
 }
 
 // meter has the account of one key, value or header, or of one schema.

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// mergesMost is how deep merged schemas may nest. A schema that contains itself through allOf ends there.
-	mergesMost = 64
+	// maxMerges is how deep merged schemas may nest. A schema that contains itself through allOf ends there.
+	maxMerges = 64
 	// mergedBytes is the memory for a keyword, a property or a part of a merged schema.
 	mergedBytes = 128
 )
@@ -19,7 +19,7 @@ const (
 func (p *jsonSchemaParser) merged(n *format.Node) (*connect.Schema, error) {
 	p.merges++
 	defer func() { p.merges-- }()
-	if p.merges > mergesMost {
+	if p.merges > maxMerges {
 		return nil, n.Errorf("the schema contains itself, which a schema of Kafka Connect cannot do here")
 	}
 	parts, err := p.parts(n)

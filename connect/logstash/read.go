@@ -132,14 +132,14 @@ func filesOf(pattern string) (paths []string) {
 
 // alternatives writes out the braces of a pattern such as *.{log,txt}.
 func alternatives(pattern string) (all []string) {
-	const most = 1000
+	const limit = 1000
 	inner, after, closed := strings.Cut(pattern, "}")
 	open := strings.LastIndexByte(inner, '{')
 	if !closed || open < 0 {
 		return []string{pattern}
 	}
 	for choice := range strings.SplitSeq(inner[open+1:], ",") {
-		if all = append(all, alternatives(inner[:open]+choice+after)...); len(all) > most {
+		if all = append(all, alternatives(inner[:open]+choice+after)...); len(all) > limit {
 			return append(all, pattern) // its braces are refused where a list has it
 		}
 	}

@@ -131,8 +131,8 @@ func TestManyWordsAreReplacedWithinALongText(t *testing.T) {
 
 func TestKeysWithinATextMatchAsAlternativesDo(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	word := func(most int) (s string) {
-		for range 1 + random.IntN(most) {
+	word := func(limit int) (s string) {
+		for range 1 + random.IntN(limit) {
 			s += []string{"a", "b", "ä", "ö"}[random.IntN(4)]
 		}
 		return s

@@ -237,11 +237,11 @@ func saturate(f float64, low, high int64) int64 {
 // decimalNumber returns the low 64 bits of a decimal without its fraction, and the nearest float64.
 func decimalNumber(unscaled *big.Int, scale int) (int64, float64) {
 	fraction, _ := strconv.ParseFloat(connect.DecimalText(unscaled, scale), 64)
-	const most = 10_000 // digits: a schema may name any scale
+	const limit = 10_000 // digits: a schema may name any scale
 	n := new(big.Int).Abs(unscaled)
 	ten := func(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 	switch {
-	case scale > most, scale <= -64: // nothing before the point; 64 zero bits at the end
+	case scale > limit, scale <= -64: // nothing before the point; 64 zero bits at the end
 		return 0, fraction
 	case scale > 0:
 		n.Quo(n, ten(scale))

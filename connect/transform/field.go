@@ -86,10 +86,10 @@ var (
 	flatten          = sided("Flatten", "Flattens nested fields, and joins their names with a delimiter.", connect.ConfigDef{flattenDelimiter}, newFlatten)
 )
 
-// joinedMost bounds the bytes of the names that Flatten makes for a record. Each inner name repeats all outer ones.
-const joinedMost = 16 << 20
+// maxJoined bounds the bytes of the names that Flatten makes for a record. Each inner name repeats all outer ones.
+const maxJoined = 16 << 20
 
-var errJoined = fmt.Errorf("the joined names of the fields take more than %d MiB", joinedMost>>20)
+var errJoined = fmt.Errorf("the joined names of the fields take more than %d MiB", maxJoined>>20)
 
 func newFlatten(c connect.Config) (change, error) {
 	delimiter := flattenDelimiter.Get(c)
@@ -100,7 +100,7 @@ func newFlatten(c connect.Config) (change, error) {
 		}
 		joined := 0
 		join := func(prefix, name string) string {
-			if prefix == "" || joined > joinedMost {
+			if prefix == "" || joined > maxJoined {
 				return name
 			}
 			joined += len(prefix) + len(delimiter) + len(name)
@@ -111,7 +111,7 @@ func newFlatten(c connect.Config) (change, error) {
 				return err
 			}
 			entries := flatEntries(nil, "", join, d.Value)
-			if joined > joinedMost {
+			if joined > maxJoined {
 				return errJoined
 			}
 			d.Value = connect.MapValue(entries...)
@@ -123,7 +123,7 @@ func newFlatten(c connect.Config) (change, error) {
 		s, err := schemas.get(d.Schema, func() (*connect.Schema, error) {
 			def, _ := d.Schema.Default()
 			fields, err := flatSchema(nil, "", join, d.Schema, d.Schema.IsOptional(), def)
-			if joined > joinedMost {
+			if joined > maxJoined {
 				return nil, errJoined
 			}
 			if err != nil {

@@ -68,7 +68,7 @@ func TestAWorkerStopsWhileItsClusterIsAway(t *testing.T) {
 	go func() { n.Close(); close(ended) }()
 	select {
 	case <-ended:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		testrun.TimedOut(t, "the worker does not stop")
 	}
 }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// crashesMost is how many crashes in a row a connector may be running at before it starts paused.
-	crashesMost = 3
+	// maxCrashes is how many crashes in a row a connector may be running at before it starts paused.
+	maxCrashes = 3
 	// probation is how long a connector must run for a later crash not to count.
 	probation = time.Minute
 )
@@ -69,7 +69,7 @@ func (c *crashes) admit(connector string, target herder.State) bool {
 	if c.started[connector] != nil || c.closed {
 		return !c.closed
 	}
-	if c.counts[connector] >= crashesMost {
+	if c.counts[connector] >= maxCrashes {
 		if target != herder.Started || !c.paused[connector] {
 			c.paused[connector] = target != herder.Started
 			return false
@@ -112,11 +112,11 @@ func (c *crashes) reason(connector string) string {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.started[connector] != nil || c.counts[connector] < crashesMost {
+	if c.started[connector] != nil || c.counts[connector] < maxCrashes {
 		return ""
 	}
 	return fmt.Sprintf("It was paused because the process crashed or was killed %d times in a row, each time within a minute after "+
-		"this connector had started. It may be the cause, or only have run beside it. Resume such connectors one at a time.", crashesMost)
+		"this connector had started. It may be the cause, or only have run beside it. Resume such connectors one at a time.", maxCrashes)
 }
 
 // close ends the process without a crash.

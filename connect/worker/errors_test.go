@@ -114,7 +114,7 @@ func TestRecordsThatFail(t *testing.T) {
 	dead := map[string]*kgo.Record{}
 	poll := func(from *kgo.Client) kgo.Fetches {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 		defer cancel()
 		fetches := from.PollFetches(ctx)
 		if ctx.Err() != nil {

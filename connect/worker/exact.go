@@ -65,8 +65,8 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 		return err
 	}
 	sizes := func(props map[string]string) ([]kgo.Opt, error) {
-		most, err := largestBatch(props)
-		batches.Most = func(string) int32 { return most }
+		maximum, err := largestBatch(props)
+		batches.MaxBytes = func(string) int32 { return maximum }
 		return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(batches.Size)}, err
 	}
 	id := fmt.Sprintf("connector-producer-%s-%d", r.unit.Connector, r.unit.Task)

@@ -34,7 +34,7 @@ func TestAnExactSourceCreatesATopicOnlyForARecord(t *testing.T) {
 	}, func(config *worker.Config) { config.Kafka = append(config.Kafka, kgo.WithHooks(check)) })
 	n.put("one", map[string]string{"connector.class": "One"})
 	client := c.Client()
-	testrun.Await(t, patience, "the topic of the record", func() bool {
+	testrun.Await(t, testTimeout, "the topic of the record", func() bool {
 		found, _ := live.Describe(t.Context(), client, "t")
 		return found["t"].Partitions > 0
 	})

@@ -47,7 +47,7 @@ func TestTheLimitOfAnExactSourceIsForCompressedBytes(t *testing.T) {
 	n.put("large", map[string]string{"connector.class": "Large", "errors.restart": "none",
 		"value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter"})
 	reader := c.Client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var got []*kgo.Record
 	for len(got) < len(values) {

@@ -89,7 +89,7 @@ func TestATaskDoesNotBeginWithAnOldConfiguration(t *testing.T) {
 		if got != second {
 			t.Errorf("the task begins with configuration %d, and %d was written before", got, second)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		testrun.TimedOut(t, "the task does not begin")
 	}
 }

@@ -20,9 +20,9 @@ import (
 
 // counter is a source whose tasks count, each from 0 on, and notes where they run.
 type counter struct {
-	mu      sync.Mutex
-	running map[string]int // by task: how many at once
-	most    int
+	mu       sync.Mutex
+	running  map[string]int // by task: how many at once
+	maxTasks int
 }
 
 func (c *counter) class() connect.Source {
@@ -30,8 +30,8 @@ func (c *counter) class() connect.Source {
 	number := connect.Optional("number", 0, "Of the task.")
 	return connect.Source{
 		Class: "com.example.Counter", Version: "1", Config: connect.ConfigDef{limit, number},
-		Plan: func(_ context.Context, conf connect.Config, most int) (tasks []connect.Config, err error) {
-			for i := range most {
+		Plan: func(_ context.Context, conf connect.Config, maxTasks int) (tasks []connect.Config, err error) {
+			for i := range maxTasks {
 				tasks = append(tasks, conf.With("number", strconv.Itoa(i)))
 			}
 			return tasks, nil
@@ -44,7 +44,7 @@ func (c *counter) class() connect.Source {
 				c.running = map[string]int{}
 			}
 			c.running[id]++
-			c.most = max(c.most, c.running[id])
+			c.maxTasks = max(c.maxTasks, c.running[id])
 			from := t.Partition(connect.Fields{"task": t.Task})
 			return &counterTask{c, id, from, from.Stored().Int("next"), limit.Get(conf), t.Connector}, nil
 		},
@@ -186,8 +186,8 @@ func TestWorkersShareTasksAndTakeThemOver(t *testing.T) {
 	await(t, "the end of the tasks", count.ended) // the statuses go with the configuration, before the tasks have stopped
 	count.mu.Lock()
 	defer count.mu.Unlock()
-	if count.most > 1 {
-		t.Errorf("a task ran %d times at once", count.most)
+	if count.maxTasks > 1 {
+		t.Errorf("a task ran %d times at once", count.maxTasks)
 	}
 	for i := range nodes {
 		seen := map[string]bool{}
@@ -220,7 +220,7 @@ func TestExactlyOnceSource(t *testing.T) {
 	client := c.Client(kgo.ConsumeTopics("numbers"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	next := map[string]int{}
 	total := 0
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for total < 3*limit {
 		fetches := client.PollFetches(ctx)

@@ -123,15 +123,15 @@ func (w *Worker) elsewhere(connector string) group.Elsewhere {
 	if len(units) == 0 {
 		units = []int{-1}
 	}
-	most := group.Nowhere
+	greatest := group.Nowhere
 	for _, n := range units {
 		switch st, found := w.statuses.Get(store.Unit{Connector: connector, Task: n}); {
 		case found && (st.State == store.Failed || st.Worker == w.id()):
 		case found && st.State == store.Unassigned:
-			most = max(most, group.Moving)
+			greatest = max(greatest, group.Moving)
 		default:
 			return group.Runs
 		}
 	}
-	return most
+	return greatest
 }

@@ -64,8 +64,8 @@ func TestEagerWorkers(t *testing.T) {
 	}
 	count.mu.Lock()
 	defer count.mu.Unlock()
-	if count.most > 1 {
-		t.Errorf("a task ran %d times at once", count.most)
+	if count.maxTasks > 1 {
+		t.Errorf("a task ran %d times at once", count.maxTasks)
 	}
 }
 

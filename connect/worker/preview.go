@@ -42,7 +42,7 @@ func (w *Worker) preview(ctx context.Context, props map[string]string) ([]map[st
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewWithin)
 	defer cancel()
-	planned, err := plannerOf(class)(ctx, c, min(plugin.TasksMax.Get(common), tasksMost(props)))
+	planned, err := plannerOf(class)(ctx, c, min(plugin.TasksMax.Get(common), maxTasksFor(props)))
 	tasks := make([]map[string]string, len(planned))
 	for i, p := range planned {
 		tasks[i] = p.Map()

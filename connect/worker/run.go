@@ -443,7 +443,7 @@ func (r *run) once(attempt context.Context, end context.CancelCauseFunc) error {
 }
 
 // A planner returns the configurations of a connector's tasks.
-type planner = func(ctx context.Context, c connect.Config, most int) ([]connect.Config, error)
+type planner = func(ctx context.Context, c connect.Config, maxTasks int) ([]connect.Config, error)
 
 // plannerOf returns the Plan of a class. Without one, a source has one task and a sink as many as it may.
 func plannerOf(class plugin.Connector) planner {
@@ -453,11 +453,11 @@ func plannerOf(class plugin.Connector) planner {
 	case class.Sink != nil && class.Sink.Plan != nil:
 		return class.Sink.Plan
 	}
-	return func(_ context.Context, c connect.Config, most int) ([]connect.Config, error) {
+	return func(_ context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
 		if class.Source != nil {
-			most = 1
+			maxTasks = 1
 		}
-		return slices.Repeat([]connect.Config{c}, most), nil
+		return slices.Repeat([]connect.Config{c}, maxTasks), nil
 	}
 }
 
@@ -530,36 +530,36 @@ func (r *run) connector(class plugin.Connector, c connect.Config) error {
 	}
 }
 
-// tasksMost returns how many tasks a configuration may have, whatever tasks.max says. A sink makes as many as it may, and each worker
+// maxTasksFor returns how many tasks a configuration may have, whatever tasks.max says. A sink makes as many as it may, and each worker
 // keeps a copy of the configuration for each of them.
-func tasksMost(props map[string]string) int {
-	const most, planBytes, keyBytes = 1000, 32 << 20, 64
+func maxTasksFor(props map[string]string) int {
+	const limit, planBytes, keyBytes = 1000, 32 << 20, 64
 	size := 1
 	for key, value := range props {
 		size += keyBytes + len(key) + len(value)
 	}
-	return max(1, min(most, planBytes/size))
+	return max(1, min(limit, planBytes/size))
 }
 
 // plan asks the connector for its tasks, and has them written if they are new.
 func (r *run) plan(ctx context.Context, class string, c, common connect.Config, plan planner) error {
 	r.planning.Store(true)
 	defer r.planning.Store(false)
-	most, room := plugin.TasksMax.Get(common), tasksMost(c.Map())
+	maxTasks, room := plugin.TasksMax.Get(common), maxTasksFor(c.Map())
 	var planned []connect.Config
 	err := guarded(func() (err error) {
-		planned, err = plan(ctx, c, min(most, room))
+		planned, err = plan(ctx, c, min(maxTasks, room))
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("planning the tasks: %w", err)
 	}
-	if len(planned) > most && plugin.TasksEnforce.Get(common) {
+	if len(planned) > maxTasks && plugin.TasksEnforce.Get(common) {
 		return permanent{fmt.Errorf("The connector %s has generated %d tasks, which is greater than %d, the maximum number of tasks it is configured to create. "+
 			"This behaviour should be considered a bug and is disallowed. If necessary, it can be permitted by reconfiguring the connector with 'tasks.max.enforce' set to false; "+
-			"however, this option will be removed in a future release of Kafka Connect.", r.unit.Connector, len(planned), most)}
+			"however, this option will be removed in a future release of Kafka Connect.", r.unit.Connector, len(planned), maxTasks)}
 	}
-	if most > room && len(planned) == room {
+	if maxTasks > room && len(planned) == room {
 		const what = "the connector gets fewer tasks than tasks.max, because more would take too much memory"
 		r.events.Add(what, "tasks", room)
 		r.w.log.Warn(what, "connector", r.unit.Connector, "tasks", room)

@@ -128,11 +128,11 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common), Hide: r.secrets.hide,
 			Writer: producer.For(live.Owner{Notify: spec.Notify, Create: create, Limit: r.w.clients.limit(props)})}
 	}
-	most, err := r.w.clients.maxPoll(under(props, "consumer.override."))
+	limit, err := r.w.clients.maxPoll(under(props, "consumer.override."))
 	if err != nil {
 		return permanent{err}
 	}
-	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most,
+	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: limit,
 		Group: groupOf(r.unit.Connector, props), RebalanceTimeout: 30 * time.Second,
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	s.Errors.Approved = r.approvedSkips()

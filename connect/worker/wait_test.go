@@ -40,7 +40,7 @@ func TestAWorkerWaitsForItsCluster(t *testing.T) {
 		select {
 		case err := <-ended:
 			return err
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			testrun.TimedOut(t, "the worker does not end")
 			return nil
 		}

@@ -21,12 +21,12 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // await waits until f returns true.
 func await(t *testing.T, what string, f func() bool) {
 	t.Helper()
-	testrun.Await(t, patience, what, f)
+	testrun.Await(t, testTimeout, what, f)
 }
 
 type testLog struct{ t *testing.T }

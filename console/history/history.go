@@ -23,10 +23,10 @@ var (
 )
 
 const (
-	// runsMost is the budget of one span of a table: 512 KiB. Beyond it the busiest lines lose their oldest values.
-	runsMost = 64 << 10
-	// shownMost is how many lines keep their whole length because they were read.
-	shownMost = 64
+	// maxRuns is the budget of one span of a table: 512 KiB. Beyond it the busiest lines lose their oldest values.
+	maxRuns = 64 << 10
+	// maxShown is how many lines keep their whole length because they were read.
+	maxShown = 64
 	// sampleLongest is the longest time that one sample may stand for. A longer one is a gap: the cluster or the machine was away.
 	sampleLongest = 3 * time.Minute
 )
@@ -124,7 +124,7 @@ func (s *sheet) close(span Span, next int64, shown []string) {
 // fit moves the limit of a line towards the one at which all lines meet the budget.
 func (s *sheet) fit(span Span, runs int) {
 	switch {
-	case runs > runsMost:
+	case runs > maxRuns:
 		longest := 0
 		for _, l := range s.lines {
 			longest = max(longest, len(l.runs))
@@ -132,8 +132,8 @@ func (s *sheet) fit(span Span, runs int) {
 		if s.limit > 0 {
 			longest = min(longest, s.limit)
 		}
-		s.limit = max(2, longest*runsMost/runs)
-	case s.limit > 0 && runs < runsMost*3/4:
+		s.limit = max(2, longest*maxRuns/runs)
+	case s.limit > 0 && runs < maxRuns*3/4:
 		if s.limit++; s.limit > span.Slots {
 			s.limit = 0
 		}
@@ -198,7 +198,7 @@ func (s Span) slot(at time.Time) int64 { return at.UnixMilli() / s.Step.Millisec
 // Read returns the slots of a span, the last one being that of now. Unknown values are NaN.
 func (t *Table) Read(name string, span Span, now time.Time) []float64 {
 	t.shown = append(slices.DeleteFunc(t.shown, func(other string) bool { return other == name }), name)
-	t.shown = slices.Delete(t.shown, 0, max(0, len(t.shown)-shownMost))
+	t.shown = slices.Delete(t.shown, 0, max(0, len(t.shown)-maxShown))
 	s := &t.hour
 	if span == Day {
 		s = &t.day

@@ -72,7 +72,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	for _, l := range table.hour.lines {
 		runs += len(l.runs)
 	}
-	if runs > runsMost*11/10 || table.hour.lines["idle"] != nil {
+	if runs > maxRuns*11/10 || table.hour.lines["idle"] != nil {
 		t.Errorf("the table has %d runs, and %v for a name without traffic", runs, table.hour.lines["idle"])
 	}
 	now := second(3599)

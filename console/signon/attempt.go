@@ -17,14 +17,14 @@ import (
 const (
 	attemptTime = 15 * time.Minute // that a person has at the provider
 	// The cookies of attempts must fit the header limits of proxies, of which 8 KiB is common.
-	pathMost         = 1500
-	attemptBytesMost = 4000
+	maxPath         = 1500
+	maxAttemptBytes = 4000
 )
 
 // newTicket returns the cookie of an attempt: RANDOM.DEADLINE.PATH, with the seconds since 1970 and the path in base64. The state is the
 // MAC of the ticket, so a browser can change neither.
 func newTicket(then string) string {
-	if len(then) > pathMost || !strings.HasPrefix(then, "/") {
+	if len(then) > maxPath || !strings.HasPrefix(then, "/") {
 		then = "/"
 	}
 	return fmt.Sprintf("%s.%d.%s", rand.Text(), time.Now().Add(attemptTime).Unix(), base64.RawURLEncoding.EncodeToString([]byte(then)))
@@ -48,7 +48,7 @@ func (g *Gate) dropOldAttempts(w http.ResponseWriter, r *http.Request) {
 	cookies, size := r.Cookies(), 0
 	for i := len(cookies) - 1; i >= 0; i-- {
 		if c := cookies[i]; strings.HasPrefix(c.Name, g.cookie+"-") {
-			if size += len(c.Name) + len(c.Value); size > attemptBytesMost {
+			if size += len(c.Name) + len(c.Value); size > maxAttemptBytes {
 				g.setCookie(w, c.Name, "", -time.Second)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 
 const (
 	sessionsOfUser = 32 // a further one ends the user's oldest
-	sessionsMost   = 10_000
+	maxSessions    = 10_000
 	renewLeast     = 30 * time.Second // between two questions to the provider about one session
 )
 
@@ -102,7 +102,7 @@ func (t *sessions) add(s *session) string {
 	}
 	if own >= sessionsOfUser {
 		delete(t.all, oldestOwn)
-	} else if len(t.all) >= sessionsMost {
+	} else if len(t.all) >= maxSessions {
 		delete(t.all, oldest)
 	}
 	id := rand.Text()

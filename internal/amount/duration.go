@@ -7,8 +7,8 @@ import (
 
 // Duration returns n times a unit. Users write the largest number for "never", so a result beyond 292 years stays at the longest duration.
 func Duration(n int64, unit time.Duration) time.Duration {
-	most := math.MaxInt64 / int64(unit)
-	return time.Duration(max(-most, min(n, most))) * unit
+	limit := math.MaxInt64 / int64(unit)
+	return time.Duration(max(-limit, min(n, limit))) * unit
 }
 
 // Millis is Duration for a number of milliseconds.

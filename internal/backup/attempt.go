@@ -15,15 +15,15 @@ import (
 const (
 	attemptsMax = 20
 	// The attempts for a point may take as long as the interval between points, within these bounds.
-	patienceMin, patienceMax = 2 * time.Second, time.Minute
+	minTimeout, maxTimeout = 2 * time.Second, time.Minute
 )
 
 var errBehind = errors.New("the backup is catching up")
 
 // bestCut makes attempts until one is exact. It returns the best cut or nil, and why that is not exact.
 func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
-	deadline := w.now().Add(min(max(w.Every, patienceMin), patienceMax))
-	holds, doubted := backupproto.HoldsMost, false
+	deadline := w.now().Add(min(max(w.Every, minTimeout), maxTimeout))
+	holds, doubted := backupproto.MaxHolds, false
 	for n := range attemptsMax {
 		hold := doubted && holds > 0 && w.mayHold() // a quiet source needs no hold
 		if hold {

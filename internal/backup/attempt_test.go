@@ -37,7 +37,7 @@ func TestARefusedHoldIsAskedForAgainAndIsNotMeasured(t *testing.T) {
 	same(t, point().Kind, format.Loose)
 	same(t, w.Metrics.hold.Load(), 0)
 
-	c.refusals = backupproto.HoldsMost - 1
+	c.refusals = backupproto.MaxHolds - 1
 	same(t, point().Kind, format.Exact)
 	same(t, time.Duration(w.Metrics.hold.Load()), time.Millisecond)
 }
@@ -46,7 +46,7 @@ func TestARefusedHoldIsAskedForAgainAndIsNotMeasured(t *testing.T) {
 type rationing struct {
 	steady
 	clock   *time.Time
-	granted [2][backupproto.HoldsMost]time.Time
+	granted [2][backupproto.MaxHolds]time.Time
 }
 
 func (r *rationing) hold(_ context.Context, _ *view, ask backupproto.Ask) backupproto.Outcome {
@@ -128,7 +128,7 @@ func TestAHoldThatDoesNotHelpIsExplainedAndReleased(t *testing.T) {
 		same(t, point().Kind, format.Loose)
 		says(t, w.last.Warnings, c.warning)
 		same(t, len(w.last.Warnings) > 0, c.warning != "")
-		same(t, u.released, backupproto.HoldsMost)
+		same(t, u.released, backupproto.MaxHolds)
 
 		u.lists = errNoAnswer // a hold would not help
 		point()

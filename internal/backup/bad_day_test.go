@@ -322,7 +322,7 @@ func (d *badDay) judgeStatusAndPlan(known bool) {
 	really := d.restore(b, p)
 	d.require(!known || really.lacking == nil || s.Faults != nil, "a restore lacks %v, but status: %+v", really.lacking, s)
 
-	b.Store = store.Patient(d.command(12))
+	b.Store = store.WithRetries(d.command(12))
 	g, refusal := restore.Read(d.Context(), b, p, restore.Request{}, nil)
 	if refusal == nil {
 		_, refusal = g.Damage(func(string) bool { return true })

@@ -151,11 +151,11 @@ func splitTopic(p *format.Point) {
 // heapAtListings is a store that notes the greatest live heap. Verify lists again when it has all faults.
 type heapAtListings struct {
 	*Memory
-	most int64
+	peak int64
 }
 
 func (h *heapAtListings) List(ctx context.Context, prefix string) ([]store.Object, error) {
-	h.most = max(h.most, liveHeap())
+	h.peak = max(h.peak, liveHeap())
 	return h.Memory.List(ctx, prefix)
 }
 
@@ -181,7 +181,7 @@ func TestVerifyKeepsNoNameForEachLostPackAndTopic(t *testing.T) {
 	s := &heapAtListings{Memory: m}
 	before := liveHeap()
 	faults := must(Verify(ctx, s, VerifyOptions{})).Faults
-	bytes := max(s.most, liveHeap()) - before
+	bytes := max(s.peak, liveHeap()) - before
 	runtime.KeepAlive(m)
 	same(t, len(faults), packs)
 	says(t, faults[packs-1], "t0008, t0009 and 290 more cannot be restored")
@@ -299,14 +299,14 @@ func TestAStopEndsInTimeWhenTheSourceOrTheStoreHangs(t *testing.T) {
 			err := w.run(ctx)
 			return time.Since(at), err
 		}
-		same(t, must(stopped(&mute{steady{partitions: 1, end: 3}})), lastCutPatience)
+		same(t, must(stopped(&mute{steady{partitions: 1, end: 3}})), lastCutTimeout)
 		p := must(must(format.Open(t.Context(), m)).Point(t.Context(), 1))
 		same(t, p.Reasons, []string{errStopped.Error()})
 		same(t, p.Topics[0].Partitions[0].End, 3)
 
 		m.fail = func(_, key string) error { return map[string]error{format.PointKey(2): errors.New("timeout")}[key] }
 		took, err := stopped(&steady{partitions: 1, end: 4})
-		same(t, took, defaultStopPatience)
+		same(t, took, defaultStopTimeout)
 		says(t, err, "did not take the last point")
 	})
 }

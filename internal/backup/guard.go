@@ -28,7 +28,7 @@ func (w *writer) compare(ctx context.Context, o guarded, length int) error {
 	}
 	want := o.content[:min(len(o.content), length)]
 	return w.insist(ctx, func() error {
-		_, err := format.Read(ctx, store.Patient(w.Store), o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
+		_, err := format.Read(ctx, store.WithRetries(w.Store), o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
 			if o.content != nil && !bytes.Equal(got, want) {
 				return fmt.Errorf("%w: the store gives back other bytes than were written", format.ErrDamaged)
 			}
@@ -38,18 +38,18 @@ func (w *writer) compare(ctx context.Context, o guarded, length int) error {
 	})
 }
 
-// unreadablePatience is how long an object must stay unreadable before the writer does without it. That may cost a new copy of all topics.
-const unreadablePatience = 30 * time.Second
+// unreadableTimeout is how long an object must stay unreadable before the writer does without it. That may cost a new copy of all topics.
+const unreadableTimeout = 30 * time.Second
 
 // outwait is compare, but waits for an unreadable object. The time doubles with each point in a row that has given one up, to about an
 // hour: if the store gives out no new object, a repair cannot help.
 func (w *writer) outwait(ctx context.Context, o guarded, length int) error {
-	for deadline := w.now().Add(unreadablePatience << min(w.givenUp, 7)); ; {
+	for deadline := w.now().Add(unreadableTimeout << min(w.givenUp, 7)); ; {
 		err := w.compare(ctx, o, length)
 		if format.StateOf(err) != format.Unreadable || !w.now().Before(deadline) {
 			return err
 		}
-		if err := w.sleep(ctx, unreadablePatience/10); err != nil {
+		if err := w.sleep(ctx, unreadableTimeout/10); err != nil {
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func (w *writer) keepIdentity(ctx context.Context) error {
 			return err
 		}
 		listed = slices.DeleteFunc(listed, func(o store.Object) bool { return o.Key != format.IdentityKey })
-		found, err = format.ReadIdentity(ctx, store.Patient(w.Store))
+		found, err = format.ReadIdentity(ctx, store.WithRetries(w.Store))
 		return err
 	})
 	switch {

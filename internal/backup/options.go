@@ -52,9 +52,9 @@ type Options struct {
 	Rate  int64         // bytes per second; 0 for no limit
 	Once  bool          // end after one exact point
 
-	ProveGiven   bool          // otherwise Prove is a default, and a shorter Keep takes its place
-	Existing     bool          // fail with format.ErrNoBackup instead of beginning a backup
-	StopPatience time.Duration // how long the last point may take after a stop; 0: 20 seconds
+	ProveGiven  bool          // otherwise Prove is a default, and a shorter Keep takes its place
+	Existing    bool          // fail with format.ErrNoBackup instead of beginning a backup
+	StopTimeout time.Duration // how long the last point may take after a stop; 0: 20 seconds
 
 	Log      *slog.Logger
 	Metrics  *Metrics
@@ -96,7 +96,7 @@ var errShortKeep = errors.New("--keep must be at least a day")
 
 // complete checks the options, and fills in the defaults that do not depend on the store.
 func (o *Options) complete() (p patterns, err error) {
-	o.Every, o.StopPatience = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.StopPatience, defaultStopPatience)
+	o.Every, o.StopTimeout = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.StopTimeout, defaultStopTimeout)
 	o.Log, o.Metrics = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), cmp.Or(o.Metrics, new(Metrics))
 	switch {
 	case o.Every < 0 || o.Rate < 0:

@@ -76,7 +76,7 @@ func (w *writer) adopt(inv *inventory, v *view) error {
 
 // create begins a backup. Packs in the store are from a writer whose backup has disappeared while it ran.
 func (w *writer) create(ctx context.Context, clusterID string) error {
-	packs, err := format.Originals(ctx, store.Patient(w.Store), format.PacksFolder)
+	packs, err := format.Originals(ctx, store.WithRetries(w.Store), format.PacksFolder)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (w *writer) create(ctx context.Context, clusterID string) error {
 // checkConditionalPut finds a store that ignores If-None-Match. One request may rightly succeed, behind a delete marker.
 func (w *writer) checkConditionalPut(ctx context.Context) error {
 	for range 2 {
-		if _, err := store.Patient(w.Store).Put(ctx, format.IdentityKey, w.identity.Encode()); errors.Is(err, store.ErrExists) {
+		if _, err := store.WithRetries(w.Store).Put(ctx, format.IdentityKey, w.identity.Encode()); errors.Is(err, store.ErrExists) {
 			return nil
 		} else if err != nil {
 			return err

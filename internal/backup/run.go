@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// oncePatience is how long a run with Once tries for an exact point while it has nothing to catch up with.
-	oncePatience = 2 * time.Minute
+	// onceTimeout is how long a run with Once tries for an exact point while it has nothing to catch up with.
+	onceTimeout = 2 * time.Minute
 	// onceRepairs is how often such a run repairs the backup before it gives the store up.
 	onceRepairs = 4
-	// After a stop, the last point is partial if its cut takes longer than lastCutPatience.
-	lastCutPatience, defaultStopPatience = 5 * time.Second, 20 * time.Second
+	// After a stop, the last point is partial if its cut takes longer than lastCutTimeout.
+	lastCutTimeout, defaultStopTimeout = 5 * time.Second, 20 * time.Second
 )
 
 // writer is a running backup. One goroutine owns it; uploads and upkeep use only Options, keptFrom and the last group of fields.
@@ -46,7 +46,7 @@ type writer struct {
 	clusterWarnings                  []string
 	blind                            error // why the lists of transactions and groups may be incomplete
 	holdOutcome                      backupproto.Outcome
-	holds                            [backupproto.HoldsMost]time.Time // when the last requests for one were answered, oldest first
+	holds                            [backupproto.MaxHolds]time.Time // when the last requests for one were answered, oldest first
 	anyTransactions, newTransactions bool
 
 	// Copying and cutting.
@@ -174,10 +174,10 @@ func (w *writer) run(ctx context.Context) error {
 		w.packer.close()
 		background.Wait()
 	}()
-	w.storing = outlasting(alive, ctx, w.StopPatience, &background)
+	w.storing = outlasting(alive, ctx, w.StopTimeout, &background)
 	cutting := ctx
 	if !w.Once { // a stop during the start gets a last point too
-		cutting = outlasting(alive, ctx, lastCutPatience, &background)
+		cutting = outlasting(alive, ctx, lastCutTimeout, &background)
 	}
 	switch err := w.open(cutting); {
 	case cutting.Err() != nil && !w.Once:
@@ -191,7 +191,7 @@ func (w *writer) run(ctx context.Context) error {
 		due, last := w.now().Add(w.Every), ctx.Err() != nil
 		switch err := w.point(cutting); {
 		case err != nil && w.storing.Err() != nil:
-			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, w.StopPatience)
+			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, w.StopTimeout)
 		case err != nil || last || cutting.Err() != nil:
 			return err
 		}
@@ -225,7 +225,7 @@ func (w *writer) once(ctx context.Context) error {
 		if healed { // the proof may have taken hours
 			busy = w.now()
 		}
-		switch stuck := w.now().Sub(busy) > oncePatience; {
+		switch stuck := w.now().Sub(busy) > onceTimeout; {
 		case w.why == nil && !renewing && len(faults) == 0 && !healed:
 			return nil
 		case ctx.Err() != nil:

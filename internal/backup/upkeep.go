@@ -222,7 +222,7 @@ func (inv *inventory) readRecords(ctx context.Context, p *format.Point) (*format
 	if !slices.ContainsFunc(x.Losses, func(l *format.Loss) bool { return format.StateOf(l.Cause) == format.Unreadable }) {
 		return x, nil
 	}
-	if err := retry.Sleep(ctx, unreadablePatience); err != nil {
+	if err := retry.Sleep(ctx, unreadableTimeout); err != nil {
 		return nil, err
 	}
 	if failures := inv.probe(ctx, inv.packs[max(len(inv.packs)-packProbes, 0):]); len(failures) == packProbes {

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
-// catchUpMost is for how long copying counts as progress while it gives no exact or loose point.
-const catchUpMost = 8 * time.Minute
+// maxCatchUp is for how long copying counts as progress while it gives no exact or loose point.
+const maxCatchUp = 8 * time.Minute
 
 // startGrace is how long a restarted backup may take for its first point before the age of the stored points counts.
 const startGrace = 10 * time.Second
@@ -82,7 +82,7 @@ func (d *Watchdog) wrote(w *writer, p Progress, missed int64) {
 			d.usable = time.Now()
 			d.whole = p
 			d.progress++
-		case d.behind && p.Bytes > d.newest.Bytes && time.Since(d.usable) < d.every+catchUpMost:
+		case d.behind && p.Bytes > d.newest.Bytes && time.Since(d.usable) < d.every+maxCatchUp:
 			d.progress++
 		}
 		d.newest = p

@@ -18,8 +18,8 @@ const Tag = 20000
 // The settings of a broker.
 const PrincipalsKey, HoldMaxKey = "backup.principals", "backup.hold.max.ms"
 
-// A broker grants at most HoldsMost holds within HoldsWindow.
-const HoldsMost, HoldsWindow = 2, 10 * time.Second
+// A broker grants at most MaxHolds holds within HoldsWindow.
+const MaxHolds, HoldsWindow = 2, 10 * time.Second
 
 // Ask is what a ListTransactions request does beside listing.
 type Ask int8

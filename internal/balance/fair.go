@@ -6,11 +6,13 @@ package balance
 
 // vessel is a rack or a broker into which a resource is poured.
 type vessel struct {
-	weight, base float64 // it holds base + weight·level ...
-	least, most  float64 // ... within these bounds
+	weight, base    float64 // it holds base + weight·level ...
+	least, greatest float64 // ... within these bounds
 }
 
-func (v vessel) at(level float64) float64 { return min(max(v.base+v.weight*level, v.least), v.most) }
+func (v vessel) at(level float64) float64 {
+	return min(max(v.base+v.weight*level, v.least), v.greatest)
+}
 
 // pour returns the level at which the vessels hold an amount, or one at which they are all full.
 func pour(amount float64, vessels []vessel) float64 {
@@ -104,12 +106,12 @@ func (m *model) divideResource(r int, racks []rack, once []load, weights []float
 			v.weight += weights[b.at]
 		}
 		v.base = k.kept[r]
-		v.most = min(max(v.most, v.base), v.base+single*float64(len(k.sharing)))
-		room, weight = room+v.most, weight+v.weight
+		v.greatest = min(max(v.greatest, v.base), v.base+single*float64(len(k.sharing)))
+		room, weight = room+v.greatest, weight+v.weight
 	}
 	if room < amount*(1-1e-9) { // brokers that do not share have less than their racks should: the other racks have the rest
 		for i, k := range racks {
-			vessels[i].least, vessels[i].most = vessels[i].most, k.kept[r]+single*float64(len(k.sharing))
+			vessels[i].least, vessels[i].greatest = vessels[i].greatest, k.kept[r]+single*float64(len(k.sharing))
 		}
 	}
 	level := pour(amount, vessels)
@@ -117,7 +119,7 @@ func (m *model) divideResource(r int, racks []rack, once []load, weights []float
 	for i, k := range racks {
 		brokers := make([]vessel, len(k.sharing))
 		for j, b := range k.sharing {
-			brokers[j] = vessel{weight: weights[b.at], most: single}
+			brokers[j] = vessel{weight: weights[b.at], greatest: single}
 		}
 		inRack := pour(vessels[i].at(level)-k.kept[r], brokers)
 		for j, b := range k.sharing {
@@ -138,19 +140,19 @@ func rackBounds(r int, racks []rack, once []load) (vessels []vessel, amount, sin
 	vessels = make([]vessel, len(racks))
 	for factor, q := range once {
 		amount, single = amount+float64(factor)*q[r], single+q[r]
-		most := 1
-		for ; most < factor; most++ {
+		limit := 1
+		for ; limit < factor; limit++ {
 			placed := 0
 			for _, k := range racks {
-				placed += min(most, k.brokers)
+				placed += min(limit, k.brokers)
 			}
 			if placed >= factor {
 				break
 			}
 		}
 		for i, k := range racks {
-			vessels[i].least += float64(min(most-1, k.brokers)) * q[r]
-			vessels[i].most += float64(min(most, k.brokers)) * q[r]
+			vessels[i].least += float64(min(limit-1, k.brokers)) * q[r]
+			vessels[i].greatest += float64(min(limit, k.brokers)) * q[r]
 		}
 	}
 	return vessels, amount, single

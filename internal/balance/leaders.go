@@ -147,7 +147,7 @@ func (m *model) evenLeaders(running bool) bool {
 
 // evenLeader moves the leader that lowers the sum of squares most, from a broker above the mean or to one below it.
 func (m *model) evenLeader(b *broker, mean float64) bool {
-	best, bestPosition, most := int32(-1), 0, 0.0
+	best, bestPosition, greatest := int32(-1), 0, 0.0
 	rounds := (len(b.parts) + sample - 1) / sample
 	for round := 0; round < rounds && best < 0; round++ {
 		for j := (m.turn + round) % rounds; j < len(b.parts); j += rounds {
@@ -160,11 +160,11 @@ func (m *model) evenLeader(b *broker, mean float64) bool {
 			for position, on := range p.places {
 				to := &m.brokers[on.broker]
 				margin := from.served - to.served - q
-				if from != b && to != b || margin <= tolerance/5*mean || q*margin <= most {
+				if from != b && to != b || margin <= tolerance/5*mean || q*margin <= greatest {
 					continue
 				}
-				if score := q * margin * m.keepsTopicEven(i, from, to); score > most && m.mayLead(i, on) {
-					best, bestPosition, most = i, position, score
+				if score := q * margin * m.keepsTopicEven(i, from, to); score > greatest && m.mayLead(i, on) {
+					best, bestPosition, greatest = i, position, score
 				}
 			}
 		}

@@ -309,4 +309,4 @@ func (m *model) largestFirst(parts []int32) []int32 {
 const lookahead = 256
 
 // enough reports whether a step of the decision, which began when there were so many moves, has planned as many as it may.
-func (m *model) enough(began, most int) bool { return !m.whole && len(m.moves)-began >= most }
+func (m *model) enough(began, maxMoves int) bool { return !m.whole && len(m.moves)-began >= maxMoves }

@@ -67,14 +67,14 @@ func spreadOver(rng *rand.Rand, brokers []Broker, n int) (ids []int32) {
 }
 
 // extremes returns the least and the most that a broker which stays has of any resource after a plan, and the most that one leads.
-func extremes(c Cluster, p Proposal) (least, most, led float64) {
+func extremes(c Cluster, p Proposal) (least, greatest, led float64) {
 	least = math.Inf(1)
 	for i, s := range p.Shares {
 		if u := s.After; c.Brokers[i].State != Drain {
-			least, most, led = min(least, u.Replicas, u.Bytes, u.Written), max(most, u.Replicas, u.Bytes, u.Written), max(led, u.Led)
+			least, greatest, led = min(least, u.Replicas, u.Bytes, u.Written), max(greatest, u.Replicas, u.Bytes, u.Written), max(led, u.Led)
 		}
 	}
-	return least, most, led
+	return least, greatest, led
 }
 
 func TestPlansEndEvenWithFewBytes(t *testing.T) {
@@ -93,11 +93,11 @@ func TestPlansEndEvenWithFewBytes(t *testing.T) {
 				c.Mode = mode
 				began := time.Now()
 				p := Plan(c)
-				least, most, led := extremes(c, p)
+				least, greatest, led := extremes(c, p)
 				ratio := float64(p.Work.Bytes) / float64(p.Least)
-				t.Logf("%s, %s: %.2f to %.2f, led %.2f; %d replicas, %.2f times the least bytes, %v a move", l, mode, least, most, led,
+				t.Logf("%s, %s: %.2f to %.2f, led %.2f; %d replicas, %.2f times the least bytes, %v a move", l, mode, least, greatest, led,
 					p.Work.Replicas, ratio, time.Since(began)/time.Duration(len(p.Moves)))
-				if ratio > 1.3 || led > 1.0501 || mode == Even && (least < 0.9499 || most > 1.0501) {
+				if ratio > 1.3 || led > 1.0501 || mode == Even && (least < 0.9499 || greatest > 1.0501) {
 					t.Errorf("%s, %s: that is too uneven, or too many bytes", l, mode)
 				}
 				for _, s := range p.Shares[l.old:] {
@@ -119,9 +119,9 @@ func TestADrainMovesNothingButTheBrokersOwnReplicas(t *testing.T) {
 	c.Mode, c.Brokers[0].State = Off, Drain
 	_, before, _ := extremes(c, Plan(l.cluster(1)))
 	p := Plan(c)
-	_, most, _ := extremes(c, p)
-	t.Logf("%s: the fullest had %.2f and has %.2f; %.2f times the least bytes", l, before, most, float64(p.Work.Bytes)/float64(p.Least))
-	if p.Shares[0].After.Replicas != 0 || most > before || math.Abs(float64(p.Work.Bytes)/float64(p.Least)-1) > 1e-6 {
+	_, limit, _ := extremes(c, p)
+	t.Logf("%s: the fullest had %.2f and has %.2f; %.2f times the least bytes", l, before, limit, float64(p.Work.Bytes)/float64(p.Least))
+	if p.Shares[0].After.Replicas != 0 || limit > before || math.Abs(float64(p.Work.Bytes)/float64(p.Least)-1) > 1e-6 {
 		t.Errorf("the broker keeps %+v, or the others are less even than before", p.Shares[0].After)
 	}
 }

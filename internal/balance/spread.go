@@ -18,9 +18,9 @@ const leastGain = 0.05
 
 // A search looks at a sample of the replicas of a few partners, and at more of them only while it finds no move.
 const (
-	sample   = 256
-	partners = 4 // in the broker's rack, and as many in other racks
-	patience = 4 // replicas of a source that cannot move now; the next decision looks at others
+	sample             = 256
+	partners           = 4 // in the broker's rack, and as many in other racks
+	maxBlockedReplicas = 4 // replicas of a source that cannot move now; the next decision looks at others
 )
 
 // series evens out brokers. Filling moves replicas only to and from the brokers that are new; Uneven moves them between all.
@@ -179,7 +179,7 @@ func (s *series) scan(n need, pair choice, first, stride int, best *choice) {
 	from, to, obstacles := pair.from, pair.to, 0
 	count := (len(from.parts) - first + stride - 1) / stride
 	for k := range count {
-		i := from.parts[first+(k+s.turn*patience)%count*stride]
+		i := from.parts[first+(k+s.turn*maxBlockedReplicas)%count*stride]
 		p := &s.parts[i]
 		gained := gain(&p.q, from, to)
 		if gained < leastGain*p.cost || gained <= best.score*p.cost || !s.helps(n, p, to) {
@@ -195,7 +195,7 @@ func (s *series) scan(n need, pair choice, first, stride int, best *choice) {
 		}
 		if why := s.obstacle(i, from, to); why.Reason != 0 {
 			n.blocked = why
-			if obstacles++; obstacles == patience && !s.whole {
+			if obstacles++; obstacles == maxBlockedReplicas && !s.whole {
 				return
 			}
 			continue
@@ -314,10 +314,10 @@ func (s *series) repairRacks() (more bool) {
 
 // crowded returns the position of the replica on the fullest broker among those that share a rack, or -1.
 func (m *model) crowded(p *partition) int {
-	position, most := -1, 0.0
+	position, greatest := -1, 0.0
 	for i, on := range p.places {
-		if b := &m.brokers[on.broker]; b.takes() && m.inRack(p.places, b.rack) > 1 && burden(&p.q, b) > most {
-			position, most = i, burden(&p.q, b)
+		if b := &m.brokers[on.broker]; b.takes() && m.inRack(p.places, b.rack) > 1 && burden(&p.q, b) > greatest {
+			position, greatest = i, burden(&p.q, b)
 		}
 	}
 	return position

@@ -189,8 +189,8 @@ func (f fetched) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.BrokerE2E) {
 
 // The pause before another try doubles up to a bound, and the bound holds where it is less than the first pause.
 func TestBackoff(t *testing.T) {
-	for _, c := range []struct{ first, most, want string }{{"", "", "100ms 200ms 400ms 800ms 1s 1s"}, {"5", "", "5ms 10ms 20ms 40ms 80ms 160ms"}, {"5000", "700", "700ms 700ms 700ms 700ms 700ms 700ms"}} {
-		p := client.Properties{"retry.backoff.ms": c.first, "retry.backoff.max.ms": c.most}
+	for _, c := range []struct{ first, limit, want string }{{"", "", "100ms 200ms 400ms 800ms 1s 1s"}, {"5", "", "5ms 10ms 20ms 40ms 80ms 160ms"}, {"5000", "700", "700ms 700ms 700ms 700ms 700ms 700ms"}} {
+		p := client.Properties{"retry.backoff.ms": c.first, "retry.backoff.max.ms": c.limit}
 		maps.DeleteFunc(p, func(_, value string) bool { return value == "" })
 		pause := translate(t, p, "").OptValue(kgo.RetryBackoffFn).(func(int) time.Duration)
 		var got []string

@@ -22,14 +22,14 @@ func (p Properties) Consumer() ([]kgo.Opt, error) {
 	}
 	v := values{Properties: p}
 	// A response is larger than fetch.max.bytes when its first batch is, and kgo takes at most 1 GiB.
-	most := min(v.number("fetch.max.bytes", 0, math.MaxInt32, 50<<20), 1<<29)
+	limit := min(v.number("fetch.max.bytes", 0, math.MaxInt32, 50<<20), 1<<29)
 	options := []kgo.Opt{
 		kgo.ConsumeResetOffset(reset),
 		// Kafka's default: after this time a partition that has a new leader is asked for there.
 		kgo.FetchMaxWait(max(v.duration("fetch.max.wait.ms", 500*time.Millisecond), 10*time.Millisecond)),
 		kgo.FetchMinBytes(int32(max(v.number("fetch.min.bytes", 0, math.MaxInt32, 1), 1))),
-		kgo.FetchMaxBytes(int32(max(most, 1))),
-		kgo.BrokerMaxReadBytes(int32(max(2*most, 100<<20))),
+		kgo.FetchMaxBytes(int32(max(limit, 1))),
+		kgo.BrokerMaxReadBytes(int32(max(2*limit, 100<<20))),
 		kgo.FetchMaxPartitionBytes(int32(max(v.number("max.partition.fetch.bytes", 0, math.MaxInt32, 1<<20), 1))),
 	}
 	if v.word("isolation.level", "read_uncommitted", "read_committed") == "read_committed" {
@@ -123,8 +123,8 @@ func (p Properties) MaxPollRecords() (int, error) {
 func (p Properties) ShareGroup(id string) ([]kgo.Opt, error) {
 	v := values{Properties: p}
 	options := []kgo.Opt{kgo.ShareGroup(id)}
-	if most := v.number("max.poll.records", 1, math.MaxInt32, 0); most > 0 {
-		options = append(options, kgo.ShareMaxRecords(int32(most)))
+	if limit := v.number("max.poll.records", 1, math.MaxInt32, 0); limit > 0 {
+		options = append(options, kgo.ShareMaxRecords(int32(limit)))
 	}
 	if v.word("share.acquire.mode", "batch_optimized", "record_limit") == "record_limit" {
 		options = append(options, kgo.ShareMaxRecordsStrict())

@@ -19,8 +19,8 @@ func TestTheBoundOfABatchIsAProperty(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if most := unpack.LimitOf(c); most != 1_000_000 {
-		t.Errorf("a batch may have %d bytes", most)
+	if limit := unpack.LimitOf(c); limit != 1_000_000 {
+		t.Errorf("a batch may have %d bytes", limit)
 	}
 	for _, value := range []string{"0", "much", "2147483648"} {
 		if _, err := (Properties{"fetch.batch.unpacked.max.bytes": value}).Options(); err == nil || !strings.Contains(err.Error(), value) {

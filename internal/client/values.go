@@ -34,7 +34,7 @@ func (v *values) duration(key string, otherwise time.Duration) time.Duration {
 	return min(d, forever)
 }
 
-func (v *values) number(key string, least, most, otherwise int64) int64 {
+func (v *values) number(key string, least, greatest, otherwise int64) int64 {
 	text, given := v.Properties[key]
 	if !given {
 		return otherwise
@@ -43,8 +43,8 @@ func (v *values) number(key string, least, most, otherwise int64) int64 {
 	switch {
 	case err != nil:
 		v.fail(fmt.Errorf("%s is %q; it is a whole number", key, text))
-	case n < least || n > most:
-		v.fail(fmt.Errorf("%s is %d; it is from %d to %d", key, n, least, most))
+	case n < least || n > greatest:
+		v.fail(fmt.Errorf("%s is %d; it is from %d to %d", key, n, least, greatest))
 	}
 	return n
 }

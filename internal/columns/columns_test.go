@@ -83,7 +83,7 @@ func TestRefusals(t *testing.T) {
 			Value: connect.DecimalValue(big.NewInt(-100))},
 		`"soon" is no time`: {Schema: connect.StringSchema.Named(InstantText), Value: connect.StringValue("soon")},
 		"values and nulls":  {Schema: connect.ArrayOf(wide(1000).Schema.Optional()), Value: connect.ArrayValue(make([]connect.Value, 5000)...)},
-		"10000 columns":     wide(columnsMost + 1),
+		"10000 columns":     wide(maxColumns + 1),
 		"200 levels":        {Schema: deep},
 	} {
 		l, err := NewLayout(d.Schema, "value")

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	columnsMost = 10_000
-	levelMost   = 200     // a level has one byte
-	cellsMost   = 1 << 22 // of one value: each null in an array of structs has a cell in all their columns
+	maxColumns = 10_000
+	maxLevel   = 200     // a level has one byte
+	maxCells   = 1 << 22 // of one value: each null in an array of structs has a cell in all their columns
 
 	// cellBytes is the memory for a cell while its row group is written, beside its bytes in the entry.
 	cellBytes = 40
@@ -70,8 +70,8 @@ func NewLayout(s *connect.Schema, name string) (*Layout, error) {
 
 // add gives a node its columns. The node comes with the levels of its parent.
 func (l *Layout) add(n *node) error {
-	if len(l.leaves) >= columnsMost || n.defined > levelMost {
-		return fmt.Errorf("the schema has more than %d columns, or more than %d levels", columnsMost, levelMost)
+	if len(l.leaves) >= maxColumns || n.defined > maxLevel {
+		return fmt.Errorf("the schema has more than %d columns, or more than %d levels", maxColumns, maxLevel)
 	}
 	if n.schema.IsOptional() {
 		n.defined++
@@ -134,8 +134,8 @@ func cost(cells, size int) int { return cells*cellBytes + size*entryCopies }
 
 // levels begins a cell in each column of a node.
 func (e *entry) levels(n *node, repeated, defined byte) error {
-	if e.cells += n.to - n.from; e.cells > cellsMost {
-		return fmt.Errorf("the record has more than %d values and nulls", cellsMost)
+	if e.cells += n.to - n.from; e.cells > maxCells {
+		return fmt.Errorf("the record has more than %d values and nulls", maxCells)
 	}
 	if need := cost(e.cells, len(e.data)-e.start); need > e.reserved && e.reserve != nil {
 		e.reserved = need + costStep

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-// DigitsMost is the highest precision of a decimal that readers of Parquet accept.
-const DigitsMost = 38
+// MaxDigits is the highest precision of a decimal that readers of Parquet accept.
+const MaxDigits = 38
 
 // The names of schemas for microseconds since 1970 without a zone, and for an instant as text in ISO 8601.
 const (
@@ -138,12 +138,12 @@ func text(of func(connect.Value) string) scalar {
 	}, "string"}
 }
 
-// infinite and its negative are the infinite timestamps of DuckDB. Debezium's numbers for them vary, but lie beyond finiteMost.
-const infinite, finiteMost = math.MaxInt64, 9_223_372_036_000_000_000
+// infinite and its negative are the infinite timestamps of DuckDB. Debezium's numbers for them vary, but lie beyond maxFinite.
+const infinite, maxFinite = math.MaxInt64, 9_223_372_036_000_000_000
 
 func appendMicros(dst []byte, v connect.Value) ([]byte, error) {
-	if n := v.Int(); n > finiteMost || n < -finiteMost {
-		v = connect.Int64Value(n / finiteMost * infinite)
+	if n := v.Int(); n > maxFinite || n < -maxFinite {
+		v = connect.Int64Value(n / maxFinite * infinite)
 	}
 	return appendInt64(dst, v)
 }
@@ -154,8 +154,8 @@ const farthestMillis = 9_223_372_022_400_000
 
 // appendMillis stores an infinite timestamp as the farthest finite one.
 func appendMillis(dst []byte, v connect.Value) ([]byte, error) {
-	if n := v.Int(); n > finiteMost || n < -finiteMost {
-		v = connect.Int64Value(n / finiteMost * farthestMillis)
+	if n := v.Int(); n > maxFinite || n < -maxFinite {
+		v = connect.Int64Value(n / maxFinite * farthestMillis)
 	}
 	return appendInt64(dst, v)
 }
@@ -183,10 +183,10 @@ func microsOf(s string) (int64, bool) {
 	}
 	digits, rest, _ := strings.Cut(s[1:], "-")
 	year, noYear := strconv.Atoi(s[:1] + digits)
-	const cycle, yearsMost = 400, 290_000 // the calendar repeats after a cycle
+	const cycle, maxYears = 400, 290_000 // the calendar repeats after a cycle
 	near := 2000 + year%cycle
 	at, noTime := time.Parse(time.RFC3339Nano, strconv.Itoa(near)+"-"+rest)
-	return at.UTC().AddDate(year-near, 0, 0).UnixMicro(), noYear == nil && noTime == nil && -yearsMost < year && year < yearsMost
+	return at.UTC().AddDate(year-near, 0, 0).UnixMicro(), noYear == nil && noTime == nil && -maxYears < year && year < maxYears
 }
 
 func variableDecimal(v connect.Value) string {
@@ -201,9 +201,9 @@ func decimal(s *connect.Schema) scalar {
 	scale := s.Scale()
 	precision, _ := strconv.Atoi(s.Param("connect.decimal.precision"))
 	if precision <= 0 || precision == unknown {
-		precision = DigitsMost
+		precision = MaxDigits
 	}
-	if precision = max(precision, scale); precision > DigitsMost || scale < 0 {
+	if precision = max(precision, scale); precision > MaxDigits || scale < 0 {
 		return text(func(v connect.Value) string { return connect.DecimalText(v.Unscaled(), scale) })
 	}
 	limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(precision)), nil)

@@ -34,15 +34,15 @@ func draft(code Code, subject, text string) Finding {
 
 // finished returns the finding as it is shown. Its sentence may have a user's name for a group, which must not begin a line of its own.
 func (f Finding) finished() Finding {
-	f.Text = oneLine(f.Text, shownMost)
+	f.Text = oneLine(f.Text, maxShown)
 	if f.Remedy == "" {
 		f.Remedy = f.Code.Kind().RemedyFor(f.Subject)
 	}
 	return f
 }
 
-// shownMost is the length of the longest sentence, in bytes.
-const shownMost = 4 * textMost
+// maxShown is the length of the longest sentence, in bytes.
+const maxShown = 4 * maxText
 
 // Subject joins nouns and their names: Subject("topic", "orders", "partition", "3") is "topic/orders/partition/3".
 func Subject(nounsAndNames ...string) string {

@@ -84,11 +84,11 @@ func (m *Mute) check() error {
 		return errors.New("only findings about groups can be muted permanently")
 	case m.For <= 0 || m.For > MuteLongest && m.For != MuteForever:
 		return errors.New("a mute lasts for more than 0 s, and at most 30 days")
-	case m.Count < 0 || len(m.Known) > MaxSubjects || len(strings.Join(m.Known, "")) > 4*subjectMost:
-		return fmt.Errorf("a mute names at most %d subjects, with %d bytes in all", MaxSubjects, 4*subjectMost)
+	case m.Count < 0 || len(m.Known) > MaxSubjects || len(strings.Join(m.Known, "")) > 4*maxSubject:
+		return fmt.Errorf("a mute names at most %d subjects, with %d bytes in all", MaxSubjects, 4*maxSubject)
 	}
 	m.Severity = max(m.Severity, m.Code.Kind().Severity)
-	if err := checkText("the subject", m.Subject, subjectMost); err != nil {
+	if err := checkText("the subject", m.Subject, maxSubject); err != nil {
 		return err
 	}
 	if m.Subject != "" && strings.Count(m.Subject, "/")%2 == 0 {

@@ -21,15 +21,15 @@ const QuestionTag, SubmissionTag = 20001, 20002
 const (
 	// ReportEvery is how often a service reports. After ReportSilence without a report, its process counts as gone.
 	ReportEvery, ReportSilence = 10 * time.Second, 45 * time.Second
-	// ReportMost is the size of the largest submission.
-	ReportMost = 64 << 10
+	// MaxReport is the size of the largest submission.
+	MaxReport = 64 << 10
 
-	answerMost   = 16 << 20
-	findingsMost = 256  // in a report
-	nameMost     = 512  // bytes of a service, a process, a topic or a version
-	subjectMost  = 2048 // bytes; an escaped name takes up to three times its length
-	textMost     = 1000 // bytes
-	countMost    = 1 << 30
+	maxAnswer   = 16 << 20
+	maxFindings = 256  // in a report
+	maxName     = 512  // bytes of a service, a process, a topic or a version
+	maxSubject  = 2048 // bytes; an escaped name takes up to three times its length
+	maxText     = 1000 // bytes
+	maxCount    = 1 << 30
 )
 
 // Question asks a node for its findings.
@@ -95,7 +95,7 @@ func (a Answer) Bytes() []byte { return encode(a) }
 // ParseAnswer decodes what Bytes returned.
 func ParseAnswer(b []byte) (Answer, error) {
 	var a Answer
-	if err := decode(b, answerMost, &a); err != nil {
+	if err := decode(b, maxAnswer, &a); err != nil {
 		return Answer{}, fmt.Errorf("the findings of the node are malformed: %w", err)
 	}
 	return a, nil
@@ -177,15 +177,15 @@ func (s Submission) Bytes() []byte {
 	report.Checks = report.Checks.bounded()
 	report.Findings = slices.Clone(report.Findings)
 	Sort(report.Findings)
-	report.Findings = report.Findings[:min(len(report.Findings), findingsMost)]
+	report.Findings = report.Findings[:min(len(report.Findings), maxFindings)]
 	for i := range report.Findings {
 		f := &report.Findings[i]
-		f.Text = oneLine(f.Text, textMost)
+		f.Text = oneLine(f.Text, maxText)
 		f.Remedy = "" // the node has its own
 	}
 	for {
 		b := encode(s)
-		if len(b) <= ReportMost || len(report.Findings) == 0 {
+		if len(b) <= MaxReport || len(report.Findings) == 0 {
 			return b
 		}
 		report.Findings = report.Findings[:len(report.Findings)*7/8]
@@ -201,7 +201,7 @@ func (s Submission) Field() []byte {
 // ParseSubmission decodes and checks what Bytes returned. The findings of a report are safe to show afterwards.
 func ParseSubmission(b []byte) (Submission, error) {
 	var s Submission
-	if err := decode(b, ReportMost, &s); err != nil {
+	if err := decode(b, MaxReport, &s); err != nil {
 		return Submission{}, fmt.Errorf("the submission is malformed: %w", err)
 	}
 	if err := s.check(); err != nil {
@@ -219,14 +219,14 @@ func (s Submission) check() error {
 		results = append(results, s.Mute.check())
 	}
 	if s.Unmute != nil {
-		results = append(results, checkText("the subject", s.Unmute.Subject, subjectMost))
+		results = append(results, checkText("the subject", s.Unmute.Subject, maxSubject))
 	}
 	if s.Forget != "" {
-		results = append(results, checkText("the name of the service", s.Forget, nameMost))
+		results = append(results, checkText("the name of the service", s.Forget, maxName))
 	}
 	if s.Notice != nil {
-		s.Notice.ConnectionLimit = oneLine(s.Notice.ConnectionLimit, textMost)
-		results = append(results, checkText("the version", s.Notice.Version, nameMost))
+		s.Notice.ConnectionLimit = oneLine(s.Notice.ConnectionLimit, maxText)
+		results = append(results, checkText("the version", s.Notice.Version, maxName))
 	}
 	if len(results) != 1 {
 		return errors.New("a submission has exactly one of report, mute, unmute and forget")
@@ -236,9 +236,9 @@ func (s Submission) check() error {
 
 func (r *ServiceReport) check() error {
 	err := errors.Join(
-		checkText("the name of the service", r.Service, nameMost),
-		checkText("the name of the process", r.Process, nameMost),
-		checkText("the topic", r.Topic, nameMost),
+		checkText("the name of the service", r.Service, maxName),
+		checkText("the name of the process", r.Process, maxName),
+		checkText("the topic", r.Topic, maxName),
 	)
 	kind, name, _ := strings.Cut(r.Service, "/")
 	switch {
@@ -248,8 +248,8 @@ func (r *ServiceReport) check() error {
 		return fmt.Errorf("the name of a service is KIND/NAME with one of the kinds %s, not %q", strings.Join(serviceKinds, ", "), r.Service)
 	case r.Phase != Running && r.Phase != Stopping && r.Phase != OneOff:
 		return errors.New("the phase of a report is running, stopping or one-off")
-	case len(r.Findings) > findingsMost:
-		return fmt.Errorf("a report has at most %d findings", findingsMost)
+	case len(r.Findings) > maxFindings:
+		return fmt.Errorf("a report has at most %d findings", maxFindings)
 	case len(r.Checks) > maxChecks:
 		return fmt.Errorf("a report has at most %d checks", maxChecks)
 	}
@@ -262,15 +262,15 @@ func (r *ServiceReport) check() error {
 
 // accept returns a finding of the service as the cluster shows it. Operators paste remedies, so those come from this process's catalogue.
 func (r *ServiceReport) accept(sent Finding) Finding {
-	f := New(sent.Code, oneLine(sent.Subject, subjectMost), oneLine(sent.Text, textMost))
+	f := New(sent.Code, oneLine(sent.Subject, maxSubject), oneLine(sent.Text, maxText))
 	if !r.owns(sent.Code) {
 		text := fmt.Sprintf("%s reports %s, which this node does not know of a service: %s", r.Service, oneLine(string(sent.Code), 64), f.Text)
-		f = New(CheckUnknown, Subject("service", r.Service), oneLine(text, textMost))
+		f = New(CheckUnknown, Subject("service", r.Service), oneLine(text, maxText))
 	}
 	if sent.Severity == Note {
 		f.Severity = Note
 	}
-	f.Count = min(max(sent.Count, 1), countMost)
+	f.Count = min(max(sent.Count, 1), maxCount)
 	if year := sent.Since.Year(); year > 1970 && year < 9999 { // JSON has no other years in some zones
 		f.Since = sent.Since.UTC()
 	}
@@ -290,28 +290,28 @@ func (r *ServiceReport) owns(code Code) bool {
 	return false
 }
 
-func checkText(what, text string, most int) error {
-	if text != oneLine(text, most) {
-		return fmt.Errorf("%s has control characters, or more than %d bytes", what, most)
+func checkText(what, text string, limit int) error {
+	if text != oneLine(text, limit) {
+		return fmt.Errorf("%s has control characters, or more than %d bytes", what, limit)
 	}
 	return nil
 }
 
 // oneLine replaces control characters by spaces, and cuts the text to at most so many bytes.
-func oneLine(text string, most int) string {
+func oneLine(text string, limit int) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
 		return r
 	}, text)
-	if len(text) <= most {
+	if len(text) <= limit {
 		return text
 	}
-	for !utf8.RuneStart(text[most]) {
-		most--
+	for !utf8.RuneStart(text[limit]) {
+		limit--
 	}
-	return text[:most]
+	return text[:limit]
 }
 
 func encode[T Answer | Submission](v T) []byte {
@@ -319,9 +319,9 @@ func encode[T Answer | Submission](v T) []byte {
 	return b
 }
 
-func decode[T Answer | Submission](b []byte, most int, into *T) error {
-	if len(b) > most {
-		return fmt.Errorf("%d bytes are more than the limit of %d", len(b), most)
+func decode[T Answer | Submission](b []byte, limit int, into *T) error {
+	if len(b) > limit {
+		return fmt.Errorf("%d bytes are more than the limit of %d", len(b), limit)
 	}
 	return json.Unmarshal(b, into)
 }

@@ -47,7 +47,7 @@ func TestSubmissionsThatAreRefused(t *testing.T) {
 		`{}`:                         "exactly one",
 		`{"forget":"a","notice":{}}`: "exactly one",
 		`[`:                          "malformed",
-		`{"forget":"` + strings.Repeat("a", ReportMost) + `"}`:             "limit",
+		`{"forget":"` + strings.Repeat("a", MaxReport) + `"}`:              "limit",
 		`{"report":{"service":"toaster/a","phase":"running"}}`:             "KIND/NAME",
 		`{"report":{"service":"backup/","phase":"running"}}`:               "KIND/NAME",
 		`{"report":{"service":"backup/a\u001b","phase":"running"}}`:        "control characters",

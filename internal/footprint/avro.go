@@ -56,7 +56,7 @@ func (t *Avro) add(n *avro.SchemaNode, space string) {
 		n.Type = space + "." + n.Type
 	}
 	t.decimal = t.decimal || strings.HasSuffix(n.LogicalType, "decimal")
-	t.bigDecimal, t.scale = t.bigDecimal || n.LogicalType == "big-decimal", max(t.scale, min(n.Scale, scaleMost))
+	t.bigDecimal, t.scale = t.bigDecimal || n.LogicalType == "big-decimal", max(t.scale, min(n.Scale, maxScale))
 	for i := range n.Fields {
 		t.add(&n.Fields[i].Type, space)
 	}
@@ -167,8 +167,8 @@ func (t *Avro) Reserve(a *work.Account, payload []byte) bool {
 // reserve charges the value with which b begins: a null or an empty record has no bytes at all.
 // It returns the rest of b. After invalid bytes, which it leaves to Decode, or with an exhausted account, ok is false.
 func (t *Avro) reserve(a *work.Account, n *avro.SchemaNode, b []byte, depth int) (rest []byte, ok bool) {
-	const depthMost = 10_000 // far beyond that of Decode
-	if depth > depthMost || !a.Take(valueBytes) {
+	const maxDepth = 10_000 // far beyond that of Decode
+	if depth > maxDepth || !a.Take(valueBytes) {
 		return nil, false
 	}
 	skip := func(count int64) ([]byte, bool) {

@@ -11,7 +11,7 @@ import (
 // Package avro makes a fraction of each decimal, with ten to the power of its scale. So a few bytes can take tens of kilobytes.
 // Each digit of that power is charged as one byte.
 const (
-	scaleMost  = 1 << 16 // package avro computes no larger power
+	maxScale   = 1 << 16 // package avro computes no larger power
 	scaleUsual = 100     // up to which the charge for a value covers the power
 )
 
@@ -20,7 +20,7 @@ func digitsOf(n *avro.SchemaNode, content []byte) int {
 	if n.LogicalType == "big-decimal" {
 		return bigScale(content)
 	}
-	return min(max(n.Scale, 0), scaleMost)
+	return min(max(n.Scale, 0), maxScale)
 }
 
 // bigScale returns the size of the scale that follows the unscaled value in a big-decimal; 0 for other bytes.
@@ -31,7 +31,7 @@ func bigScale(content []byte) int {
 	}
 	rest := content[size+int(length):]
 	scale, size := binary.Varint(rest)
-	if size != len(rest) || scale < -scaleMost || scale > scaleMost {
+	if size != len(rest) || scale < -maxScale || scale > maxScale {
 		return 0
 	}
 	return int(max(scale, -scale))
@@ -56,7 +56,7 @@ func (t *Avro) digitsIn(text []byte, values int) (digits int) {
 				if c < '0' || c > '9' {
 					break
 				}
-				exponent = min(10*exponent+int(c-'0'), scaleMost)
+				exponent = min(10*exponent+int(c-'0'), maxScale)
 			}
 			digits += max(0, exponent-scaleUsual)
 		}

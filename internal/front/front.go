@@ -134,8 +134,8 @@ func (s *Server) Wait(done <-chan struct{}) error {
 }
 
 // Close stops listening and gives answers under way some time to end: 0 is 5 seconds.
-func (s *Server) Close(patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(patience, closeTimeout))
+func (s *Server) Close(timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(timeout, closeTimeout))
 	defer cancel()
 	if s.http.Shutdown(ctx) != nil {
 		return s.http.Close()

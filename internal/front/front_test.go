@@ -337,7 +337,7 @@ func TestFailedLoginsAreSlow(t *testing.T) {
 		}
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
-		for range waitingMost {
+		for range maxWaiting {
 			waiting.Go(func() { login("coffee") })
 		}
 		synctest.Wait()

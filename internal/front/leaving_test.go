@@ -21,7 +21,7 @@ func TestAClientThatLeavesGetsNoMoreGuesses(t *testing.T) {
 			for range 100 {
 				l.Guard(Config{}, nil).ServeHTTP(httptest.NewRecorder(), r)
 			}
-			if checked != round*waitingMost {
+			if checked != round*maxWaiting {
 				t.Fatalf("%d passwords were checked in %d rounds", checked, round)
 			}
 			time.Sleep(2 * lastPause)
@@ -47,7 +47,7 @@ func TestASlowCheckGivesNoMoreGuesses(t *testing.T) {
 		for range guesses {
 			count[<-codes]++
 		}
-		if count[http.StatusUnauthorized] != waitingMost {
+		if count[http.StatusUnauthorized] != maxWaiting {
 			t.Errorf("the answers: %v", count)
 		}
 	})

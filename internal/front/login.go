@@ -164,13 +164,13 @@ func pathMatches(spec, path string) bool {
 
 const (
 	firstPause, lastPause = 50 * time.Millisecond, 3 * time.Second
-	// waitingMost is how many failed logins of one name and address wait for their answers. While there are so many, no password of that
+	// maxWaiting is how many failed logins of one name and address wait for their answers. While there are so many, no password of that
 	// name is checked. Other users at the address, such as that of a proxy, still get in.
-	waitingMost = 8
+	maxWaiting = 8
 	// failuresLast is how long an address is known for its failures.
 	failuresLast = 10 * time.Minute
-	// addressesMost is how many addresses are known.
-	addressesMost = 4096
+	// maxAddresses is how many addresses are known.
+	maxAddresses = 4096
 )
 
 // failures are the failed logins of each address. Every further one is answered later than the one before.
@@ -194,7 +194,7 @@ type attempt struct {
 func (f *failures) admits(by attempt) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.waiting[by] < waitingMost
+	return f.waiting[by] < maxWaiting
 }
 
 func (f *failures) add(by attempt) (total int, pause time.Duration) {
@@ -204,9 +204,9 @@ func (f *failures) add(by attempt) (total int, pause time.Duration) {
 	if f.of == nil {
 		f.of, f.waiting = map[string]*failed{}, map[attempt]int{}
 	}
-	if len(f.of) >= addressesMost {
+	if len(f.of) >= maxAddresses {
 		for other, one := range f.of {
-			if now.Sub(one.last) > failuresLast || len(f.of) >= addressesMost {
+			if now.Sub(one.last) > failuresLast || len(f.of) >= maxAddresses {
 				delete(f.of, other)
 			}
 		}

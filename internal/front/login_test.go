@@ -86,7 +86,7 @@ func TestWrongPasswordsOfOneUserDoNotLockOutAnother(t *testing.T) {
 			return w.Code
 		}
 		var stale sync.WaitGroup
-		for range waitingMost {
+		for range maxWaiting {
 			stale.Go(func() { status("bob", "old") })
 		}
 		synctest.Wait()

@@ -15,8 +15,10 @@ import (
 // Memory is what the bodies and answers of HTTP servers may take together.
 type Memory struct{ *work.Pool }
 
-// NewMemory returns a limit of most bytes. It also charges each request to from, unless from is nil.
-func NewMemory(most int64, from work.Budget) *Memory { return &Memory{work.NewPool(most, from)} }
+// NewMemory returns a limit of maxBytes bytes. It also charges each request to from, unless from is nil.
+func NewMemory(maxBytes int64, from work.Budget) *Memory {
+	return &Memory{work.NewPool(maxBytes, from)}
+}
 
 // ErrMemory is the error of a body for which there is no memory now.
 var ErrMemory = errors.New("no memory is left for requests; try again soon")

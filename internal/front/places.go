@@ -23,7 +23,7 @@ const (
 
 // places are the connections that a server may have, so that none of its clients takes the file descriptors of others in this process.
 type places struct {
-	most int
+	limit int
 
 	mu      sync.Mutex
 	all     map[*place]bool
@@ -44,7 +44,7 @@ type place struct {
 	queued   bool // it stands, and its request is no probe
 }
 
-func newPlaces(most int) *places { return &places{most: most, all: map[*place]bool{}} }
+func newPlaces(limit int) *places { return &places{limit: limit, all: map[*place]bool{}} }
 
 // entrance is a listener whose connections take places.
 type entrance struct {
@@ -87,13 +87,13 @@ func (p *places) add(c net.Conn) *place {
 // admit adds a connection if it can, and returns the one that leaves for it: the longest idle one, or else a standing one that is no probe.
 // The caller has the lock.
 func (p *places) admit(one *place) (leaves *place, ok bool) {
-	if len(p.all) >= p.most {
+	if len(p.all) >= p.limit {
 		leaves = p.oldest(func(o *place) bool {
 			return o.state == http.StateIdle || o.state != http.StateActive && time.Since(o.since) > firstRequest
 		})
 		one.standing = leaves == nil || leaves.standing
 	}
-	if leaves == nil && len(p.all) >= p.most+standing {
+	if leaves == nil && len(p.all) >= p.limit+standing {
 		if leaves = p.oldest(func(o *place) bool { return o.standing && o.queued }); leaves == nil {
 			leaves = p.oldest(func(o *place) bool { return o.standing && p.ticks-o.tick >= probeTicks })
 		}
@@ -162,11 +162,11 @@ func (o *place) sit(ctx context.Context) bool {
 	for {
 		o.of.mu.Lock()
 		var leaves *place
-		if o.standing && len(o.of.all) > o.of.most {
+		if o.standing && len(o.of.all) > o.of.limit {
 			leaves = o.of.idle()
 			delete(o.of.all, leaves)
 		}
-		if leaves != nil || len(o.of.all) <= o.of.most {
+		if leaves != nil || len(o.of.all) <= o.of.limit {
 			o.standing = false
 		}
 		standing := o.standing

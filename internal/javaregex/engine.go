@@ -16,8 +16,8 @@ const matchTimeMax = time.Second
 // engine runs one compiled expression.
 type engine interface {
 	match(s string) (bool, error)
-	// find returns up to most matches (all for -1), each as the byte offsets of its groups; nil for none or an error.
-	find(s string, most int) ([][]int, error)
+	// find returns up to maxMatches matches (all for -1), each as the byte offsets of its groups; nil for none or an error.
+	find(s string, maxMatches int) ([][]int, error)
 	groups() int
 	group(name string) int // -1 for an unknown name
 }
@@ -33,8 +33,8 @@ func (l linear) match(s string) (bool, error) { return l.MatchString(s), nil }
 func (l linear) groups() int                  { return l.NumSubexp() }
 func (l linear) group(name string) int        { return l.SubexpIndex(name) }
 
-func (l linear) find(s string, most int) ([][]int, error) {
-	return l.FindAllStringSubmatchIndex(s, most), nil
+func (l linear) find(s string, maxMatches int) ([][]int, error) {
+	return l.FindAllStringSubmatchIndex(s, maxMatches), nil
 }
 
 type backtracking struct{ *regexp2.Regexp }
@@ -59,7 +59,7 @@ func (b backtracking) group(name string) int {
 	return -1
 }
 
-func (b backtracking) find(s string, most int) (all [][]int, err error) {
+func (b backtracking) find(s string, maxMatches int) (all [][]int, err error) {
 	began := time.Now()
 	m, err := b.FindStringMatch(s)
 	for ; m != nil; m, err = b.FindNextMatch(m) {
@@ -72,7 +72,7 @@ func (b backtracking) find(s string, most int) (all [][]int, err error) {
 			from, length := g.ByteRange()
 			at = append(at, from, from+length)
 		}
-		if all = append(all, at); len(all) == most {
+		if all = append(all, at); len(all) == maxMatches {
 			break
 		}
 		if time.Since(began) > matchTimeMax { // the engine bounds each match, not their sum

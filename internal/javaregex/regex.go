@@ -20,13 +20,13 @@ type Expression struct {
 	find, whole engine
 }
 
-// textMost is the longest expression. Either engine takes hundreds of bytes for each of its characters.
-const textMost = 256 << 10
+// maxText is the longest expression. Either engine takes hundreds of bytes for each of its characters.
+const maxText = 256 << 10
 
 // Parse compiles a regular expression of Java.
 func Parse(text string) (*Expression, error) {
-	if len(text) > textMost {
-		return nil, fmt.Errorf("Invalid regex: it has more than %d KiB, and would take too much memory", textMost>>10)
+	if len(text) > maxText {
+		return nil, fmt.Errorf("Invalid regex: it has more than %d KiB, and would take too much memory", maxText>>10)
 	}
 	t, err := translate(text)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// growthMost is how much longer replacements may make a text. A replacement may come from a record, and is copied for each match.
-const growthMost = 16 << 20
+// maxGrowth is how much longer replacements may make a text. A replacement may come from a record, and is copied for each match.
+const maxGrowth = 16 << 20
 
 // Substitution is an expression with its replacement, a text with groups: parts[0], groups[0], parts[1]…
 type Substitution struct {
@@ -67,8 +67,8 @@ func (r *Substitution) First(s string) (string, error) { return r.replace(s, 1) 
 // All replaces every match, as Java's replaceAll.
 func (r *Substitution) All(s string) (string, error) { return r.replace(s, -1) }
 
-func (r *Substitution) replace(s string, most int) (string, error) {
-	matches, err := r.of.find.find(s, most)
+func (r *Substitution) replace(s string, maxMatches int) (string, error) {
+	matches, err := r.of.find.find(s, maxMatches)
 	if err != nil {
 		return "", r.of.undecided(err)
 	}
@@ -76,8 +76,8 @@ func (r *Substitution) replace(s string, most int) (string, error) {
 		return s, nil
 	}
 	size := r.size(s, matches)
-	if size > len(s)+growthMost {
-		return "", fmt.Errorf("the replacements for %s make the text more than %d MiB longer", r.of.text, growthMost>>20)
+	if size > len(s)+maxGrowth {
+		return "", fmt.Errorf("the replacements for %s make the text more than %d MiB longer", r.of.text, maxGrowth>>20)
 	}
 	out, copied := make([]byte, 0, size), 0
 	for _, at := range matches {

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// StoredMost is how many values a record of a service's own topic may have. A list that fills 1 MiB has no more.
-const StoredMost = 1 << 19
+// MaxStored is how many values a record of a service's own topic may have. A list that fills 1 MiB has no more.
+const MaxStored = 1 << 19
 
 // CheckStored returns an error if a key, value or header of such a record has too many values. The service reads the record at each
 // start, and max.message.bytes does not bound it: a compressed batch of 3 KB holds 15 million values.
 func CheckStored(parts ...[]byte) error {
 	for _, text := range parts {
-		if elements, members := Of(text); elements+members > StoredMost {
-			return fmt.Errorf("the record has %d JSON values; at most %d are read", elements+members, StoredMost)
+		if elements, members := Of(text); elements+members > MaxStored {
+			return fmt.Errorf("the record has %d JSON values; at most %d are read", elements+members, MaxStored)
 		}
 	}
 	return nil
@@ -23,10 +23,10 @@ func CheckStored(parts ...[]byte) error {
 // Of counts the elements of arrays and the members of objects, except within members with the names in raw.
 // It leaves invalid JSON to the decoder.
 func Of(text []byte, raw ...string) (elements, members int64) {
-	const depthMost = 10_000 // encoding/json refuses more
-	var open, name []byte    // the brackets that are not closed; the last string
-	rawAt := 0               // the depth of the object in whose raw member the scan is; 0 for none
-	for i := 0; i < len(text) && len(open) <= depthMost; i++ {
+	const maxDepth = 10_000 // encoding/json refuses more
+	var open, name []byte   // the brackets that are not closed; the last string
+	rawAt := 0              // the depth of the object in whose raw member the scan is; 0 for none
+	for i := 0; i < len(text) && len(open) <= maxDepth; i++ {
 		switch c := text[i]; {
 		case c == '"':
 			start := i + 1

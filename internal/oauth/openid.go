@@ -204,9 +204,9 @@ func (p *Provider) End(ctx context.Context, proof Proof, then string) string {
 	if err != nil || d.EndSession == "" {
 		return ""
 	}
-	const addressMost = 2000 // Entra ID refuses a longer one, and a token with many groups makes it so
+	const maxAddress = 2000 // Entra ID refuses a longer one, and a token with many groups makes it so
 	query := url.Values{"client_id": {p.ID}, "id_token_hint": {proof.Token}, "post_logout_redirect_uri": {then}}
-	if len(withQuery(d.EndSession, query)) > addressMost {
+	if len(withQuery(d.EndSession, query)) > maxAddress {
 		query.Del("id_token_hint")
 	}
 	return withQuery(d.EndSession, query)

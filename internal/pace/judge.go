@@ -72,10 +72,10 @@ func (p *Pace) tally(g *Group, lags []Lag) (t tally) {
 		if delay > 0 && seen != nil && len(seen.marks) > 0 && p.at.Sub(seen.marks[0].at) < delay+maxWait {
 			t.delayed = l.Topic
 		}
-		if seen == nil || seen.waiting.IsZero() || seen.position != positionOf(l) || p.at.Sub(seen.waiting) < p.patience(g)+delay {
+		if seen == nil || seen.waiting.IsZero() || seen.position != positionOf(l) || p.at.Sub(seen.waiting) < p.stallTimeout(g)+delay {
 			continue
 		}
-		if p.at.Sub(p.members[l.Members[0].ID].busy) < p.patience(g)+patienceLeast { // slow, not stuck
+		if p.at.Sub(p.members[l.Members[0].ID].busy) < p.stallTimeout(g)+minStallTimeout { // slow, not stuck
 			continue
 		}
 		t.stuck, t.stuckRecords = t.stuck+1, t.stuckRecords+*l.Retained
@@ -106,7 +106,7 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 	}
 	beyond := slices.IndexFunc(lags, func(l Lag) bool { return l.OutOfRange })
 	switch {
-	case rebalances(g) && !p.unstable.IsZero() && p.at.Sub(p.unstable) >= patienceLeast:
+	case rebalances(g) && !p.unstable.IsZero() && p.at.Sub(p.unstable) >= minStallTimeout:
 		return found(Rebalancing, "The rebalance has lasted %s. It waits for a member that is busy or has died, until that member polls or times out.",
 			lasted(p.at.Sub(p.unstable)))
 	case t.known == 0:
@@ -129,7 +129,7 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return found(FallingBehind, "It reads %s a second, and %s arrive.", perSecond(speed), perSecond(speed+growth))
 	case growth <= -1 && t.lag > 0:
 		return found(Reading, "It catches up, and reaches the end in about %s.", lasted(time.Duration(float64(t.lag)/-growth)*time.Second))
-	case speed > 0 && p.Delay() >= p.patience(g)+trendLeast && float64(t.lag)/speed > time.Hour.Seconds() && t.delayed == "":
+	case speed > 0 && p.Delay() >= p.stallTimeout(g)+trendLeast && float64(t.lag)/speed > time.Hour.Seconds() && t.delayed == "":
 		return found(FallingBehind, "It commits about %s an hour.", amount.Of(int64(speed*time.Hour.Seconds()), "record"))
 	case t.retries > 0:
 		return found(Reading, "It will retry %s.", amount.Of(t.retries, "failed record"))

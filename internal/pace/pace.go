@@ -10,17 +10,17 @@ import (
 
 // How long a group may leave records uncommitted before it counts as stuck.
 const (
-	patienceLeast   = 6 * time.Second // above auto.commit.interval.ms
-	patienceStreams = time.Minute     // twice commit.interval.ms
-	patienceSink    = 2 * time.Minute // twice offset.flush.interval.ms
-	patienceMost    = 5 * time.Minute // max.poll.interval.ms
-	pauseKept       = 15 * time.Minute
+	minStallTimeout     = 6 * time.Second // above auto.commit.interval.ms
+	streamsStallTimeout = time.Minute     // twice commit.interval.ms
+	sinkStallTimeout    = 2 * time.Minute // twice offset.flush.interval.ms
+	maxStallTimeout     = 5 * time.Minute // max.poll.interval.ms
+	pauseKept           = 15 * time.Minute
 )
 
 const (
 	trendLeast = time.Minute // over which speeds are measured
 	trendStep  = 5 * time.Second
-	marksMost  = 16
+	maxMarks   = 16
 )
 
 // Pace follows the commits of a group over time. Kafka's protocol has neither the time of a commit nor a speed, so both come from
@@ -122,7 +122,7 @@ func (p *Pace) Observe(g *Group, lags []Lag, now time.Time) (read int64) {
 			continue
 		}
 		last := members[l.Members[0].ID]
-		if last.committed = now; len(t.marks) > 0 && (now.Sub(t.marks[0].at) >= patienceLeast || t.marks[0].at.Equal(p.Since)) {
+		if last.committed = now; len(t.marks) > 0 && (now.Sub(t.marks[0].at) >= minStallTimeout || t.marks[0].at.Equal(p.Since)) {
 			last.busy = now
 		}
 		members[l.Members[0].ID] = last
@@ -173,7 +173,7 @@ func (t *track) wait(l Lag, now time.Time) {
 	if n := len(t.marks); n > 0 && t.marks[n-1].end == *l.End {
 		return
 	}
-	if t.marks = append(t.marks, mark{*l.End, now}); len(t.marks) > marksMost { // drop the one that is closest to its neighbours
+	if t.marks = append(t.marks, mark{*l.End, now}); len(t.marks) > maxMarks { // drop the one that is closest to its neighbours
 		closest := 1
 		for i := 2; i < len(t.marks)-1; i++ {
 			if t.marks[i+1].at.Sub(t.marks[i-1].at) < t.marks[closest+1].at.Sub(t.marks[closest-1].at) {
@@ -196,23 +196,23 @@ func (p *Pace) extend(now total) {
 }
 
 func (p *Pace) trendLength() time.Duration {
-	return max(trendLeast, 4*min(max(p.pause, p.checkpoints.interval), patienceMost))
+	return max(trendLeast, 4*min(max(p.pause, p.checkpoints.interval), maxStallTimeout))
 }
 
 func rebalances(g *Group) bool {
 	return len(g.Members) > 0 && (strings.HasSuffix(g.State, "Rebalance") || g.State == "Assigning" || g.State == "Reconciling")
 }
 
-// patience is how long records may wait for a commit: twice as long as they recently did, or as the kind of client suggests.
-func (p *Pace) patience(g *Group) time.Duration {
-	least := patienceLeast
+// stallTimeout is how long records may wait for a commit: twice as long as they recently did, or as the kind of client suggests.
+func (p *Pace) stallTimeout(g *Group) time.Duration {
+	least := minStallTimeout
 	switch {
 	case g.OfSink():
-		least = patienceSink
+		least = sinkStallTimeout
 	case g.Streams:
-		least = patienceStreams
+		least = streamsStallTimeout
 	}
-	return min(max(least, 2*p.pause), patienceMost)
+	return min(max(least, 2*p.pause), maxStallTimeout)
 }
 
 // Speed returns the records a second that the group has committed lately, and false before the second observation.

@@ -157,7 +157,7 @@ func FuzzValidate(f *testing.F) {
 					t.Fatal(err)
 				}
 				i := int32(0)
-				most := NoTimestamp
+				greatest := NoTimestamp
 				for r, err := range b.Records(d) {
 					if err != nil {
 						t.Fatal(err)
@@ -165,11 +165,11 @@ func FuzzValidate(f *testing.F) {
 					if r.OffsetDelta != i || o.Compacted && r.Key == nil {
 						t.Fatalf("record %d: %+v", i, r)
 					}
-					most = max(most, r.Timestamp)
+					greatest = max(greatest, r.Timestamp)
 					i++
 				}
-				if i != v.Count || most != v.MaxTimestamp && !believed || b.MaxTimestamp() != v.MaxTimestamp {
-					t.Fatalf("%d records, max timestamp %d: %+v", i, most, v)
+				if i != v.Count || greatest != v.MaxTimestamp && !believed || b.MaxTimestamp() != v.MaxTimestamp {
+					t.Fatalf("%d records, max timestamp %d: %+v", i, greatest, v)
 				}
 			})
 		}

@@ -23,9 +23,9 @@ var (
 	toAt   = regexp.MustCompile(`^.*@\S*`)
 )
 
-// addressesMost is how many addresses show between two borders; the rest is hidden. Each costs a pass up to the border, and a message
+// maxAddresses is how many addresses show between two borders; the rest is hidden. Each costs a pass up to the border, and a message
 // may quote a record that has thousands.
-const addressesMost = 8
+const maxAddresses = 8
 
 // withoutAddresses shortens each address of a text. length says how much of what follows a scheme belongs to the address.
 func withoutAddresses(text string, length func(before, rest string) int) string {
@@ -43,7 +43,7 @@ func withoutAddresses(text string, length func(before, rest string) int) string 
 			count, behind = 0, left
 		}
 		n, shown := len(rest), Hidden
-		if count < addressesMost {
+		if count < maxAddresses {
 			n = length(text[:at[0]], rest)
 			shown = shorten(text[at[0]:at[1]], rest[:n])
 		}

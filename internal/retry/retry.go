@@ -21,17 +21,19 @@ func Sleep(ctx context.Context, d time.Duration) error {
 // Backoff gives pauses that double up to a limit. Each is up to a fifth shorter at random, so that clients that failed together do
 // not return together.
 type Backoff struct {
-	first, most time.Duration
-	failures    int
+	first, maxDelay time.Duration
+	failures        int
 }
 
 // Between returns a back-off from a first pause to a longest one.
-func Between(first, most time.Duration) *Backoff { return &Backoff{first: first, most: most} }
+func Between(first, maxDelay time.Duration) *Backoff {
+	return &Backoff{first: first, maxDelay: maxDelay}
+}
 
 // After returns the pause after a number of failures in a row. It does not change b.
 func (b *Backoff) After(failures int) time.Duration {
-	pause, doublings := b.most, max(failures-1, 0)
-	if b.first <= b.most>>doublings {
+	pause, doublings := b.maxDelay, max(failures-1, 0)
+	if b.first <= b.maxDelay>>doublings {
 		pause = b.first << doublings
 	}
 	return pause - rand.N(max(pause, 0)/5+1).Truncate(time.Millisecond)

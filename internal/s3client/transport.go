@@ -76,8 +76,8 @@ func (p *pinned) RoundTrip(r *http.Request) (*http.Response, error) {
 	return p.next.RoundTrip(signer.SignV4(*r, key.AccessKeyID, key.SecretAccessKey, key.SessionToken, p.region)) // the signature covers the host
 }
 
-// errorMost is how much of a refusal is read.
-const errorMost = 1 << 20
+// maxError is how much of a refusal is read.
+const maxError = 1 << 20
 
 // hiding removes the session token from a refusal that repeats it. The token of a role is in no configuration, so the callers cannot
 // hide it, and the library cuts a long answer, which may leave a part of the token.
@@ -94,7 +94,7 @@ func (h hiding) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !refused && r.Method != http.MethodPost && r.Header.Get("X-Amz-Copy-Source") == "" {
 		return answer, nil
 	}
-	body, err := io.ReadAll(io.LimitReader(answer.Body, errorMost))
+	body, err := io.ReadAll(io.LimitReader(answer.Body, maxError))
 	if err == nil && !refused && isResult(body) {
 		answer.Body = struct {
 			io.Reader

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// most is the size of the largest file that is read.
-const most = 16 << 20
+// maxFileBytes is the size of the largest file that is read.
+const maxFileBytes = 16 << 20
 
 // writerWait is how long a named pipe may be without a writer.
 const writerWait = 5 * time.Second
@@ -30,10 +30,10 @@ func Read(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	if info, err := os.Stat(path); err != nil || info.Size() <= most {
-		if content, err := io.ReadAll(io.LimitReader(f, most+1)); err != nil || len(content) <= most {
+	if info, err := os.Stat(path); err != nil || info.Size() <= maxFileBytes {
+		if content, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1)); err != nil || len(content) <= maxFileBytes {
 			return content, err
 		}
 	}
-	return nil, fmt.Errorf("%s has more than %d MiB, too many for a file that a setting names", path, most>>20)
+	return nil, fmt.Errorf("%s has more than %d MiB, too many for a file that a setting names", path, maxFileBytes>>20)
 }

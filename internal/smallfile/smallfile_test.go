@@ -22,7 +22,7 @@ func TestALargeOrEndlessFileIsRefused(t *testing.T) {
 	if content, err := Read(path); string(content) != "key" {
 		t.Errorf("%q, %v", content, err)
 	}
-	if err := os.Truncate(path, most+1); err != nil {
+	if err := os.Truncate(path, maxFileBytes+1); err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{path, "/dev/zero"} {

@@ -20,7 +20,7 @@ func Allocated(f func()) int64 {
 // With LONG=1 the sizes are ten times larger, and CPU time counts too. No other test of the process may run meanwhile.
 func Linear(t testing.TB, name string, n int, prepare func(n int) (work func())) {
 	t.Helper()
-	const most = 40 // slices and maps grow in steps; a square would be 100
+	const limit = 40 // slices and maps grow in steps; a square would be 100
 	if Long() {
 		n *= 10
 	}
@@ -33,7 +33,7 @@ func Linear(t testing.TB, name string, n int, prepare func(n int) (work func()))
 	for range 3 { // a garbage collection can empty the pools of buffers
 		moreBytes, moreTook := cost(prepare(10 * n))
 		leastBytes, leastTook = min(leastBytes, moreBytes), min(leastTook, moreTook)
-		if leastBytes <= most*bytes+256<<10 && (!Long() || leastTook <= most*took+20*time.Millisecond) {
+		if leastBytes <= limit*bytes+256<<10 && (!Long() || leastTook <= limit*took+20*time.Millisecond) {
 			return
 		}
 	}

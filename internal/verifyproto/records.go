@@ -12,8 +12,8 @@ type Records []byte
 
 const (
 	recordBytes = 13
-	// RecordsMost is how many records a page has. In Base64 they fit into an answer.
-	RecordsMost = 32 << 10
+	// MaxRecords is how many records a page has. In Base64 they fit into an answer.
+	MaxRecords = 32 << 10
 )
 
 // Record is an entry of Records.

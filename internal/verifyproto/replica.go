@@ -33,7 +33,7 @@ type State struct {
 	// Unsound says that the log is damaged, or about to be copied anew.
 	Unsound bool `json:"unsound,omitempty"`
 
-	// Open are the transactions that hold readers back, at most OpenMost of them, the oldest first.
+	// Open are the transactions that hold readers back, at most MaxOpen of them, the oldest first.
 	Open []Transaction `json:"open,omitempty"`
 	// Expired is the offset below which the records are older than retention.ms. Expendable is the one below which retention may delete
 	// records on a replica with other segments, or with another progress of compaction.
@@ -43,8 +43,8 @@ type State struct {
 	Filled bool `json:"filled,omitempty"`
 }
 
-// OpenMost bounds State.Open.
-const OpenMost = 1000
+// MaxOpen bounds State.Open.
+const MaxOpen = 1000
 
 // Transaction is one without a marker.
 type Transaction struct {
@@ -69,8 +69,8 @@ const (
 	Keys = 1 << 62
 	// Buckets is the number of sums in a digest.
 	Buckets = 64
-	// ItemsMost is how many items a digest lists.
-	ItemsMost = 512
+	// MaxItems is how many items a digest lists.
+	MaxItems = 512
 )
 
 // Range is the numbers from Low to just before High.
@@ -121,7 +121,7 @@ type Digest struct {
 	// Records are those from the first position to just before Next. Only a digest of records has them.
 	Records Records `json:"records,omitempty"`
 	Next    int64   `json:"next,omitempty"`
-	// Items are all of them, if List was set and Count is at most ItemsMost.
+	// Items are all of them, if List was set and Count is at most MaxItems.
 	Items []Item `json:"items,omitempty"`
 	// Damage takes the place of all that if the scrub has found some.
 	Damage *Damage `json:"damage,omitempty"`

@@ -73,7 +73,7 @@ type Difference struct {
 	// Node is kafka.NoNode for object storage.
 	Node   int32 `json:"node"`
 	Offset int64 `json:"offset"`
-	// Key is at most KeyBytesMost of the key. It is left out for a caller that may not read the topic.
+	// Key is at most MaxKeyBytes of the key. It is left out for a caller that may not read the topic.
 	Key []byte `json:"key,omitempty"`
 	// Tie says that no majority agrees, so that all replicas are named, or that a copy would lose records that only this one has.
 	Tie bool `json:"tie,omitempty"`
@@ -81,8 +81,8 @@ type Difference struct {
 	Text string `json:"text"`
 }
 
-// KeyBytesMost bounds the key in a Difference.
-const KeyBytesMost = 256
+// MaxKeyBytes bounds the key in a Difference.
+const MaxKeyBytes = 256
 
 // Omission is what was not compared.
 type Omission struct {

@@ -26,8 +26,8 @@ const (
 	PollWait = time.Second
 	Lease    = 15 * time.Second
 
-	askBytesMost    = 4 << 10
-	answerBytesMost = 1 << 20
+	maxAskBytes    = 4 << 10
+	maxAnswerBytes = 1 << 20
 )
 
 // ErrUnsupported means that a response lacks the tag.
@@ -105,8 +105,8 @@ func (a *Answer) Bytes() []byte {
 
 // ParseAsk reads and checks the value of a request's tag.
 func ParseAsk(b []byte) (a Ask, err error) {
-	if len(b) > askBytesMost {
-		return a, Refuse(kafka.InvalidRequest, "the request has %d bytes; at most %d are allowed", len(b), askBytesMost)
+	if len(b) > maxAskBytes {
+		return a, Refuse(kafka.InvalidRequest, "the request has %d bytes; at most %d are allowed", len(b), maxAskBytes)
 	}
 	if err := json.Unmarshal(b, &a); err != nil {
 		return a, Refuse(kafka.InvalidRequest, "the request is malformed: %v", err)
@@ -131,7 +131,7 @@ func ParseAnswer(b []byte) (a Answer, err error) {
 	switch {
 	case len(b) == 0:
 		return a, ErrUnsupported
-	case len(b) > answerBytesMost:
+	case len(b) > maxAnswerBytes:
 		return a, fmt.Errorf("the answer has %d bytes", len(b))
 	}
 	if err := json.Unmarshal(b, &a); err != nil {

@@ -13,16 +13,16 @@ const (
 	instructionBytes = 256
 	// classBytes is the memory for the ranges of a Unicode class such as \pL.
 	classBytes = 8 << 10
-	// An anchored pattern of up to onePassMost instructions has in each a copy of the ranges that may follow, with boundBytes for a bound.
-	onePassMost, boundBytes = 1000, 12
+	// An anchored pattern of up to maxOnePass instructions has in each a copy of the ranges that may follow, with boundBytes for a bound.
+	maxOnePass, boundBytes = 1000, 12
 	// namePatternBytes has room for a list of names that fills a string of Kafka's protocol.
 	namePatternBytes = 16 << 20
 	// namePatternFree is enough for a usual pattern, which needs no pool.
 	namePatternFree = 64 << 10
-	// nameSteps bounds the match of one name of up to NameMost characters, to some tens of milliseconds.
+	// nameSteps bounds the match of one name of up to MaxName characters, to some tens of milliseconds.
 	nameSteps = 1 << 20
-	// NameMost is the length of the longest name of a topic.
-	NameMost = 249
+	// MaxName is the length of the longest name of a topic.
+	MaxName = 249
 	// settingPatternBytes has room for some thousands of names.
 	settingPatternBytes = 64 << 20
 )
@@ -43,8 +43,8 @@ func NewPatterns() Patterns { return Patterns{NewPool(4*namePatternBytes, nil)} 
 
 // Compile is for a pattern of whole names, and never waits. Unless it fails, the caller calls release when it has dropped the expression.
 func (p Patterns) Compile(pattern string) (re *regexp.Regexp, release func(), err error) {
-	for _, most := range []int64{namePatternFree, namePatternBytes / 16, namePatternBytes} {
-		loan, a := most-namePatternFree, Account{Bytes: most}
+	for _, limit := range []int64{namePatternFree, namePatternBytes / 16, namePatternBytes} {
+		loan, a := limit-namePatternFree, Account{Bytes: limit}
 		if loan > 0 && !p.pool.TryAcquire(loan) {
 			return nil, nil, ErrBusy
 		}
@@ -94,7 +94,7 @@ func (a *Account) Regexp(pattern string) (*regexp.Regexp, int, error) {
 	}
 	bounds := map[rune]bool{}
 	size := instructions(tree, bounds)
-	if !a.Take(size*instructionBytes + min(size, onePassMost)*len(bounds)*boundBytes) {
+	if !a.Take(size*instructionBytes + min(size, maxOnePass)*len(bounds)*boundBytes) {
 		return nil, 0, a.Err()
 	}
 	re, err := regexp.Compile(pattern)
@@ -132,9 +132,9 @@ type reach struct{ first, last int }
 // pass moves beyond a simplified pattern, and returns about how many steps that takes at worst. An instruction runs once for each position.
 func (r *reach) pass(re *syntax.Regexp) (steps int) {
 	if re.Op == syntax.OpStar || re.Op == syntax.OpPlus {
-		r.last = NameMost
+		r.last = MaxName
 	}
-	before, positions := *r, max(0, min(r.last, NameMost)-r.first+1)
+	before, positions := *r, max(0, min(r.last, MaxName)-r.first+1)
 	switch re.Op {
 	case syntax.OpLiteral: // attempts overlap only where its first character recurs
 		r.first, r.last = r.first+len(re.Rune), r.last+len(re.Rune)
@@ -142,7 +142,7 @@ func (r *reach) pass(re *syntax.Regexp) (steps int) {
 	case syntax.OpCharClass, syntax.OpAnyChar, syntax.OpAnyCharNotNL:
 		r.first, r.last = r.first+1, r.last+1
 	case syntax.OpAlternate:
-		r.first = NameMost
+		r.first = MaxName
 		for _, sub := range re.Sub {
 			branch := before
 			steps += branch.pass(sub)

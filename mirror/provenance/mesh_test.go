@@ -66,11 +66,11 @@ func mesh(seed uint64, by rule) error {
 		ids++
 	}
 	// step is one transaction of the mirror of y, with records of x.
-	step := func(y, x, most int, crash bool) (moved bool) {
+	step := func(y, x, limit int, crash bool) (moved bool) {
 		from, to := regions[x], regions[y]
 		at, held := to.read[x], maps.Clone(to.held)
 		var out []row
-		for ; most > 0 && at < len(from.rows); most-- {
+		for ; limit > 0 && at < len(from.rows); limit-- {
 			c := from.rows[at]
 			here := Position{c.epoch, int64(at)}
 			o, _ := from.log.Origin(c.header, c.producer, here)

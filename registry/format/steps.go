@@ -8,16 +8,16 @@ import (
 // Steps bounds the work of one comparison: it ends after a number of steps, or with a context. A comparison takes a
 // step for each pair of types, and for each 64 bytes that it writes or searches.
 type Steps struct {
-	ctx  context.Context
-	most int
-	left int
-	next int // the context is looked at when this many are left
-	err  error
+	ctx   context.Context
+	limit int
+	left  int
+	next  int // the context is looked at when this many are left
+	err   error
 }
 
 // NewSteps returns the steps of a comparison.
-func NewSteps(ctx context.Context, most int) *Steps {
-	return &Steps{ctx: ctx, most: most, left: most, next: most}
+func NewSteps(ctx context.Context, limit int) *Steps {
+	return &Steps{ctx: ctx, limit: limit, left: limit, next: limit}
 }
 
 // Take takes steps, and reports whether the comparison may go on. What it returns after that means nothing.
@@ -38,7 +38,7 @@ func (s *Steps) Result(found []Difference) ([]Difference, error) {
 	case s.err != nil:
 		return nil, s.err
 	case s.left < 0:
-		return []Difference{{Kind: "TOO_COMPLEX", Path: "/", Text: fmt.Sprintf("The {reader} and the {writer} schema are too large to be compared: that takes more than %d steps", s.most)}}, nil
+		return []Difference{{Kind: "TOO_COMPLEX", Path: "/", Text: fmt.Sprintf("The {reader} and the {writer} schema are too large to be compared: that takes more than %d steps", s.limit)}}, nil
 	}
 	return found, nil
 }

@@ -309,7 +309,7 @@ func asFraction(v Value) (Value, error) {
 func arrayOf(all []Value, _ Value) (Value, error) {
 	b := []byte{'['}
 	for _, v := range all {
-		if b = append(v.AppendJSON(b), ','); len(b) > textMost {
+		if b = append(v.AppendJSON(b), ','); len(b) > maxText {
 			return Value{}, errTextLength
 		}
 	}

@@ -162,7 +162,7 @@ func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
 	err = cause(err)
 	if s.constants += len(v.s); err != nil {
 		s.fail(e, "%v", err)
-	} else if s.constants > textMost {
+	} else if s.constants > maxText {
 		s.fail(e, "%v", errTextLength)
 	}
 	n.eval, n.constant = constant(v).eval, v
@@ -227,7 +227,7 @@ func (s scope) apply(e *syntax.Expr, args []node, strict bool, f func([]Value) (
 // callLarge calls a function whose arguments have size bytes of text. It reserves as much for the result, and then charges what was made.
 func callLarge(account *work.Account, f body, values []Value, size int) (Value, error) {
 	defer clear(values) // or each function of a statement would keep the texts of another row alive
-	first, reserved := values[0].s, min(size, textMost)
+	first, reserved := values[0].s, min(size, maxText)
 	if !account.Step(size) || !account.Take(reserved) {
 		return Value{}, account.Err()
 	}

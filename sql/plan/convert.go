@@ -214,7 +214,7 @@ func castFixed(v Value, precision, scale int64) (Value, error) {
 	if err == nil {
 		v, err = round(v, scale, nearest)
 	}
-	if err == nil && v.digits(0).CmpAbs(bigPower(int32(max(0, min(precision, digitsMost))))) >= 0 {
+	if err == nil && v.digits(0).CmpAbs(bigPower(int32(max(0, min(precision, maxDigits))))) >= 0 {
 		err = fmt.Errorf("%s has more than %d digits", v.describe(), precision)
 	}
 	return v, err

@@ -10,7 +10,7 @@ import (
 
 // The bounds of a description.
 const (
-	describedMost  = 900 // columns; the console shows 1,000 rows
+	maxDescribed   = 900 // columns; the console shows 1,000 rows
 	describedDepth = 6
 	describedPath  = 200 // bytes
 )
@@ -49,7 +49,7 @@ func (d *Description) Add(r *Record) {
 	for _, h := range r.Headers {
 		d.add("headers."+syntax.Identifier(view(h.Key)), plainText(view(h.Value)), 0)
 	}
-	if r.Timestamp >= 0 && r.Timestamp < timeMost/1000 {
+	if r.Timestamp >= 0 && r.Timestamp < maxTime/1000 {
 		d.add("rowtime", instant(r.Timestamp*1000), 0)
 	}
 	d.add("rowpartition", integer(int64(r.Partition)), 0)
@@ -69,7 +69,7 @@ func (d *Description) members(prefix, object string, depth int) {
 func (d *Description) add(path string, v Value, depth int) {
 	c := d.byPath[path]
 	if c == nil {
-		if len(d.columns) == describedMost || depth > describedDepth || len(path) > describedPath {
+		if len(d.columns) == maxDescribed || depth > describedDepth || len(path) > describedPath {
 			d.Cut = true
 			return
 		}

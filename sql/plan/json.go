@@ -11,8 +11,8 @@ import (
 // This file reads JSON in place. One pass checks the whole text and finds the members that are wanted; only those are converted.
 // The functions skip… take the index at which something begins, and return the index behind it, or -1 if the text is no JSON.
 
-// nestingMost is the depth of the deepest JSON that is read.
-const nestingMost = 1000
+// maxNesting is the depth of the deepest JSON that is read.
+const maxNesting = 1000
 
 func skipSpace(s string, i int) int {
 	for i < len(s) && s[i] <= ' ' && (s[i] == ' ' || s[i] == '\n' || s[i] == '\t' || s[i] == '\r') {
@@ -130,7 +130,7 @@ func skipNumber(s string, i int) int {
 
 // skipObject calls visit, unless it is nil, with the name of each member and the place of its value.
 func skipObject(s string, i, depth int, visit func(name string, from, to int)) int {
-	if i = skipSpace(s, i+1); depth >= nestingMost {
+	if i = skipSpace(s, i+1); depth >= maxNesting {
 		return -1
 	}
 	if i < len(s) && s[i] == '}' {
@@ -167,7 +167,7 @@ func skipObject(s string, i, depth int, visit func(name string, from, to int)) i
 
 // skipArray calls visit, unless it is nil, with each element.
 func skipArray(s string, i, depth int, visit func(element string)) int {
-	if i = skipSpace(s, i+1); depth >= nestingMost {
+	if i = skipSpace(s, i+1); depth >= maxNesting {
 		return -1
 	}
 	if i < len(s) && s[i] == ']' {

@@ -39,10 +39,10 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 	}, asText))
 }
 
-// patternMost is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.
-const patternMost = 1000
+// maxPattern is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.
+const maxPattern = 1000
 
-var errPatternLength = fmt.Errorf("the pattern has more than %d bytes", patternMost)
+var errPatternLength = fmt.Errorf("the pattern has more than %d bytes", maxPattern)
 
 const (
 	// compiledKept is the charge of a row above which a pattern that came from the row is not kept for the next.
@@ -52,7 +52,7 @@ const (
 )
 
 func matcher(account *work.Account, op, pattern string) (func(string) bool, error) {
-	if len(pattern) > patternMost {
+	if len(pattern) > maxPattern {
 		return nil, errPatternLength
 	}
 	if inner := strings.Trim(pattern, "%"); op == "like" && !strings.ContainsAny(inner, `%_\`) {

@@ -16,7 +16,7 @@ func TestAPatternIsChargedWithItsClassesOfCharacters(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	for _, pattern := range []string{`^\pL{990}$`, `^(\pL){300}$`, `^(((()))){100}\pL$`, `^\pL{1,255}$`, strings.Repeat(`\pL`, 330)} {
-		account, before := work.Account{Bytes: compiledMost}, live()
+		account, before := work.Account{Bytes: maxCompiled}, live()
 		matches, err := matcher(&account, "~", pattern)
 		if kept := live() - before; err != nil || kept > account.Used() {
 			t.Errorf("%.20s keeps %d bytes, and is charged with %d: %v", pattern, kept, account.Used(), err)

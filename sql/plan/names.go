@@ -225,8 +225,8 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 		} else {
 			all = append(all, r.starOf(sources[0], star)...)
 		}
-		if len(all) > 2*fieldsMost {
-			r.fail(star, "the answer would have more than %d columns", 2*fieldsMost)
+		if len(all) > 2*maxFields {
+			r.fail(star, "the answer would have more than %d columns", 2*maxFields)
 		}
 	}
 	return all
@@ -271,8 +271,8 @@ func (r *resolver) starOf(s *Source, star *syntax.Expr) (all []syntax.Item) {
 		return all
 	}
 	shape := r.shape(s)
-	if len(shape.fields) > fieldsMost {
-		r.fail(star, "the newest records of %s have more than %d fields; select value, or name the fields", s.Topic, fieldsMost)
+	if len(shape.fields) > maxFields {
+		r.fail(star, "the newest records of %s have more than %d fields; select value, or name the fields", s.Topic, maxFields)
 	}
 	if shape.keys || len(shape.fields) == 0 && !shape.others {
 		add(name{text: "key"})

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// digitsMost is the length of the longest exact number. A longer one in a record is a float, and a longer result is an error.
-	digitsMost = 400
+	// maxDigits is the length of the longest exact number. A longer one in a record is a float, and a longer result is an error.
+	maxDigits = 400
 	// quotientDigits is how many significant digits a quotient has at least, as in PostgreSQL.
 	quotientDigits = 16
 )
@@ -31,7 +31,7 @@ func numberOf(s string) (Value, bool) {
 	v, count, point := Value{Kind: Decimal}, 0, false
 	for i := range len(digits) {
 		switch c := digits[i]; {
-		case '0' <= c && c <= '9' && count < digitsMost:
+		case '0' <= c && c <= '9' && count < maxDigits:
 			if v.n, count = 10*v.n+int64(c-'0'), count+1; point {
 				v.scale++
 			}
@@ -191,7 +191,7 @@ func calculate(op byte, a, b Value) (Value, error) {
 }
 
 func (v Value) checked() (Value, error) {
-	if v.scale > 2*digitsMost || v.big != nil && v.big.BitLen() > 8*digitsMost {
+	if v.scale > 2*maxDigits || v.big != nil && v.big.BitLen() > 8*maxDigits {
 		return Value{}, errRange
 	}
 	return v, nil
@@ -264,7 +264,7 @@ func quotient(n, m *big.Int, how rounding) *big.Int {
 // round returns a number with so many digits behind the point, as an exact one.
 func round(v Value, places int64, how rounding) (Value, error) {
 	v, err := v.exact()
-	if err != nil || places < -digitsMost || places > digitsMost {
+	if err != nil || places < -maxDigits || places > maxDigits {
 		return Value{}, errRange
 	}
 	scale := int32(places)

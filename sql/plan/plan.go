@@ -83,8 +83,8 @@ type resolver struct {
 }
 
 const (
-	// compiledMost is the memory for the expressions, constants and patterns of a statement.
-	compiledMost = 4 * textMost
+	// maxCompiled is the memory for the expressions, constants and patterns of a statement.
+	maxCompiled = 4 * maxText
 	// compiledSteps bounds the work on them, which comes before the clock of the query starts.
 	compiledSteps = 1 << 28
 	// What a node of an expression costs at each use. An alias or the number of a column repeats all nodes of that column.
@@ -118,7 +118,7 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 		}
 	}()
 	p = new(Plan)
-	p.Account.Bytes, p.Account.Steps = compiledMost, compiledSteps
+	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
 	(&resolver{Plan: p, Account: &p.Account, statement: s, sample: sample, now: now}).build()
 	p.Account = work.Account{}
 	return p, nil

@@ -255,13 +255,13 @@ func FuzzFields(f *testing.F) {
 	f.Add([]byte("{\"longer than eight\x1f\":01}"), "")
 	f.Fuzz(func(t *testing.T, b []byte, field string) {
 		plain := []byte(strings.TrimPrefix(string(b), "\ufeff"))
-		if _, valid := document(string(b)); valid != json.Valid(plain) && len(b) < nestingMost {
+		if _, valid := document(string(b)); valid != json.Valid(plain) && len(b) < maxNesting {
 			t.Fatalf("%q is valid: %v", b, valid)
 		}
 		var members map[string]json.RawMessage
 		c := &column{name: name{field, true}}
 		err := (&Source{fields: []*column{c}}).split(Datum{Bytes: b})
-		if json.Unmarshal(plain, &members) != nil || !utf8.Valid(b) || len(b) >= nestingMost {
+		if json.Unmarshal(plain, &members) != nil || !utf8.Valid(b) || len(b) >= maxNesting {
 			return
 		}
 		if err != nil || c.json != string(members[field]) {
@@ -285,7 +285,7 @@ func TestOddOperands(t *testing.T) {
 		"A @> B", "width_bucket(A, B, 5, 3)", "width_bucket(1, A, 9, B)", "to_char(A, 'FM9,990.9')",
 		"A < any(B)", "(A)::time", "concat((A)::date, (B)::json)", "concat((A)::float, (B)::bool)"}
 	for name, f := range functions() {
-		for n := max(1, f.least); n <= min(3, f.most); n++ {
+		for n := max(1, f.least); n <= min(3, f.greatest); n++ {
 			forms = append(forms, `"`+name+`"(`+"A, B, B"[:3*n-2]+")")
 		}
 	}

@@ -54,7 +54,7 @@ func (s scope) replacer(e *syntax.Expr, args []node) body {
 }
 
 func newReplacement(account *work.Account, pattern, flags string) (_ *replacement, err error) {
-	if len(pattern) > patternMost {
+	if len(pattern) > maxPattern {
 		return nil, errPatternLength
 	}
 	if len(flags) > 2 || strings.Trim(flags, "gi") != "" {
@@ -86,7 +86,7 @@ func (r *replacement) apply(account *work.Account, text, with string) (Value, er
 	var b []byte
 	defer func() { account.Give(len(b)) }() // the caller charges the result
 	add := func(s string) error {
-		if len(b)+len(s) > textMost {
+		if len(b)+len(s) > maxText {
 			return errTextLength
 		}
 		if !account.Step(1+len(s)) || !account.Take(len(s)) {

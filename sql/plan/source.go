@@ -144,7 +144,7 @@ func (s *Source) Fill(row []Value, r *Record) error {
 		case partHeaders:
 			*v = headers(r.Headers)
 		case partTime:
-			if *v = (Value{}); r.Timestamp >= 0 && r.Timestamp < timeMost/1000 {
+			if *v = (Value{}); r.Timestamp >= 0 && r.Timestamp < maxTime/1000 {
 				*v = instant(r.Timestamp * 1000)
 			}
 		case partPartition:
@@ -250,8 +250,8 @@ func (s *Source) Slots() []int {
 	return slots
 }
 
-// fieldsMost is the number of fields that a star can stand for.
-const fieldsMost = 1000
+// maxFields is the number of fields that a star can stand for.
+const maxFields = 1000
 
 // Shape is what some records of a topic look like.
 type Shape struct {
@@ -271,7 +271,7 @@ func (s *Shape) Add(r *Record) {
 		return
 	}
 	skipObject(v.s, 0, 0, func(member string, _, _ int) {
-		if len(s.fields) <= fieldsMost && !slices.Contains(s.fields, member) {
+		if len(s.fields) <= maxFields && !slices.Contains(s.fields, member) {
 			s.fields = append(s.fields, strings.Clone(member))
 		}
 	})

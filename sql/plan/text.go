@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// textMost is the length of the longest text that an expression makes.
-const textMost = 16 << 20
+// maxText is the length of the longest text that an expression makes.
+const maxText = 16 << 20
 
 var errTextLength = errors.New("the text would be longer than 16 MiB")
 
@@ -134,7 +134,7 @@ func padder(place func(s, fill string) string) body {
 		}
 		times := missing / length(fill)
 		rest, _ := cut(fill, missing%length(fill))
-		if times > int64((textMost-len(s)-len(rest))/len(fill)) {
+		if times > int64((maxText-len(s)-len(rest))/len(fill)) {
 			return Value{}, errTextLength
 		}
 		return TextOf(place(s, strings.Repeat(fill, int(times))+rest)), nil
@@ -146,7 +146,7 @@ func replace(v []Value) (Value, error) {
 	switch {
 	case old == "":
 		return v[0], nil
-	case len(with) > len(old) && len(s)+strings.Count(s, old)*(len(with)-len(old)) > textMost:
+	case len(with) > len(old) && len(s)+strings.Count(s, old)*(len(with)-len(old)) > maxText:
 		return Value{}, errTextLength
 	}
 	return TextOf(strings.ReplaceAll(s, old, with)), nil
@@ -188,7 +188,7 @@ func join(between string, all []Value) (Value, error) {
 			continue
 		}
 		text := v.String()
-		if b.Len()+len(separator)+len(text) > textMost {
+		if b.Len()+len(separator)+len(text) > maxText {
 			return Value{}, errTextLength
 		}
 		b.WriteString(separator)

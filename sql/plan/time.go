@@ -19,15 +19,15 @@ const (
 	day    = 24 * hour
 	month  = 30 * day // where a month must have a length, as in PostgreSQL
 
-	timeLeast    = -62135596800 * second // the year 1
-	timeMost     = 253402300800 * second // the year 10000
-	intervalMost = timeMost - timeLeast
+	timeLeast   = -62135596800 * second // the year 1
+	maxTime     = 253402300800 * second // the year 10000
+	maxInterval = maxTime - timeLeast
 )
 
 var errTimeRange = errors.New("the time is out of range")
 
 func checkedTime(us float64, exact int64) (Value, error) {
-	if !(timeLeast <= us && us < timeMost) {
+	if !(timeLeast <= us && us < maxTime) {
 		return Value{}, errTimeRange
 	}
 	return instant(exact), nil
@@ -177,7 +177,7 @@ func clockDuration(clock string) string {
 // many of the microseconds it has as days.
 func interval(months, days, us float64) (Value, error) {
 	months, fraction := math.Modf(months)
-	if us += fraction * month; !(math.Abs(us) <= intervalMost && math.Abs(months) <= 120_000) {
+	if us += fraction * month; !(math.Abs(us) <= maxInterval && math.Abs(months) <= 120_000) {
 		return Value{}, errTimeRange
 	}
 	v := Value{Kind: Interval, scale: int32(months), n: int64(math.Round(us))}

@@ -51,7 +51,7 @@ var timeFields = []timeField{
 // toChar writes a time or a number by a pattern of PostgreSQL. It refuses an unknown letter, where PostgreSQL may read a field.
 func toChar(v []Value) (Value, error) {
 	rest := v[1].s
-	if len(rest) > patternMost {
+	if len(rest) > maxPattern {
 		return Value{}, errPatternLength
 	}
 	if v[0].Kind.Numeric() && strings.ContainsAny(rest, "09") {

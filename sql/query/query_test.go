@@ -107,8 +107,8 @@ func TestWhatIsRead(t *testing.T) {
 
 	// The last hour costs its own bytes, and of each partition the batch in which it begins.
 	hour := m.is("select count(*), max(n) from t where rowtime > now() - interval '1 hour'", "*", "")
-	if most := all.Bytes*hour.Read/count + 2*(16<<10); hour.Bytes > most || fmt.Sprint(hour.Rows) != fmt.Sprintf("[[%d 19999]]", hour.Read) || hour.Read < 3000 || hour.Read > 3600 {
-		t.Errorf("the last hour is %v: %s; at most %d bytes are needed", hour.Rows, hour.Summary(), most)
+	if limit := all.Bytes*hour.Read/count + 2*(16<<10); hour.Bytes > limit || fmt.Sprint(hour.Rows) != fmt.Sprintf("[[%d 19999]]", hour.Read) || hour.Read < 3000 || hour.Read > 3600 {
+		t.Errorf("the last hour is %v: %s; at most %d bytes are needed", hour.Rows, hour.Summary(), limit)
 	}
 	if a := m.is("select n from t where rowpartition = 1 and rowoffset between 5000 and 5001", "[[10001] [10003]]", ""); a.Read != 2 {
 		t.Error(a.Summary())

@@ -57,8 +57,8 @@ func (p *parser) node(kind Kind, text string, at int, args ...*Expr) *Expr {
 }
 
 func (p *parser) below(e, child *Expr) {
-	if e.depth = max(e.depth, child.depth+1); e.depth > depthMost {
-		p.fail(e.At, "the expression is nested more than %d deep", depthMost)
+	if e.depth = max(e.depth, child.depth+1); e.depth > maxDepth {
+		p.fail(e.At, "the expression is nested more than %d deep", maxDepth)
 	}
 	if p.current != nil {
 		p.spend(cost{depth: e.depth}, e.At)
@@ -76,8 +76,8 @@ func (p *parser) exprs() (all []*Expr) {
 
 // binary reads operands and the operators between them that bind at least as tightly as least.
 func (p *parser) binary(least int) *Expr {
-	if p.nesting++; p.nesting > 4*depthMost { // parentheses make no nodes
-		p.fail(p.token.at, "the expression is nested more than %d deep", depthMost)
+	if p.nesting++; p.nesting > 4*maxDepth { // parentheses make no nodes
+		p.fail(p.token.at, "the expression is nested more than %d deep", maxDepth)
 	}
 	defer func() { p.nesting-- }()
 	at := p.token.at

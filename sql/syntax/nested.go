@@ -32,8 +32,8 @@ func (p *parser) spend(more cost, at int) {
 	c := &p.current.cost
 	*c = cost{c.selects + more.selects, c.topics + more.topics, c.copied + more.copied, max(c.depth, more.depth)}
 	switch {
-	case c.selects >= selectsMost:
-		p.fail(at, "a statement has at most %d selects; one of with counts each time that it is used", selectsMost)
+	case c.selects >= maxSelects:
+		p.fail(at, "a statement has at most %d selects; one of with counts each time that it is used", maxSelects)
 	case c.topics > maxTopics:
 		p.fail(at, "a statement reads at most %d topics; each counts each time that it is used", maxTopics)
 	case c.copied > 2*LengthMost:
@@ -61,8 +61,8 @@ func (p *parser) subquery() *Select {
 
 func (p *parser) nested() *Select {
 	p.selects++
-	if p.selects >= selectsMost {
-		p.fail(p.token.at, "a statement has at most %d selects", selectsMost)
+	if p.selects >= maxSelects {
+		p.fail(p.token.at, "a statement has at most %d selects", maxSelects)
 	}
 	s := p.query()
 	p.selects--

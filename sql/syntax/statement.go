@@ -8,10 +8,10 @@ import (
 const (
 	// LengthMost is the length of the longest statement, in bytes.
 	LengthMost = 64 << 10
-	// depthMost is the depth of the deepest expression.
-	depthMost = 100
-	// selectsMost is the number of selects that a statement can have.
-	selectsMost = 32
+	// maxDepth is the depth of the deepest expression.
+	maxDepth = 100
+	// maxSelects is the number of selects that a statement can have.
+	maxSelects = 32
 	// maxTables is the number of tables that one select can join.
 	maxTables = 16
 	// maxTopics is the number of times that a statement can read a topic.

@@ -122,8 +122,8 @@ func TestRecentKeysAreFew(t *testing.T) {
 		for _, n := range held {
 			total += n
 		}
-		if most := 2*recentBytes + 4*size; total > most {
-			t.Errorf("values that %s take %d bytes, more than %d", what, total, most)
+		if limit := 2*recentBytes + 4*size; total > limit {
+			t.Errorf("values that %s take %d bytes, more than %d", what, total, limit)
 		}
 		task.Close()
 	}

@@ -59,8 +59,8 @@ func fieldNames(make maker) (names []string) {
 // taskID is set by plan.
 const taskID = "task.id"
 
-func plan(_ context.Context, c connect.Config, most int) ([]connect.Config, error) {
-	out := make([]connect.Config, most)
+func plan(_ context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
+	out := make([]connect.Config, maxTasks)
 	for i := range out {
 		out[i] = c.With(taskID, strconv.Itoa(i))
 	}

@@ -66,7 +66,7 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		if failures++; failures > s.retries {
 			return fmt.Errorf("send %d documents, %d times: %w", len(batch), failures, err)
 		}
-		pause := jitter(min(s.backoff<<min(failures-1, 16), s.pauseMost))
+		pause := jitter(min(s.backoff<<min(failures-1, 16), s.maxPause))
 		s.Retrying(err)
 		s.Log.Warn("retrying a bulk request to Elasticsearch", "documents", len(batch), "in", pause, "err", err)
 		select {
@@ -275,7 +275,7 @@ func (s *sink) settle(o outcome) {
 		if s.busy++; len(o.done) > 0 { // the pause grows only while the cluster takes nothing
 			s.busy = 1
 		}
-		s.pause = now.Add(jitter(min(max(s.backoff, time.Millisecond)<<min(s.busy, 10), 30*time.Second, s.pauseMost)))
+		s.pause = now.Add(jitter(min(max(s.backoff, time.Millisecond)<<min(s.busy, 10), 30*time.Second, s.maxPause)))
 	} else if s.busy = 0; s.senders < s.allowed {
 		if s.good++; s.good == 20 {
 			s.senders, s.good = s.senders+1, 0
@@ -286,4 +286,4 @@ func (s *sink) settle(o outcome) {
 	signal(s.room)
 }
 
-func jitter(most time.Duration) time.Duration { return rand.N(max(most, 1)) }
+func jitter(limit time.Duration) time.Duration { return rand.N(max(limit, 1)) }

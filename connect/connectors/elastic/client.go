@@ -27,7 +27,7 @@ import (
 // client sends requests to the nodes in turn.
 type client struct {
 	http       *http.Client // for documents
-	patient    *http.Client // for indices, which take a busy cluster long to create
+	slowClient *http.Client // for indices, which take a busy cluster long to create
 	nodes      []string
 	next       atomic.Uint32
 	user, pass string
@@ -55,7 +55,7 @@ func newClient(c connect.Config) (*client, error) {
 	slow := transport.Clone()
 	slow.ResponseHeaderTimeout = max(readTime.Get(c), time.Minute)
 	all := &client{
-		http: &http.Client{Transport: secure.Transport(transport)}, patient: &http.Client{Transport: secure.Transport(slow)},
+		http: &http.Client{Transport: secure.Transport(transport)}, slowClient: &http.Client{Transport: secure.Transport(slow)},
 		user: username.Get(c), pass: string(password.Get(c)), compress: compression.Get(c),
 	}
 	if all.apiKey = string(apiKey.Get(c)); strings.Contains(all.apiKey, ":") {
@@ -122,7 +122,7 @@ func (c *client) do(ctx context.Context, method, path string, body []byte, out a
 			request.Header.Set("Content-Encoding", "gzip")
 		}
 	}
-	sender := c.patient
+	sender := c.slowClient
 	if path == bulkPath {
 		sender = c.http
 	}

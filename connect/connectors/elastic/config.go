@@ -58,8 +58,8 @@ var (
 	buffered = connect.Optional("max.buffered.records", 20_000, "How many records may wait before the task stops reading.", connect.AtLeast(1))
 	retries  = connect.Optional("max.retries", 5, "How many times a request is retried after a lost connection or a server error before the "+
 		"task fails. The status codes 429 and 503 are retried without a limit.", connect.AtLeast(0))
-	backoff   = connect.Optional("retry.backoff.ms", 100*time.Millisecond, "The backoff before the first retry. It doubles each time.", connect.AtLeast(0))
-	pauseMost = connect.Optional("retry.backoff.max.ms", 24*time.Hour, "The maximum backoff between two retries.", connect.AtLeast(1))
+	backoff  = connect.Optional("retry.backoff.ms", 100*time.Millisecond, "The backoff before the first retry. It doubles each time.", connect.AtLeast(0))
+	maxPause = connect.Optional("retry.backoff.max.ms", 24*time.Hour, "The maximum backoff between two retries.", connect.AtLeast(1))
 
 	keyIgnore    = connect.Optional("key.ignore", false, "Whether the id of a document is made of topic, partition and offset instead of the record's key.")
 	schemaIgnore = connect.Optional("schema.ignore", false,
@@ -120,7 +120,7 @@ var (
 		connect.ConfigDef{addresses, username, password, apiKey, compression, connectTime, readTime, idleTime, proxyHost, proxyPort, proxyUser,
 			proxyPass, protocol},
 		ssl.Keys(sslPrefix, connect.RefuseIf(storesWithoutSSL)),
-		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, pauseMost,
+		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, maxPause,
 			keyIgnore, schemaIgnore, topicKeyIgnore, topicSchema, compactMaps, replaceNull, dropInvalid, writeMethod, ownIDs, versionHeader, onNull,
 			logicalMode,
 			onMalformed,

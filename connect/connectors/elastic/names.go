@@ -45,4 +45,4 @@ func (n namer) name(topic string) string {
 	return name
 }
 
-func cut(name string, most int) string { return name[:min(len(name), most)] }
+func cut(name string, limit int) string { return name[:min(len(name), limit)] }

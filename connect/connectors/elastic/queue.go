@@ -9,18 +9,18 @@ import (
 // queue holds the waiting operations. It lets only one operation on a document be in flight, because a retry of the older one would
 // otherwise overwrite the newer. It is not safe for concurrent use.
 type queue struct {
-	ready   []*operation
-	bytes   int
-	oldest  time.Time // when the first of ready came
-	chains  map[target]*chain
-	waiting int // records whose operations are not finished, replaced ones too
-	most    int // the limit of waiting
+	ready      []*operation
+	bytes      int
+	oldest     time.Time // when the first of ready came
+	chains     map[target]*chain
+	waiting    int // records whose operations are not finished, replaced ones too
+	maxWaiting int // the limit of waiting
 
 	conflicts conflicts
 }
 
-func newQueue(most int) *queue {
-	return &queue{chains: map[target]*chain{}, most: most,
+func newQueue(maxWaiting int) *queue {
+	return &queue{chains: map[target]*chain{}, maxWaiting: maxWaiting,
 		conflicts: conflicts{wait: conflictWait, open: map[target]*chain{}, revoked: map[connect.TopicPartition]int{}}}
 }
 
@@ -34,7 +34,7 @@ type chain struct {
 }
 
 // full reports whether the queue takes no more operations.
-func (q *queue) full() bool { return q.waiting >= q.most }
+func (q *queue) full() bool { return q.waiting >= q.maxWaiting }
 
 // add takes an operation. If it replaces the whole document, the unsent operation before it is skipped, and both records are done
 // together.

@@ -24,7 +24,7 @@ type sink struct {
 
 	documents, allowed, retries int
 	bytes                       int64
-	linger, backoff, pauseMost  time.Duration
+	linger, backoff, maxPause   time.Duration
 	dropInvalid                 bool
 	onMalformed                 string
 	order                       unordered.Guard
@@ -53,7 +53,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 	s := &sink{
 		SinkContext: t, builder: newBuilder(c), client: client, watch: unavailable.NewWatch(c, t),
 		documents: batchSize.Get(c), allowed: inFlight.Get(c), senders: inFlight.Get(c), retries: retries.Get(c), bytes: bulkBytes.Get(c),
-		linger: linger.Get(c), backoff: backoff.Get(c), pauseMost: pauseMost.Get(c), dropInvalid: dropInvalid.Get(c), onMalformed: onMalformed.Get(c),
+		linger: linger.Get(c), backoff: backoff.Get(c), maxPause: maxPause.Get(c), dropInvalid: dropInvalid.Get(c), onMalformed: onMalformed.Get(c),
 		refusedCodes: refusedCodes.Get(c), refusedTypes: refusedTypes.Get(c), order: unordered.Guard{Task: t, Behavior: onUnordered.Get(c)},
 		queue: newQueue(buffered.Get(c)), wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 	}
@@ -66,7 +66,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 
 func (s *sink) Close() error {
 	s.client.http.CloseIdleConnections()
-	s.client.patient.CloseIdleConnections()
+	s.client.slowClient.CloseIdleConnections()
 	return nil
 }
 

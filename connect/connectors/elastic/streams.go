@@ -34,7 +34,7 @@ func PrepareStreams(ctx context.Context, props map[string]string, name, stream s
 	if err != nil {
 		return nil, err
 	}
-	defer c.patient.CloseIdleConnections()
+	defer c.slowClient.CloseIdleConnections()
 	var simulated struct{ Template map[string]json.RawMessage }
 	err = c.do(ctx, http.MethodPost, "/_index_template/_simulate_index/"+url.PathEscape(stream), nil, &simulated)
 	if _, unreached := errors.AsType[*url.Error](err); unreached || hasStatus(err, http.StatusUnauthorized) {

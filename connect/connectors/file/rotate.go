@@ -376,13 +376,13 @@ func (s *source) isCopy(r rotatedFile, of *os.File) bool {
 
 // textAt returns some bytes of a rotated file's text. An unfinished file counts as far as it goes.
 // Of the compressed formats it reads gzip; the programs for the others keep the time of the original.
-func (s *source) textAt(r rotatedFile, offset, most int64) ([]byte, error) {
+func (s *source) textAt(r rotatedFile, offset, limit int64) ([]byte, error) {
 	f, err := s.within.Open(r.name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text := io.Reader(io.NewSectionReader(f, offset, most))
+	text := io.Reader(io.NewSectionReader(f, offset, limit))
 	if filepath.Ext(r.name) == ".gz" {
 		if text, err = gzip.NewReader(f); err != nil {
 			return nil, nil // it may still be written
@@ -391,6 +391,6 @@ func (s *source) textAt(r rotatedFile, offset, most int64) ([]byte, error) {
 			return nil, nil
 		}
 	}
-	b, _ := io.ReadAll(io.LimitReader(text, most))
+	b, _ := io.ReadAll(io.LimitReader(text, limit))
 	return b, nil
 }

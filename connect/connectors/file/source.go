@@ -167,8 +167,8 @@ func (s *source) read(last bool) ([]connect.SourceRecord, error) {
 type line struct{ start, end, next int }
 
 // split finds lines as Java does: they end with \n, \r\n or \r.
-func split(b []byte, most int, last bool) (found []line, rest int) {
-	for len(found) < most {
+func split(b []byte, limit int, last bool) (found []line, rest int) {
+	for len(found) < limit {
 		text, length := lines.AsJava.Cut(b[rest:], last)
 		if length == 0 {
 			break

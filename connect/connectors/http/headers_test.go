@@ -19,7 +19,7 @@ func TestTheErrorForAHeaderDoesNotQuoteIt(t *testing.T) {
 }
 
 func TestTooManyRewritesAreRefused(t *testing.T) {
-	list := strings.Repeat("a~", rewritesMost) + "a"
+	list := strings.Repeat("a~", maxRewrites) + "a"
 	c, err := connect.ConfigDef{}.Parse(map[string]string{"regex.replacements": list})
 	if err != nil {
 		t.Fatal(err)

@@ -86,15 +86,15 @@ type rewrite struct {
 	fixed       *javaregex.Substitution // nil: the replacement depends on the record
 }
 
-// rewritesMost bounds regex.patterns. The shortest expression takes kilobytes when it is compiled.
-const rewritesMost = 1000
+// maxRewrites bounds regex.patterns. The shortest expression takes kilobytes when it is compiled.
+const maxRewrites = 1000
 
 func newRewrites(c connect.Config, patterns string) (all []rewrite, err error) {
 	if patterns == "" {
 		return nil, nil
 	}
-	if strings.Count(patterns, regexSeparator.Get(c)) >= rewritesMost {
-		return nil, fmt.Errorf("regex.patterns has more than %d expressions", rewritesMost)
+	if strings.Count(patterns, regexSeparator.Get(c)) >= maxRewrites {
+		return nil, fmt.Errorf("regex.patterns has more than %d expressions", maxRewrites)
 	}
 	from, to := strings.Split(patterns, regexSeparator.Get(c)), strings.Split(replacements.Get(c), regexSeparator.Get(c))
 	if len(from) != len(to) {

@@ -104,7 +104,7 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 
 // datagrams returns the function that reads each datagram.
 func (s *source) datagrams() func([]byte, netip.Addr) bool {
-	const mostSenders = 4096
+	const maxSenders = 4096
 	var (
 		origins = map[netip.Addr]*lines.Origin{}
 		records []connect.SourceRecord
@@ -118,7 +118,7 @@ func (s *source) datagrams() func([]byte, netip.Addr) bool {
 	reader := batch.NewReader()
 	return func(text []byte, from netip.Addr) bool {
 		if origins[from] == nil {
-			if len(origins) == mostSenders {
+			if len(origins) == maxSenders {
 				clear(origins)
 			}
 			origins[from] = s.format.Origin(lines.Field{ECS: "[host][ip]", Legacy: "host", Value: from.String()})

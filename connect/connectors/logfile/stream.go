@@ -172,11 +172,11 @@ func (s *source) events(st *stream, text, start []byte, atEnd bool, now time.Tim
 		used += hole
 	}
 	quiet := now.Sub(st.changed)
-	patience := gracePeriod // for a line feed; 0: no limit
+	timeout := gracePeriod // for a line feed; 0: no limit
 	if st.current() {
-		patience = s.lastLine
+		timeout = s.lastLine
 	}
-	last := atEnd && (st.content.ended == io.EOF || patience > 0 && quiet >= patience)
+	last := atEnd && (st.content.ended == io.EOF || timeout > 0 && quiet >= timeout)
 	used += s.reader.Lines(text[used:], last)
 	if st.more, st.due = !atEnd || s.batch.Full(), (time.Time{}); st.more {
 		return used - s.reader.Held()
@@ -187,8 +187,8 @@ func (s *source) events(st *stream, text, start []byte, atEnd bool, now time.Tim
 	switch {
 	case s.reader.Held() > 0:
 		st.due = st.changed.Add(s.format.Joining.Timeout)
-	case used < len(text) && patience > 0:
-		st.due = st.changed.Add(patience)
+	case used < len(text) && timeout > 0:
+		st.due = st.changed.Add(timeout)
 	case st.content.packed && st.content.ended != io.EOF:
 		s.report("a compressed file is damaged; its text is read up to the damage", st.path, st.content.ended)
 	}

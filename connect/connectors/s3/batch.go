@@ -127,8 +127,8 @@ type rotation struct {
 func newRotation(c connect.Config, timeBased bool) rotation {
 	r := rotation{records: flushSize.Get(c), interval: time.Duration(rotate.Get(c)) * time.Millisecond, dirs: maxOpen.Get(c), onDir: timeBased && rotateOnDir.Get(c)}
 	r.bytes = 9000 * int64(partSize.Get(c)) // an upload has at most 10,000 parts
-	if most := flushBytes.Get(c); most > 0 {
-		r.bytes = min(r.bytes, most)
+	if limit := flushBytes.Get(c); limit > 0 {
+		r.bytes = min(r.bytes, limit)
 	}
 	return r
 }

@@ -49,9 +49,9 @@ func (f *frames) read() (raw []byte, cut bool, err error) {
 // length consumes the length of the next message, or returns 0 if it has none. Because a line may also begin with a number, the first
 // length of a connection must be followed by a priority. It reads no further than it must, since the sender may pause after a short line.
 func (f *frames) length() int {
-	const mostDigits = 9
+	const maxDigits = 9
 	length, n := 0, 0
-	for ; n < mostDigits && isDigit(f.peek(n)); n++ {
+	for ; n < maxDigits && isDigit(f.peek(n)); n++ {
 		length = 10*length + int(f.peek(n)-'0')
 	}
 	if n == 0 || f.peek(0) == '0' || f.peek(n) != ' ' || !f.counted && (f.peek(n+1) != '<' || !isDigit(f.peek(n+2))) {

@@ -63,7 +63,7 @@ func TestLongMessagesWaitForTheQueueAsText(t *testing.T) {
 	raw := withElements(1000)
 	synctest.Test(t, func(t *testing.T) {
 		const senders = 200
-		s := &source{Queue: newQueue(1, 1), largest: len(raw), long: make(chan struct{}, longMost)}
+		s := &source{Queue: newQueue(1, 1), largest: len(raw), long: make(chan struct{}, maxLong)}
 		got := kept(func() any {
 			for range senders {
 				go s.put(t.Context(), newParser(time.UTC), raw, "", false)
@@ -87,16 +87,16 @@ func withElements(n int) []byte {
 
 func TestNamesAndLookupsAreBounded(t *testing.T) {
 	var n names
-	for i := range namesMost + 10 {
+	for i := range maxNames + 10 {
 		address := fmt.Sprint(i)
 		n.get(address)
 		n.answer(address, []string{"host."})
-		if name, ask := n.get(address); name != "host" || ask || len(n.of) > namesMost {
+		if name, ask := n.get(address); name != "host" || ask || len(n.of) > maxNames {
 			t.Fatal(name, ask, len(n.of))
 		}
 	}
-	for i := range 2 * lookupsMost {
-		if _, ask := n.get(fmt.Sprint("new", i)); ask != (i < lookupsMost) {
+	for i := range 2 * maxLookups {
+		if _, ask := n.get(fmt.Sprint("new", i)); ask != (i < maxLookups) {
 			t.Fatalf("lookup %d: %v", i, ask)
 		}
 	}

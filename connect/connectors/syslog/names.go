@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// A source keeps namesMost names, and asks DNS for lookupsMost at a time.
-const namesMost, lookupsMost = 1 << 16, 64
+// A source keeps maxNames names, and asks DNS for maxLookups at a time.
+const maxNames, maxLookups = 1 << 16, 64
 
 // names are those that DNS has for senders.
 type names struct {
@@ -22,14 +22,14 @@ func (n *names) get(address string) (name string, ask bool) {
 	if name, known := n.of[address]; known {
 		return name, false
 	}
-	if n.lookups == lookupsMost {
+	if n.lookups == maxLookups {
 		return address, false
 	}
 	if n.of == nil {
 		n.of = map[string]string{}
 	}
 	for other := range n.of {
-		if len(n.of) < namesMost {
+		if len(n.of) < maxNames {
 			break
 		}
 		delete(n.of, other)

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/lines"
 )
 
-// At most longMost messages of more than shortBytes are parsed at a time.
-const shortBytes, longMost = 1024, 8
+// At most maxLong messages of more than shortBytes are parsed at a time.
+const shortBytes, maxLong = 1024, 8
 
 // source receives messages in its own goroutines and returns them from Poll. Syslog has no offsets, so the messages in the queue are
 // lost when the task ends.
@@ -40,7 +40,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 		return nil, err
 	}
 	s := &source{SourceContext: t, topic: topic.Get(c), zone: location, largest: largest.Get(c), reverse: reverse.Get(c),
-		Queue: newQueue(waiting.Get(c), batchSize.Get(c)), long: make(chan struct{}, longMost)}
+		Queue: newQueue(waiting.Get(c), batchSize.Get(c)), long: make(chan struct{}, maxLong)}
 	if s.joining, err = lines.JoiningOf(c); err != nil {
 		return nil, err
 	}

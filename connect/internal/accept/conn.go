@@ -71,20 +71,20 @@ func (c *Conn) Read(into []byte) (int, error) {
 		if err := c.charge(silent > 0); err != nil {
 			return 0, err
 		}
-		patience := c.idle - silent
+		timeout := c.idle - silent
 		if pauses {
-			patience = c.pause - silent
+			timeout = c.pause - silent
 		}
 		if c.account.Borrows() {
-			patience = min(patience, trimAfter)
+			timeout = min(timeout, trimAfter)
 		}
 		began := time.Now()
-		c.SetReadDeadline(began.Add(patience))
+		c.SetReadDeadline(began.Add(timeout))
 		n, err := c.Conn.Read(into)
 		if c.account.Borrows() {
 			c.received, c.awaited = c.received+n, c.awaited+time.Since(began)
 		}
-		if silent += patience; n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || silent >= c.idle {
+		if silent += timeout; n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || silent >= c.idle {
 			return n, err
 		}
 		if pauses && silent >= c.pause {

@@ -203,13 +203,13 @@ func (b *Balance) level(now time.Time, pools map[Unit]pool, loads map[string]map
 			return cmp.Compare(len(loads[c][p]), len(loads[a][p]))
 		})
 		for _, m := range byLoad {
-			units, most := loads[m][p], low
+			units, greatest := loads[m][p], low
 			if len(units) > low && extra > 0 {
-				most++
+				greatest++
 				extra--
 			}
-			if len(units) > most {
-				revoke[m] = append(revoke[m], units[most:]...)
+			if len(units) > greatest {
+				revoke[m] = append(revoke[m], units[greatest:]...)
 			}
 		}
 	}

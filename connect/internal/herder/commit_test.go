@@ -27,7 +27,7 @@ func TestACommitOfAnImpossibleNumberOfTasksIsTorn(t *testing.T) {
 
 func TestARecordThatWouldCostTooMuchChangesNothing(t *testing.T) {
 	for _, r := range []Record{
-		{Key: "connector-c", Value: []byte(`{"properties":{},"more":[` + strings.Repeat("0,", jsoncount.StoredMost) + `0]}`)},
+		{Key: "connector-c", Value: []byte(`{"properties":{},"more":[` + strings.Repeat("0,", jsoncount.MaxStored) + `0]}`)},
 		{Key: "tasks-fencing-c", Value: []byte(`{"task-count":2147483647}`)},
 	} {
 		c := NewConfigs()

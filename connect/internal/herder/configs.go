@@ -97,8 +97,8 @@ const (
 	keyLogger    = "logger-cluster-"
 )
 
-// fencedMost bounds a stored count of tasks. The leader fences one transactional id for each, and the brokers keep these ids.
-const fencedMost = 100_000
+// maxFenced bounds a stored count of tasks. The leader fences one transactional id for each, and the brokers keep these ids.
+const maxFenced = 100_000
 
 // Apply folds the next record in. It returns a restart if the record asks for one. Records that it does not know change nothing; an error
 // is for the log.
@@ -152,7 +152,7 @@ func (c *Configs) Apply(offset int64, r Record) (*Restart, error) {
 		}
 		k.configure(propsOf(field("properties")))
 	case strings.HasPrefix(r.Key, keyFencing):
-		if n := field("task-count").Int(); n > fencedMost {
+		if n := field("task-count").Int(); n > maxFenced {
 			return nil, fmt.Errorf("the config record %s at offset %d has the impossible count of %d tasks", r.Key, offset, n)
 		}
 		k := c.at(r.Key[len(keyFencing):])
@@ -170,7 +170,7 @@ func (c *Configs) Apply(offset int64, r Record) (*Restart, error) {
 			if k.partial == nil {
 				k.partial = map[int]Props{}
 			}
-			k.stored = max(k.stored, min(number, fencedMost)+1)
+			k.stored = max(k.stored, min(number, maxFenced)+1)
 			k.partial[number] = propsOf(field("properties"))
 		}
 	case strings.HasPrefix(r.Key, keyCommit):

@@ -52,9 +52,9 @@ func split(pattern, letters string) (items []dateItem, err error) {
 			for i+1 < len(pattern) && pattern[i+1] == c {
 				i, n = i+1, n+1
 			}
-			const most = 100
-			if n > most {
-				return nil, fmt.Errorf("%d letters %c in a row: at most %d", n, c, most)
+			const limit = 100
+			if n > limit {
+				return nil, fmt.Errorf("%d letters %c in a row: at most %d", n, c, limit)
 			}
 			items = append(items, dateItem{letter: c, count: n})
 		default:

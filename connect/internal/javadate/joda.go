@@ -116,18 +116,18 @@ func (j *Joda) read(r *reading, i int, now time.Time) bool {
 }
 
 func (j *Joda) year(r *reading, i int, now time.Time) bool {
-	item, which, most := j.items[i], partYear, 9
+	item, which, maxDigits := j.items[i], partYear, 9
 	if item.letter == 'x' {
 		which = partWeekYear
 	}
 	if i+1 < len(j.items) && j.items[i+1].isJodaNumber() {
-		most = item.count
+		maxDigits = item.count
 	}
 	before := r.rest
 	if item.letter == 'Y' && item.count != 2 {
-		return r.number(which, most, 1, maxYear)
+		return r.number(which, maxDigits, 1, maxYear)
 	}
-	if !r.signed(which, most) {
+	if !r.signed(which, maxDigits) {
 		return false
 	}
 	if item.count == 2 && len(before)-len(r.rest) == 2 && isDigit(before[0]) {

@@ -50,17 +50,17 @@ func (r *reading) literal(text string) bool {
 	return true
 }
 
-// digits takes up to most digits, and returns their value and count.
-func (r *reading) digits(most int) (n, count int) {
-	for most = min(most, len(r.rest), 18); count < most && isDigit(r.rest[count]); count++ {
+// digits takes up to maxDigits digits, and returns their value and count.
+func (r *reading) digits(maxDigits int) (n, count int) {
+	for maxDigits = min(maxDigits, len(r.rest), 18); count < maxDigits && isDigit(r.rest[count]); count++ {
 		n = n*10 + int(r.rest[count]-'0')
 	}
 	r.rest = r.rest[count:]
 	return n, count
 }
 
-func (r *reading) number(part, most, low, high int) bool {
-	n, count := r.digits(most)
+func (r *reading) number(part, maxDigits, low, high int) bool {
+	n, count := r.digits(maxDigits)
 	r.set(part, n)
 	return count > 0 && n >= low && n <= high
 }
@@ -71,12 +71,12 @@ func (r *reading) fixed(part, digits, low, high int) bool {
 	return r.number(part, digits, low, high) && before-len(r.rest) == digits
 }
 
-func (r *reading) signed(part, most int) bool {
+func (r *reading) signed(part, maxDigits int) bool {
 	negative := r.literal("-")
 	if !negative {
 		r.literal("+")
 	}
-	ok := r.number(part, most, 0, maxYear)
+	ok := r.number(part, maxDigits, 0, maxYear)
 	if negative {
 		r.parts[part] = -r.parts[part]
 	}
@@ -84,8 +84,8 @@ func (r *reading) signed(part, most int) bool {
 }
 
 // fraction reads the digits behind a decimal point, to the millisecond.
-func (r *reading) fraction(most int, unit time.Duration) bool {
-	n, count := r.digits(most)
+func (r *reading) fraction(maxDigits int, unit time.Duration) bool {
+	n, count := r.digits(maxDigits)
 	for i := count; i > 9; i-- {
 		n /= 10
 	}

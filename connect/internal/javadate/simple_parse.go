@@ -67,12 +67,12 @@ func (r *dateReader) item(item dateItem, beforeNumber bool) (err error) {
 	case strings.IndexByte("zZX", letter) >= 0:
 		r.zone, err = r.offset(letter)
 	default:
-		most := len(r.text)
+		limit := len(r.text)
 		if beforeNumber {
-			most = item.count
+			limit = item.count
 		}
 		start := r.at
-		r.got[letter], err = r.number(most)
+		r.got[letter], err = r.number(limit)
 		if letter == 'y' && item.count <= 2 && r.at-start == 2 && r.text[start] != '-' && err == nil { // the year that is at most 80 years ago
 			since := int64(time.Now().UTC().Year() - 80)
 			year := since/100*100 + r.got['y']
@@ -86,9 +86,9 @@ func (r *dateReader) item(item dateItem, beforeNumber bool) (err error) {
 }
 
 // number reads an integer of at most this many characters.
-func (r *dateReader) number(most int) (int64, error) {
+func (r *dateReader) number(maxDigits int) (int64, error) {
 	rest := r.text[r.at:]
-	rest = rest[:min(len(rest), most)]
+	rest = rest[:min(len(rest), maxDigits)]
 	n, i, sign := int64(0), 0, int64(1)
 	if strings.HasPrefix(rest, "-") {
 		i, sign = 1, -1

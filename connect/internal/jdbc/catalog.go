@@ -89,7 +89,7 @@ func selectTables(c connect.Config, database string, catalog []catalogEntry) (ou
 }
 
 // plan shares the tables among the tasks. Without tables there is one task, which reports that.
-func plan(ctx context.Context, c connect.Config, most int) ([]connect.Config, error) {
+func plan(ctx context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
 	if queryOf(c) != "" {
 		return []connect.Config{c}, nil
 	}
@@ -97,7 +97,7 @@ func plan(ctx context.Context, c connect.Config, most int) ([]connect.Config, er
 	if err != nil {
 		return nil, err
 	}
-	parts := make([][]relation, max(1, min(most, len(tables))))
+	parts := make([][]relation, max(1, min(maxTasks, len(tables))))
 	for i, t := range tables {
 		parts[i%len(parts)] = append(parts[i%len(parts)], t)
 	}

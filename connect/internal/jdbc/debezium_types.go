@@ -170,10 +170,10 @@ func fromBits(s *connect.Schema, v connect.Value, _ *time.Location) (connect.Val
 }
 
 func fromVariableScale(_ *connect.Schema, v connect.Value, _ *time.Location) (connect.Value, error) {
-	const least, most = -131072, 16383 // as in PostgreSQL
+	const least, greatest = -131072, 16383 // as in PostgreSQL
 	scale, _ := v.Field("scale")
 	unscaled, _ := v.Field("value")
-	if unscaled.Type() != connect.TypeBytes || scale.Int() < least || scale.Int() > most {
+	if unscaled.Type() != connect.TypeBytes || scale.Int() < least || scale.Int() > greatest {
 		return v, errors.New("the value is not a decimal with a scale that a database has")
 	}
 	return connect.StringValue(connect.DecimalText(unscaled.Unscaled(), int(scale.Int()))), nil

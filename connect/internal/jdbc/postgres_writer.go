@@ -206,15 +206,15 @@ func (s *postgresWriter) send(ctx context.Context, all []*statement) error {
 // queue puts statements into a pipeline, and prepares them anew. One that is kept would keep the types of its parameters: after a
 // DATE column has become a TIMESTAMP, it would still cut off the time.
 func (s *postgresWriter) queue(ctx context.Context, all []*statement) *pgconn.Pipeline {
-	pipeline, names, most := s.conn.PgConn().StartPipeline(ctx), map[string]string{}, 256
+	pipeline, names, limit := s.conn.PgConn().StartPipeline(ctx), map[string]string{}, 256
 	if s.address.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {
-		most = 1 // the first has no name
+		limit = 1 // the first has no name
 	}
 	for _, st := range all {
 		sql := st.sql()
 		name, prepared := names[sql]
 		if !prepared {
-			if len(names) == most {
+			if len(names) == limit {
 				clear(names)
 			}
 			if len(names) > 0 {

@@ -86,8 +86,8 @@ func (s *source) read(t *table, sql string, args [][]byte) (*reading, error) {
 }
 
 // take returns the next records, and whether there are more. The table's position moves with the records that it returns, also beside an error.
-func (r *reading) take(most int) (out []connect.SourceRecord, more bool, err error) {
-	for len(out) == 0 || len(out) < most && !r.s.intake.full() {
+func (r *reading) take(maxRecords int) (out []connect.SourceRecord, more bool, err error) {
+	for len(out) == 0 || len(out) < maxRecords && !r.s.intake.full() {
 		var next *connect.SourceRecord
 		var nextAt position
 		row, err := r.rows.next()

@@ -114,9 +114,9 @@ func (s *Stream) LimitSilence(limit time.Duration) { s.socket.limit = limit }
 // Wait reports whether a byte or an error has arrived. It waits for d at most, or until Wake. With 0 it looks only at its buffer.
 func (s *Stream) Wait(d time.Duration) bool {
 	if s.in.Buffered() == 0 && d > 0 {
-		s.socket.setPatience(d)
+		s.socket.setTimeout(d)
 		_, _ = s.in.Peek(1) // the socket keeps a failure
-		s.socket.setPatience(0)
+		s.socket.setTimeout(0)
 	}
 	return s.in.Buffered() > 0 || s.socket.failed != nil
 }
@@ -134,15 +134,15 @@ type timedReader struct {
 	silent time.Duration // spent in Read since the last byte; the time that the caller spends elsewhere does not count
 	failed error
 
-	mu       sync.Mutex
-	patience time.Duration // if positive, a read may end after this time or on wake, and leaves the socket usable
-	woken    bool
+	mu      sync.Mutex
+	timeout time.Duration // if positive, a read may end after this time or on wake, and leaves the socket usable
+	woken   bool
 }
 
-func (t *timedReader) setPatience(d time.Duration) {
+func (t *timedReader) setTimeout(d time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.patience = d
+	t.timeout = d
 	t.woken = t.woken && d > 0
 }
 
@@ -150,7 +150,7 @@ func (t *timedReader) wake() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.woken = true
-	if t.patience > 0 {
+	if t.timeout > 0 {
 		_ = t.wire.SetReadDeadline(time.Now()) // a closed socket ends the read too
 	}
 }
@@ -160,10 +160,10 @@ func (t *timedReader) setDeadline(now time.Time) {
 	defer t.mu.Unlock()
 	var deadline time.Time
 	switch {
-	case t.patience > 0 && t.woken:
+	case t.timeout > 0 && t.woken:
 		deadline = now
-	case t.patience > 0 && (t.limit == 0 || t.patience < t.limit-t.silent):
-		deadline = now.Add(t.patience)
+	case t.timeout > 0 && (t.limit == 0 || t.timeout < t.limit-t.silent):
+		deadline = now.Add(t.timeout)
 	case t.limit > 0:
 		deadline = now.Add(t.limit - t.silent)
 	}

@@ -33,16 +33,16 @@ func (set *set) peek(s string, pos int, behind bool) (ok bool) {
 	return ok
 }
 
-// take takes up to most characters of the set, and returns where they end and how many are missing.
-func (set *set) take(s string, pos int, most int32) (end int, missing int32) {
-	for ; most != 0; most-- {
+// take takes up to maxCount characters of the set, and returns where they end and how many are missing.
+func (set *set) take(s string, pos int, maxCount int32) (end int, missing int32) {
+	for ; maxCount != 0; maxCount-- {
 		next, ok := set.step(s, pos)
 		if !ok {
 			break
 		}
 		pos = next
 	}
-	return pos, most
+	return pos, maxCount
 }
 
 // span returns where the bytes of the set end.

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace-io/millrace/internal/work"
 )
 
-// sharedMost is the longest text for which a Scan turns to the linear program, whose stack takes tens of bytes for each byte.
-const sharedMost = 1 << 20
+// maxShared is the longest text for which a Scan turns to the linear program, whose stack takes tens of bytes for each byte.
+const maxShared = 1 << 20
 
 // A Scan finds the matches of one text in turn. Each search may read to the end of the text before it settles for a short match.
 // So the searches of a Scan share the steps of the fast program, and after those one memo of the linear program.
@@ -25,7 +25,7 @@ func (re *Regexp) Scan(s string) Scan { return Scan{re: re, text: s, steps: int6
 // Find is Regexp.Find for the text. The account must not be nil, and from must not lie before the end of the last match.
 func (sc *Scan) Find(a *work.Account, dst []int, from int) (offsets []int) {
 	re := sc.re
-	if sc.steps >= 0 || len(sc.text) > sharedMost || strings.Contains(re.source, `\G`) { // \G has another outcome in each search
+	if sc.steps >= 0 || len(sc.text) > maxShared || strings.Contains(re.source, `\G`) { // \G has another outcome in each search
 		before := a.Stepped()
 		offsets = re.Find(a, dst, sc.text, from)
 		sc.steps -= a.Stepped() - before

@@ -114,19 +114,19 @@ func checkName(name string) error {
 	return nil
 }
 
-// aliasesMost bounds a list of aliases. Each alias costs a pass over the configuration, and kilobytes in the outcome of a validation.
-const aliasesMost = 1000
+// maxAliases bounds a list of aliases. Each alias costs a pass over the configuration, and kilobytes in the outcome of a validation.
+const maxAliases = 1000
 
-// aliasBytesMost bounds one alias. The outcome of a validation repeats it several times for each key of its class.
-const aliasBytesMost = 255
+// maxAliasBytes bounds one alias. The outcome of a validation repeats it several times for each key of its class.
+const maxAliasBytes = 255
 
 func distinct(names []string) error {
-	if len(names) > aliasesMost {
-		return complaint(fmt.Sprintf("At most %d aliases are allowed.", aliasesMost))
+	if len(names) > maxAliases {
+		return complaint(fmt.Sprintf("At most %d aliases are allowed.", maxAliases))
 	}
 	for i, name := range names {
-		if len(name) > aliasBytesMost {
-			return complaint(fmt.Sprintf("An alias has at most %d bytes.", aliasBytesMost))
+		if len(name) > maxAliasBytes {
+			return complaint(fmt.Sprintf("An alias has at most %d bytes.", maxAliasBytes))
 		}
 		if slices.Contains(names[:i], name) {
 			return complaint("Duplicate alias provided.")

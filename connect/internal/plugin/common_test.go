@@ -8,7 +8,7 @@ import (
 )
 
 func TestTooManyAliasesAreRefusedAndNotRead(t *testing.T) {
-	names := make([]string, aliasesMost+1)
+	names := make([]string, maxAliases+1)
 	for i := range names {
 		names[i] = strconv.Itoa(i)
 	}
@@ -25,7 +25,7 @@ func TestTooManyAliasesAreRefusedAndNotRead(t *testing.T) {
 }
 
 func TestALongAliasIsRefused(t *testing.T) {
-	longest := strings.Repeat("a", aliasBytesMost)
+	longest := strings.Repeat("a", maxAliasBytes)
 	if fits, long := distinct([]string{longest}), distinct([]string{longest + "a"}); fits != nil || long == nil {
 		t.Errorf("the longest alias: %v; a longer one: %v", fits, long)
 	}

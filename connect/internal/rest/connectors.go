@@ -145,10 +145,10 @@ func (s *server) tasks(r *request) error {
 	return r.answer(http.StatusOK, tasks)
 }
 
-// keysMost bounds a configuration. Its validation takes hundreds of bytes for each key, and compares each with the known ones.
-const keysMost = 10_000
+// maxKeys bounds a configuration. Its validation takes hundreds of bytes for each key, and compares each with the known ones.
+const maxKeys = 10_000
 
-// checkKeys refuses JSON with more than keysMost keys at any depth. It decodes nothing, since that takes hundreds of bytes for each.
+// checkKeys refuses JSON with more than maxKeys keys at any depth. It decodes nothing, since that takes hundreds of bytes for each.
 func checkKeys(text []byte) error {
 	n, quoted := 0, false
 	for i := 0; i < len(text); i++ {
@@ -161,8 +161,8 @@ func checkKeys(text []byte) error {
 			n++
 		}
 	}
-	if n > keysMost {
-		return fmt.Errorf("it has %d keys; at most %d are allowed", n, keysMost)
+	if n > maxKeys {
+		return fmt.Errorf("it has %d keys; at most %d are allowed", n, maxKeys)
 	}
 	return nil
 }

@@ -23,10 +23,10 @@ func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
 	for _, test := range []struct{ path, body, want string }{
 		{"offsets", `{"offsets":[` + strings.Repeat("{},", 5000) + `{}]}`, "503 {"},
 		{"offsets", `{"offsets":[]}`, "need to be provided"},
-		{"config", keys(keysMost + 1), "at most 10000 are allowed"},
-		{"config", `{"a":` + keys(keysMost) + `}`, "at most 10000 are allowed"},
-		{"config", `{"a":"\"` + strings.Repeat(":", keysMost) + `","b":{}}`, "is no text"},
-		{"offsets", `{"offsets":[{"partition":` + keys(keysMost+1) + `}]}`, "at most 10000 are allowed"},
+		{"config", keys(maxKeys + 1), "at most 10000 are allowed"},
+		{"config", `{"a":` + keys(maxKeys) + `}`, "at most 10000 are allowed"},
+		{"config", `{"a":"\"` + strings.Repeat(":", maxKeys) + `","b":{}}`, "is no text"},
+		{"offsets", `{"offsets":[{"partition":` + keys(maxKeys+1) + `}]}`, "at most 10000 are allowed"},
 	} {
 		address := "http://" + l.Addr().String() + "/connectors/c/" + test.path
 		r, err := http.NewRequest(http.MethodPatch, address, strings.NewReader(test.body))

@@ -8,7 +8,7 @@ import (
 )
 
 func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {
-	many := `{"a":[` + strings.Repeat("0,", jsoncount.StoredMost) + `0]}`
+	many := `{"a":[` + strings.Repeat("0,", jsoncount.MaxStored) + `0]}`
 	s := NewStatuses()
 	if s.Apply("status-connector-c", []byte(many)); len(s.All()) > 0 {
 		t.Error("the status was decoded")

@@ -80,10 +80,10 @@ func (b *backlog) look(ctx context.Context) error {
 	ends, failed := leaders.List(ctx, at.next.Sorted(), kafka.TimestampLatest)
 	maps.DeleteFunc(failed, func(_ kafka.TopicPartition, err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })
 	var wait Wait
-	patience := looksUsual
+	maxChecks := looksUsual
 	if at.progress == b.progress {
 		if wait = b.unread(ctx, at, ends); wait == "" && at.taken {
-			wait, patience = "the connector to store the records that it has taken", looksTaken
+			wait, maxChecks = "the connector to store the records that it has taken", looksTaken
 		}
 	}
 	b.progress = at.progress
@@ -93,7 +93,7 @@ func (b *backlog) look(ctx context.Context) error {
 	switch {
 	case b.leaderless >= looksUsual:
 		return Wait("the leader of " + slices.MinFunc(slices.Collect(maps.Keys(failed)), offsets.Compare).String())
-	case b.unmoved >= b.looks(patience):
+	case b.unmoved >= b.looks(maxChecks):
 		return wait
 	}
 	if wait := b.stuckLane(ctx, at); wait != "" {

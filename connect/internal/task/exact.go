@@ -36,10 +36,10 @@ func (x Exact) withinTimeout(events *Events) *Exact {
 	if x.Interval <= 0 {
 		return &x
 	}
-	if most := x.Client.OptValue(kgo.TransactionTimeout).(time.Duration) * 3 / 4; x.Interval > most {
+	if limit := x.Client.OptValue(kgo.TransactionTimeout).(time.Duration) * 3 / 4; x.Interval > limit {
 		events.Add("transactions end before transaction.boundary.interval.ms; a longer one needs a higher producer.override.transaction.timeout.ms",
-			"after", most)
-		x.Interval = most
+			"after", limit)
+		x.Interval = limit
 	}
 	return &x
 }

@@ -151,8 +151,8 @@ func (r *sink) join() error {
 // that runs beside a broker come after these.
 func (s *Sink) unpacked() []kgo.Opt {
 	override := s.Config.Under("consumer.override.")
-	if most, err := unpack.Limit(override); err == nil && override[unpack.Key] != "" {
-		return []kgo.Opt{unpack.Option(most)}
+	if limit, err := unpack.Limit(override); err == nil && override[unpack.Key] != "" {
+		return []kgo.Opt{unpack.Option(limit)}
 	}
 	return nil
 }

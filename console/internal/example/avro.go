@@ -71,7 +71,7 @@ func (a avroTypes) value(n *format.Node, namespace string) *format.Node {
 		return text("")
 	case "fixed":
 		size, _ := strconv.Atoi(textOf(n, "size")) // the parser has checked it
-		return a.given(text(strings.Repeat("0", min(max(size, 0), bytesMost))))
+		return a.given(text(strings.Repeat("0", min(max(size, 0), maxBytes))))
 	case "enum":
 		if symbols := itemsOf(n, "symbols"); len(symbols) > 0 {
 			return a.given(symbols[0])

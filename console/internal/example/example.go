@@ -12,8 +12,8 @@ import (
 
 // A small schema can describe a huge value, since it may use each type many times.
 const (
-	valuesMost = 2000
-	bytesMost  = 64 << 10
+	maxValues = 2000
+	maxBytes  = 64 << 10
 )
 
 // ErrTooLarge is the error for a schema whose example would be too long to edit.
@@ -69,7 +69,7 @@ type maker struct {
 // affords counts a value and its text, and reports whether the example may grow.
 func (m *maker) affords(bytes int) bool {
 	m.values, m.bytes = m.values+1, m.bytes+bytes
-	return m.values < valuesMost && m.bytes < bytesMost
+	return m.values < maxValues && m.bytes < maxBytes
 }
 
 // within makes the value of a named type, unless that is under way.

@@ -125,7 +125,7 @@ func listPoints(ctx context.Context, s store.Store, upTo int64) ([]Listed, error
 
 // Open reads a backup's identity, and lists its points.
 func Open(ctx context.Context, s store.Store) (*Backup, error) {
-	s = store.Patient(s)
+	s = store.WithRetries(s)
 	points, err := listPoints(ctx, s, math.MaxInt64)
 	// A listing may omit a point that is written meanwhile, and yet have the next. A gap that is still there afterwards is real.
 	if last := len(points) - 1; err == nil && last >= 0 && points[last].Number-points[0].Number > int64(last) {

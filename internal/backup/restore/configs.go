@@ -176,8 +176,8 @@ func (r *Restore) delayCompaction(context.Context) error {
 	for _, t := range r.topics {
 		lag, limited := t.limit(keyMinLag)
 		by := growth
-		if most, bounded := t.limit(keyMaxLag); bounded {
-			by = min(by, most-lag)
+		if limit, bounded := t.limit(keyMaxLag); bounded {
+			by = min(by, limit-lag)
 		}
 		if limited && lag > 0 && by > 0 && t.has("compact") {
 			t.Configs[keyMinLag], raised = grown(lag, by), append(raised, t.Name)

@@ -118,7 +118,7 @@ func (o *ordeal) run(troubled bool) (restore.Plan, error) {
 			o.setPack(pack, packDamaged)
 		}
 	}
-	plan, err := o.try(ctx, restore.Options{Backup: o.open(o.dir), Request: o.request, Patience: time.Minute, Progress: progress})
+	plan, err := o.try(ctx, restore.Options{Backup: o.open(o.dir), Request: o.request, Timeout: time.Minute, Progress: progress})
 	if !wasPromoted && plan.Err() == nil {
 		o.missing = plan.Missing
 	}

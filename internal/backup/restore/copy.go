@@ -76,8 +76,8 @@ func (r *Restore) awaitCopies(ctx context.Context) error {
 		case trouble != nil:
 			now.note = (*trouble).Error()
 		}
-		if time.Since(moved) > r.o.Patience {
-			return fmt.Errorf("no record has arrived for %v: %s", r.o.Patience, cmp.Or(now.note, "the brokers' logs may say why"))
+		if time.Since(moved) > r.o.Timeout {
+			return fmt.Errorf("no record has arrived for %v: %s", r.o.Timeout, cmp.Or(now.note, "the brokers' logs may say why"))
 		}
 		r.o.Progress(Progress{Step: StepCopy, Done: best.bytes, Total: r.Plan.Bytes, Note: now.note})
 		if err := retry.Sleep(ctx, pause); err != nil {
@@ -145,7 +145,7 @@ func (r *Restore) promote(ctx context.Context) error {
 	defer cancel()
 	var loss error // the link compares the end of a complete copy with the point, so it may meet damage here too
 	choice := links.Choice{Topics: pending, FromBackup: true}
-	done, err := r.link.Promote(ctx, choice, r.o.Patience, func(obstacles []links.Finding) {
+	done, err := r.link.Promote(ctx, choice, r.o.Timeout, func(obstacles []links.Finding) {
 		r.o.Progress(Progress{Step: "promoting the topics", Note: obstacles[0].String()})
 		if loss = r.loss(); loss != nil {
 			cancel()

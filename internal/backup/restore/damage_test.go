@@ -191,7 +191,7 @@ func TestACompleteCopyOutlastsDamageThatItsPromotionMeets(t *testing.T) {
 		flip(pack)
 	}
 	// The run ends at the damage, unless the link does not compare its last batch again.
-	if _, err := s.try(s.ctx, restore.Options{Backup: s.open(dir), Patience: time.Minute}); err != nil {
+	if _, err := s.try(s.ctx, restore.Options{Backup: s.open(dir), Timeout: time.Minute}); err != nil {
 		t.Log(err)
 		says(t, err, "read-only", "--skip-damaged")
 		s.restore(s.open(dir), restore.Request{SkipDamaged: true})

@@ -94,7 +94,7 @@ func TestABrokerIsDown(t *testing.T) {
 func (s *site) killedBefore(step string, b *format.Backup) {
 	ctx, kill := context.WithCancel(s.ctx)
 	defer kill()
-	_, err := s.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+	_, err := s.try(ctx, restore.Options{Backup: b, Timeout: time.Minute, Progress: func(p restore.Progress) {
 		if p.Step == step {
 			kill()
 		}
@@ -215,7 +215,7 @@ func TestTheLeaderIsKilledDuringARestore(t *testing.T) {
 			if step == restore.StepCopy {
 				b.Store = flaky{b.Store, func(pack string) bool { return killed.Load() || format.NumberOf(pack) <= first.Number }}
 			}
-			_, err := fresh.try(fresh.ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+			_, err := fresh.try(fresh.ctx, restore.Options{Backup: b, Timeout: time.Minute, Progress: func(p restore.Progress) {
 				if !killed.Load() && p.Step == step && (p.Done > 0 || step != restore.StepCopy) {
 					fresh.KillNode(int(must(fresh.admin.ListTopics(fresh.ctx, "orders"))["orders"].Partitions[0].Leader))
 					killed.Store(true)
@@ -302,14 +302,14 @@ func TestATombstoneThatTheSourceHadCleanedGetsALaterHorizon(t *testing.T) {
 
 func TestThePlanRaisesNoLimitThatDoesNotApply(t *testing.T) {
 	t.Parallel()
-	const most = "9223372036854775807"
+	const limit = "9223372036854775807"
 	old, fresh := start(t, kafkatest.Property("log.cleanup.policy", "")), start(t)
 	old.CreateTopic("kept", 1, "cleanup.policy", "", "retention.ms", "1000")
 	old.CreateTopic("heir", 1, "retention.ms", "1000")
-	old.CreateTopic("endless", 1, "cleanup.policy", "compact,delete", "retention.ms", most, "retention.bytes", most, "min.compaction.lag.ms", most)
+	old.CreateTopic("endless", 1, "cleanup.policy", "compact,delete", "retention.ms", limit, "retention.bytes", limit, "min.compaction.lag.ms", limit)
 	old.write(old.client, "endless", "a")
 	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[endless may get back records [^;]* at once\]$`)
-	for topic, want := range map[string]string{"kept": "^ 1000$", "heir": "^ 1000$", "endless": "^compact,delete " + most + "$"} {
+	for topic, want := range map[string]string{"kept": "^ 1000$", "heir": "^ 1000$", "endless": "^compact,delete " + limit + "$"} {
 		says(t, fresh.setting(configs.Topic, topic, "cleanup.policy")+" "+fresh.setting(configs.Topic, topic, "retention.ms"), want)
 	}
 }

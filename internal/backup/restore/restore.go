@@ -82,12 +82,12 @@ type Options struct {
 	// which this machine reaches the brokers.
 	Listen, Advertise string
 	Rate              int64          // bytes a second for each broker; 0: no limit
-	Patience          time.Duration  // how long the copies may stand still; 0: DefaultPatience
+	Timeout           time.Duration  // how long the copies may stand still; 0: DefaultTimeout
 	Progress          func(Progress) // may be nil
 }
 
-// DefaultPatience outlasts the restart of a broker.
-const DefaultPatience = 5 * time.Minute
+// DefaultTimeout outlasts the restart of a broker.
+const DefaultTimeout = 5 * time.Minute
 
 // Progress is how far a step is. Total is 0 for a step that counts nothing.
 type Progress struct {
@@ -135,7 +135,7 @@ type topic struct {
 
 // Prepare chooses the point and checks the backup and the cluster. It changes nothing. The caller closes the result.
 func Prepare(ctx context.Context, o Options) (*Restore, error) {
-	o.Patience = cmp.Or(o.Patience, DefaultPatience)
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	if o.Progress == nil {
 		o.Progress = func(Progress) {}
 	}

@@ -162,7 +162,7 @@ func TestAWholeClusterReturnsThroughAKillBeforeEachStep(t *testing.T) {
 	var steps []string
 	for done := false; !done; {
 		ctx, kill := context.WithCancel(fresh.ctx)
-		_, err := fresh.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+		_, err := fresh.try(ctx, restore.Options{Backup: b, Timeout: time.Minute, Progress: func(p restore.Progress) {
 			if !slices.Contains(steps, p.Step) {
 				steps = append(steps, p.Step)
 				kill()
@@ -225,13 +225,13 @@ func TestAnOutageOfTheStoreAndACrashInTheMiddleOfTheCopy(t *testing.T) {
 	b.Store = flaky{whole, func(pack string) bool { return format.NumberOf(pack) <= first.Number }}
 	ctx, kill := context.WithCancel(fresh.ctx)
 	defer kill()
-	_, err := fresh.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+	_, err := fresh.try(ctx, restore.Options{Backup: b, Timeout: time.Minute, Progress: func(p restore.Progress) {
 		if p.Done > 0 && p.Done < p.Total && strings.Contains(p.Note, "the bucket is away") {
 			kill()
 		}
 	}})
 	says(t, err, "copying the records: context canceled")
-	_, err = fresh.try(fresh.ctx, restore.Options{Backup: b, Patience: time.Millisecond})
+	_, err = fresh.try(fresh.ctx, restore.Options{Backup: b, Timeout: time.Millisecond})
 	says(t, err, "no record has arrived")
 	fresh.Crash(1)
 	b.Store = whole

@@ -35,8 +35,8 @@ type rewind struct {
 	remove       kadm.TopicsSet // the offsets that the group did not have at the point
 }
 
-// leaderPatience outlasts an election.
-const leaderPatience = 15 * time.Second
+// leaderTimeout outlasts an election.
+const leaderTimeout = 15 * time.Second
 
 // chooseGroups returns the groups of the point that the request names. The name of a group goes before a regular expression.
 func (r *Restore) chooseGroups() ([]format.Group, error) {
@@ -227,7 +227,7 @@ func (r *Restore) spansOfNamed(ctx context.Context, c *cluster, staying map[stri
 			}
 		}
 	}
-	return offsets.Leaders{Client: r.o.Client, Patience: leaderPatience}.Spans(ctx, read.Sorted())
+	return offsets.Leaders{Client: r.o.Client, Timeout: leaderTimeout}.Spans(ctx, read.Sorted())
 }
 
 // planRemovals takes from a group the offsets that it has first committed after the point.

@@ -138,7 +138,7 @@ func (s *site) try(ctx context.Context, o restore.Options) (restore.Plan, error)
 
 func (s *site) restore(b *format.Backup, q restore.Request) restore.Plan {
 	s.t.Helper()
-	plan, err := s.try(s.ctx, restore.Options{Backup: b, Request: q, Patience: time.Minute})
+	plan, err := s.try(s.ctx, restore.Options{Backup: b, Request: q, Timeout: time.Minute})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func (s *site) restore(b *format.Backup, q restore.Request) restore.Plan {
 
 func (s *site) refuses(b *format.Backup, q restore.Request, patterns ...string) {
 	s.t.Helper()
-	_, err := s.try(s.ctx, restore.Options{Backup: b, Request: q, Patience: time.Minute})
+	_, err := s.try(s.ctx, restore.Options{Backup: b, Request: q, Timeout: time.Minute})
 	says(s.t, err, patterns...)
 }
 

@@ -98,7 +98,7 @@ func (r *Restore) mayLoseMarker(ctx context.Context, t *topic) (bool, error) {
 			holes[tp] = append(holes[tp], h)
 		}
 	}
-	partitions, leaders := slices.Collect(maps.Keys(holes)), offsets.Leaders{Client: r.o.Client, Patience: leaderPatience}
+	partitions, leaders := slices.Collect(maps.Keys(holes)), offsets.Leaders{Client: r.o.Client, Timeout: leaderTimeout}
 	ends, err := leaders.At(ctx, partitions, kafka.TimestampLatest)
 	if err != nil {
 		return false, err

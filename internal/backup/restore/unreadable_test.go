@@ -22,7 +22,7 @@ func TestARestoreWaitsForAnUnreadablePackAndSkipsItOnRequest(t *testing.T) {
 	b.Store = flaky{b.Store, func(pack string) bool { return filepath.Base(pack) != filepath.Base(packs[1]) }}
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
-	_, err := s.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+	_, err := s.try(ctx, restore.Options{Backup: b, Timeout: time.Minute, Progress: func(p restore.Progress) {
 		if strings.Contains(p.Note, "--skip-damaged") {
 			stop()
 		}

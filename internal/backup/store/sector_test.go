@@ -16,7 +16,7 @@ import (
 
 // failingAt returns a directory in which so many reads of one byte of each pack fail.
 func failingAt(root string, bad int64, times int) store.Store {
-	return store.Patient(store.WithReads(root, func(f *os.File, into []byte, position int64) (int, error) {
+	return store.WithRetries(store.WithReads(root, func(f *os.File, into []byte, position int64) (int, error) {
 		if times > 0 && strings.Contains(f.Name(), "packs") && position <= bad && bad < position+int64(len(into)) {
 			times--
 			return 0, &fs.PathError{Op: "read", Path: f.Name(), Err: syscall.EIO}

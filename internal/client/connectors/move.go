@@ -200,7 +200,7 @@ func (m Move) settled(ctx context.Context, origin, target *placed) (wanted, have
 	if err != nil {
 		return nil, nil, err
 	}
-	for deadline := time.Now().Add(patience + m.Settle); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(requestTimeout + m.Settle); time.Now().Before(deadline); {
 		if err := retry.Sleep(ctx, m.Settle); err != nil {
 			return nil, nil, err
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// patience bounds one request, and the wait for one state. A rebalance may take a minute.
-const patience = 2 * time.Minute
+// requestTimeout bounds one request, and the wait for one state. A rebalance may take a minute.
+const requestTimeout = 2 * time.Minute
 
 // Worker is a Connect cluster, by the REST API of one of its workers.
 type Worker struct {
@@ -57,7 +57,7 @@ func (w *Worker) since(minor int) bool {
 
 // call sends a request, again while the group rebalances, and decodes the answer into out unless that is nil.
 func (w *Worker) call(ctx context.Context, method, path string, body, out any) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for backoff := retry.Between(50*time.Millisecond, time.Second); ; {
 		var text []byte
@@ -149,7 +149,7 @@ func (p *placed) read(ctx context.Context) error {
 
 // await reads the status until done accepts it.
 func (p *placed) await(ctx context.Context, what string, done func() (bool, error)) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(requestTimeout)
 	for backoff := retry.Between(20*time.Millisecond, 500*time.Millisecond); ; {
 		if err := p.read(ctx); err != nil {
 			return err
@@ -159,7 +159,7 @@ func (p *placed) await(ctx context.Context, what string, done func() (bool, erro
 		}
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s has not %s on %s within %s; its state is %q, with %d tasks",
-				p.name, what, p.on, patience, p.state(), len(p.status.Tasks))
+				p.name, what, p.on, requestTimeout, p.state(), len(p.status.Tasks))
 		}
 		if err := backoff.Wait(ctx); err != nil {
 			return err

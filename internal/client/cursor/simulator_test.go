@@ -164,7 +164,7 @@ func newRun(seed uint64, fault cursor.Fault, observe func(from, to cursor.State)
 // actions returns what happens in a run. Each run leaves out some kinds of trouble, so that the others are not hidden.
 func (r *run) actions() []action {
 	by := func(do func(*consumer)) func() { return func() { do(pick(r, r.consumers...)) } }
-	trouble := func(most int) int { return r.IntN(2) * (1 + r.IntN(most)) }
+	trouble := func(limit int) int { return r.IntN(2) * (1 + r.IntN(limit)) }
 	return []action{
 		{20, r.write},
 		{60, by((*consumer).attend)},

@@ -33,7 +33,7 @@ type spans = map[kafka.TopicPartition]offsets.Span
 
 // report warns if the deletion affects any record. It counts offsets, which compaction and transactions make an upper bound.
 func (d deletion) report(ctx context.Context, client *kgo.Client, partitions []kafka.TopicPartition, p *Preview) error {
-	leaders := offsets.Leaders{Client: client, Patience: timeout / 2}
+	leaders := offsets.Leaders{Client: client, Timeout: timeout / 2}
 	logs, err := leaders.Spans(ctx, partitions)
 	maps.DeleteFunc(logs, func(_ kafka.TopicPartition, s offsets.Span) bool { return s.Start == s.End })
 	if err != nil || len(logs) == 0 {
@@ -98,7 +98,7 @@ func someOf(topics []string) string {
 func OfTopicDeletion(ctx context.Context, client *kgo.Client, partitions []kafka.TopicPartition) []string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	logs, err := offsets.Leaders{Client: client, Patience: timeout / 2}.Spans(ctx, partitions)
+	logs, err := offsets.Leaders{Client: client, Timeout: timeout / 2}.Spans(ctx, partitions)
 	if err != nil {
 		return []string{"its records could not be counted: " + err.Error()}
 	}

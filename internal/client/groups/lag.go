@@ -151,7 +151,7 @@ func (g *Group) LogOffsets(ctx context.Context, leaders offsets.Leaders, timesta
 	for _, l := range g.Lags(nil, nil) {
 		partitions = append(partitions, l.TopicPartition)
 	}
-	leaders.Patience = 2 * time.Second // for an election
+	leaders.Timeout = 2 * time.Second // for an election
 	found, failed := leaders.List(ctx, partitions, timestamp)
 	for _, tp := range partitions {
 		if err := failed[tp]; err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {

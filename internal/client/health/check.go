@@ -13,12 +13,12 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// Patience is how long Check waits for a broker at its advertised address.
-const Patience = 5 * time.Second
+// DefaultTimeout is how long Check waits for a broker at its advertised address.
+const DefaultTimeout = 5 * time.Second
 
 // Check returns the findings of a cluster. It fails only if no broker gives metadata.
 func Check(ctx context.Context, client *kgo.Client) (*Report, error) {
-	e := NewExaminer(client, Patience)
+	e := NewExaminer(client, DefaultTimeout)
 	defer e.Close()
 	return e.Check(ctx)
 }
@@ -28,9 +28,9 @@ func Check(ctx context.Context, client *kgo.Client) (*Report, error) {
 type Examiner struct {
 	CheckOnly bool // Mute, Unmute and Forget change nothing
 
-	client   *kgo.Client
-	patience time.Duration
-	busy     chan struct{} // holds a value while a method runs, and guards the fields below
+	client  *kgo.Client
+	timeout time.Duration
+	busy    chan struct{} // holds a value while a method runs, and guards the fields below
 
 	probes map[string]*probe // by address
 	last   *look             // nil before the first
@@ -38,9 +38,9 @@ type Examiner struct {
 	seen   history
 }
 
-// NewExaminer returns an examiner that connects as a client does. A broker has the time of patience to answer.
-func NewExaminer(client *kgo.Client, patience time.Duration) *Examiner {
-	return &Examiner{client: client, patience: patience, busy: make(chan struct{}, 1), probes: make(map[string]*probe)}
+// NewExaminer returns an examiner that connects as a client does. A broker has the time of timeout to answer.
+func NewExaminer(client *kgo.Client, timeout time.Duration) *Examiner {
+	return &Examiner{client: client, timeout: timeout, busy: make(chan struct{}, 1), probes: make(map[string]*probe)}
 }
 
 // Close waits for a running call, and closes the examiner's own connections.

@@ -29,7 +29,7 @@ func (e *Examiner) checkTopics(ctx context.Context, l *look) topicCheck {
 	if !slices.ContainsFunc(l.brokers, func(v *visit) bool { return isMillrace(v.settings) }) {
 		return topicCheck{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*e.patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*e.timeout)
 	defer cancel()
 	findings, err := l.judgeTopics(ctx)
 	if err != nil {

@@ -96,11 +96,11 @@ func (e *Examiner) look(ctx context.Context) (*look, error) {
 		v := &visit{id: b.NodeID, address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))}
 		l.brokers = append(l.brokers, v)
 		if v.probe, v.away = e.probe(v.address); v.away == nil {
-			asking.Go(func() { v.ask(ctx, l.meta.Cluster, e.patience) })
+			asking.Go(func() { v.ask(ctx, l.meta.Cluster, e.timeout) })
 		}
 	}
 	asking.Wait()
-	l.status, l.statusErr = read(ctx, l.source, l.broker, l.meta, e.patience)
+	l.status, l.statusErr = read(ctx, l.source, l.broker, l.meta, e.timeout)
 	e.collect(ctx, l)
 	e.explainReplicas(ctx, l)
 	e.readBalancer(ctx, l)
@@ -133,7 +133,7 @@ func (e *Examiner) readMetadata(ctx context.Context, l *look) (err error) {
 	e.turn++
 	for i := range min(len(known), 2) {
 		l.source = known[(e.turn+i)%len(known)]
-		bounded, cancel := context.WithTimeout(ctx, e.patience)
+		bounded, cancel := context.WithTimeout(ctx, e.timeout)
 		l.meta, err = Metadata(bounded, l.source)
 		cancel()
 		if err == nil && l.meta.Cluster == e.last.meta.Cluster {
@@ -153,9 +153,9 @@ func (e *Examiner) readMetadata(ctx context.Context, l *look) (err error) {
 }
 
 // ask reaches the broker, and reads its findings and its settings.
-func (v *visit) ask(ctx context.Context, cluster string, patience time.Duration) {
+func (v *visit) ask(ctx context.Context, cluster string, timeout time.Duration) {
 	began := time.Now()
-	reaching, cancel := context.WithTimeout(ctx, patience)
+	reaching, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if v.away = v.probe.reach(reaching, cluster); v.away != nil {
 		return
@@ -164,7 +164,7 @@ func (v *visit) ask(ctx context.Context, cluster string, patience time.Duration)
 	if chain := v.probe.chain.Load(); chain != nil {
 		v.chain = *chain
 	}
-	reading, cancel := context.WithTimeout(ctx, 2*patience)
+	reading, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	v.settings, v.settingsErr = configs.Query{Kind: configs.Broker, Keys: judgedSettings}.Of(reading, v, strconv.Itoa(int(v.id)))
 	if keys := clientAuthKeys(v.settings); len(keys) > 0 {
@@ -194,9 +194,9 @@ func (e *Examiner) collect(ctx context.Context, l *look) {
 		answers = make([]finding.Answer, len(l.status.Nodes)+1)
 		missing bool
 	)
-	ask := func(i int, broker kmsg.Requestor, question finding.Question, patience time.Duration) {
+	ask := func(i int, broker kmsg.Requestor, question finding.Question, timeout time.Duration) {
 		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			answers[i], _ = askFindings(ctx, broker, l.meta.Cluster, question) // judgeSilence names the nodes that remain missing
 		})
@@ -214,7 +214,7 @@ func (e *Examiner) collect(ctx context.Context, l *look) {
 		}
 	}
 	if missing {
-		ask(len(l.status.Nodes), relay, finding.AskControllersToo, 2*e.patience)
+		ask(len(l.status.Nodes), relay, finding.AskControllersToo, 2*e.timeout)
 	}
 	asking.Wait()
 	for _, a := range answers {
@@ -246,7 +246,7 @@ func (e *Examiner) explainReplicas(ctx context.Context, l *look) {
 	if len(lacking) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.patience)
+	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
 	l.minInSync = make(map[string]int)
 	query := configs.Query{Kind: configs.Topic, Keys: []string{minInSyncKey}}
@@ -266,7 +266,7 @@ func (e *Examiner) readBalancer(ctx context.Context, l *look) {
 	if !ours || !l.quorate() || len(l.status.Nodes) < 2 || len(l.reached()) < len(l.brokers) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.patience)
+	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
 	if s, err := moves.Read(ctx, e.client); err == nil && s.Supported && len(s.Brokers) > 1 {
 		l.balancer = s

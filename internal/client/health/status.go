@@ -104,23 +104,23 @@ func (all nodeSet) get(id int32, state string) *Node {
 	return all[id]
 }
 
-// Read asks the cluster about the nodes, and compares them with its metadata. A broker has the time of patience to answer, and the quorum
+// Read asks the cluster about the nodes, and compares them with its metadata. A broker has the time of timeout to answer, and the quorum
 // twice as long. If only the quorum cannot be described, Read returns the rest together with the error.
-func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, patience time.Duration) (*Status, error) {
-	return read(ctx, AnyBroker{client}, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, metadata, patience)
+func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, timeout time.Duration) (*Status, error) {
+	return read(ctx, AnyBroker{client}, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, metadata, timeout)
 }
 
 // route returns the way to one broker, or nil if it is not to be asked.
 type route func(id int32) kmsg.Requestor
 
-func read(ctx context.Context, source kmsg.Requestor, to route, metadata kadm.Metadata, patience time.Duration) (*Status, error) {
+func read(ctx context.Context, source kmsg.Requestor, to route, metadata kadm.Metadata, timeout time.Duration) (*Status, error) {
 	s := &Status{ID: metadata.Cluster, Leader: -1, Nodes: []Node{},
 		UnderReplicated: []Partition{}, Leaderless: []Partition{}, Unreachable: []Partition{}, OfflineDirs: []Dir{}, TierHoles: []Hole{}}
-	nodes, err := s.readBrokers(ctx, source, to, patience)
+	nodes, err := s.readBrokers(ctx, source, to, timeout)
 	if err != nil {
 		return nil, err
 	}
-	q, err := DescribeQuorum(ctx, source, 2*patience)
+	q, err := DescribeQuorum(ctx, source, 2*timeout)
 	if err == nil {
 		s.addQuorum(q, nodes)
 	}
@@ -132,10 +132,10 @@ func read(ctx context.Context, source kmsg.Requestor, to route, metadata kadm.Me
 }
 
 // readBrokers lists the registered brokers, and asks each one that should be up for its log directories.
-func (s *Status) readBrokers(ctx context.Context, source kmsg.Requestor, to route, patience time.Duration) (nodeSet, error) {
+func (s *Status) readBrokers(ctx context.Context, source kmsg.Requestor, to route, timeout time.Duration) (nodeSet, error) {
 	describe := kmsg.NewPtrDescribeClusterRequest()
 	describe.EndpointType, describe.IncludeFencedBrokers = 1, true
-	listing, cancel := context.WithTimeout(ctx, 2*patience)
+	listing, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	brokers, err := describe.RequestWith(listing, source)
 	if err == nil {
@@ -144,7 +144,7 @@ func (s *Status) readBrokers(ctx context.Context, source kmsg.Requestor, to rout
 	if err != nil {
 		return nil, err
 	}
-	probe, cancel := context.WithTimeout(ctx, patience)
+	probe, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var (
 		asking sync.WaitGroup
@@ -194,12 +194,12 @@ func (s *Status) readBrokers(ctx context.Context, source kmsg.Requestor, to rout
 type Quorum = kmsg.DescribeQuorumResponseTopicPartition
 
 // DescribeQuorum asks for the metadata quorum. Apache Kafka does not answer while it has no leader, so a timeout counts as that.
-func DescribeQuorum(ctx context.Context, from kmsg.Requestor, patience time.Duration) (Quorum, error) {
+func DescribeQuorum(ctx context.Context, from kmsg.Requestor, timeout time.Duration) (Quorum, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic, topic.Partitions = kafka.MetadataTopic, append(topic.Partitions, partition)
 	request.Topics = append(request.Topics, topic)
-	bounded, cancel := context.WithTimeout(ctx, patience)
+	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	response, err := request.RequestWith(bounded, from)
 	if err == nil {

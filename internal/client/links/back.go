@@ -46,7 +46,7 @@ func (l *Link) PlanBack(ctx context.Context, names []string) (all []Return, err 
 	if err != nil {
 		return nil, err
 	}
-	err = patiently(ctx, func() (err error) {
+	err = withRetries(ctx, func() (err error) {
 		all, err = l.returns(ctx, topics, len(names) > 0)
 		return err
 	})
@@ -70,9 +70,9 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 		case len(r.Connectors) > 0 && l.standby() && !l.IgnoreWorkers: // in a migration, the next step may stop the workers
 			return nil, refusef("%s; stop the workers first, or run `millrace link back` with --ignore-workers", r.Note)
 		case r.Cut > cut:
-			most := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })
+			largest := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })
 			return nil, refusef("%s has %s that the source of %s lacks; a cut of %d deletes them, and --plan counts them for each topic",
-				most.Topic, amount.Of(most.Lost, "record"), l.Name, most.Cut)
+				largest.Topic, amount.Of(largest.Lost, "record"), l.Name, largest.Cut)
 		case !r.Swap && cut > 0: // also if nothing is lost yet, because writes are accepted until the topic is closed
 			shortened = append(shortened, r.local)
 		default:

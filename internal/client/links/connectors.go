@@ -95,7 +95,7 @@ func (c *sourceConnectors) overtaken(connector string, copies map[string]Topic, 
 
 // readConnectors reads the copies that have Connect's keys. A name decides only whether a failure is worth a note.
 func (l *Link) readConnectors(ctx context.Context, copies localTopics) (_ *sourceConnectors, unread []string) {
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	var likely, others []string
 	for _, t := range copies {
@@ -166,7 +166,7 @@ func (p *promoting) rememberConnectors(ctx context.Context) {
 	if len(p.ahead) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	names := map[string]string{linkproto.ConnectorsAheadKey: kafka.SomeOf(p.ahead)}
 	if err := alter(ctx, p.client, false, change(resourceLink, p.Name, names)); err != nil {

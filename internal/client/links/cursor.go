@@ -16,8 +16,8 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// readPatience is how long a partition may give nothing: it has no leader, or its broker throttles the client.
-const readPatience = 30 * time.Second
+// readTimeout is how long a partition may give nothing: it has no leader, or its broker throttles the client.
+const readTimeout = 30 * time.Second
 
 // errOldFormat is the error of a cursor that meets a message of format 0 or 1 and was not told to convert it.
 var errOldFormat = errors.New("the log has messages of an old format")
@@ -133,7 +133,7 @@ func (c *cursor) fetch(ctx context.Context) error {
 				c.next = c.end
 				return nil
 			}
-		case time.Since(began) > readPatience:
+		case time.Since(began) > readTimeout:
 			return fmt.Errorf("partition %d %s gives no records from offset %d on", c.partition, c.side, c.next)
 		}
 		if err := retry.Sleep(ctx, pollEvery); err != nil {
@@ -159,7 +159,7 @@ func (l localLog) ranges(ctx context.Context) ([]scan.Range, error) {
 }
 
 func (l localLog) read(ctx context.Context, partition int32, offset int64) (scan.Chunk, error) {
-	chunks, err := l.topic.Fetch(ctx, []scan.Ask{{Partition: partition, Offset: offset, Bytes: scan.ChunkMost}})
+	chunks, err := l.topic.Fetch(ctx, []scan.Ask{{Partition: partition, Offset: offset, Bytes: scan.MaxChunk}})
 	if len(chunks) == 0 {
 		return scan.Chunk{Gone: -1}, err
 	}
@@ -173,7 +173,7 @@ type sourceLog struct {
 }
 
 func (s sourceLog) ranges(ctx context.Context) (all []scan.Range, err error) {
-	err = patiently(ctx, func() error {
+	err = withRetries(ctx, func() error {
 		view, err := s.link.lookAtOffsets(ctx, s.topic)
 		if err != nil {
 			return err
@@ -191,7 +191,7 @@ func (s sourceLog) ranges(ctx context.Context) (all []scan.Range, err error) {
 }
 
 func (s sourceLog) read(ctx context.Context, partition int32, offset int64) (chunk scan.Chunk, err error) {
-	err = patiently(ctx, func() error {
+	err = withRetries(ctx, func() error {
 		results, err := s.link.readSource(ctx, wire.DescribeConfigsRequestReads{Topic: s.topic, PartitionIndex: partition, Offset: offset, Epoch: -1})
 		if err != nil {
 			return err

@@ -239,7 +239,7 @@ func (l *Link) localOffsets(ctx context.Context, source *sourceView) kadm.FetchO
 	if len(copied) == 0 && len(theirs) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	admin := kadm.NewClient(l.client)
 	listed, _ := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups

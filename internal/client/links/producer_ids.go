@@ -17,7 +17,7 @@ import (
 //
 // The source's producers are read from the copies, because a lost source cannot list them, and neither can Kafka before 2.8.
 func (l *Link) sharedProducerIDs(ctx context.Context, copies localTopics) map[int64]string {
-	ctx, cancel := context.WithTimeout(ctx, sourcePatience)
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	all, _ := l.topics(ctx)                                 // the result is a note, which must not hold up a promotion
 	own := slices.DeleteFunc(all, func(t localTopic) bool { // these have the source's producers themselves

@@ -50,14 +50,14 @@ func (n *NotReady) HasMembers() bool {
 	return slices.ContainsFunc(n.Findings, func(f Finding) bool { return f.members })
 }
 
-// sourcePatience is how long the source may take for what a promotion can do without.
-const sourcePatience = 3 * time.Second
+// sourceTimeout is how long the source may take for what a promotion can do without.
+const sourceTimeout = 3 * time.Second
 
 // Promote makes copies topics of this cluster, and returns when they take writes.
 //
-// Unless it is forced, it first waits for at most patience until the source is quiet, all records are here, and the offsets of the groups are
+// Unless it is forced, it first waits for at most timeout until the source is quiet, all records are here, and the offsets of the groups are
 // copied once more. waiting, if not nil, gets what it waits for. It may be called again after it was interrupted.
-func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, waiting func([]Finding)) (*Promotion, error) {
+func (l *Link) Promote(ctx context.Context, c Choice, timeout time.Duration, waiting func([]Finding)) (*Promotion, error) {
 	began := time.Now()
 	topics, err := l.chosen(ctx, c.Topics)
 	if err != nil {
@@ -71,7 +71,7 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 	case c.Force:
 		err = p.takeStock(ctx)
 	default:
-		err = p.await(ctx, began.Add(patience), waiting)
+		err = p.await(ctx, began.Add(timeout), waiting)
 	}
 	if err == nil {
 		err = l.relink(ctx, p.copies, nil, kafka.TopicLink)
@@ -87,7 +87,7 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 	p.done.TookMs = time.Since(began).Milliseconds()
 	p.rememberConnectors(ctx)
 	if !c.Force {
-		p.done.Findings = append(p.done.Findings, p.lateWrites(ctx, min(max(patience, sourcePatience), readPatience))...)
+		p.done.Findings = append(p.done.Findings, p.lateWrites(ctx, min(max(timeout, sourceTimeout), readTimeout))...)
 	}
 	return p.done, nil
 }
@@ -152,10 +152,10 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	e := &evidence{Choice: p.Choice, acting: true, chosen: p.chosen, copies: p.copies}
 	e.IgnoreGroups = true
 	e.sharedIDs = p.sharedProducerIDs(ctx, p.copies)
-	local, cancel := context.WithTimeout(ctx, brokerPatience)
+	local, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	e.now.starts, e.now.noStarts = p.starts(local, p.copies)
-	brief, cancel := context.WithTimeout(ctx, sourcePatience)
+	brief, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	e.round, e.noRound = p.round(brief, p.Choice.Topics)
 	if e.noRound == nil && e.round.Trouble != "" {
@@ -166,7 +166,7 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	}
 	p.done.Groups = e.groups()
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
-	err = patiently(ctx, func() (err error) {
+	err = withRetries(ctx, func() (err error) {
 		e.now.copies, err = p.progress(ctx, p.copies)
 		return err
 	})
@@ -175,7 +175,7 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	}
 	e.now.at = time.Now()
 	e.before = e.now
-	comparing, cancel := context.WithTimeout(ctx, sourcePatience)
+	comparing, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	for _, f := range append(p.judge(e), p.checkSchemas(comparing, p.copies, p.Choice)...) {
 		text, _, _ := strings.Cut(f.Text, "; `") // the advice comes too late
@@ -188,7 +188,7 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 
 // openTransactions names the transactions that the promotion aborts. Other partitions may have got their commit.
 func (p *promoting) openTransactions(ctx context.Context) (all []Finding) {
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	described, err := kadm.NewClient(p.client).DescribeProducers(ctx, p.copies.partitionSet())
 	open := make(map[int64][]string)
@@ -212,8 +212,8 @@ func (p *promoting) openTransactions(ctx context.Context) (all []Finding) {
 
 // lateWrites looks for records that reached the source while the copies were promoted. Nothing keeps its producers from that. It asks
 // again for a while if the answer may change.
-func (p *promoting) lateWrites(ctx context.Context, patience time.Duration) []Finding {
-	for until := time.Now().Add(patience); ; {
+func (p *promoting) lateWrites(ctx context.Context, timeout time.Duration) []Finding {
+	for until := time.Now().Add(timeout); ; {
 		all := p.judgeLate(p.lookAtSource(ctx, p.chosen.names()))
 		settled := !slices.ContainsFunc(all, func(f Finding) bool { return !f.Lasts })
 		if settled || time.Now().After(until) || retry.Sleep(ctx, 2*pollEvery) != nil {

@@ -24,8 +24,8 @@ import (
 const (
 	// resourcesAtOnce bounds the size of a request about many topics.
 	resourcesAtOnce = 2000
-	// brokerPatience is how long one of all brokers may take. One that is down must not hide what the others report.
-	brokerPatience = 5 * time.Second
+	// brokerTimeout is how long one of all brokers may take. One that is down must not hide what the others report.
+	brokerTimeout = 5 * time.Second
 	// pollEvery is the time between two questions about something that has no event.
 	pollEvery = 100 * time.Millisecond
 )
@@ -84,7 +84,7 @@ func awaitSettings(ctx context.Context, client *kgo.Client, kind kmsg.ConfigReso
 // settle gives the brokers a moment to learn of a change, so that the next request sees it. A link removes some settings by itself when it has
 // acted on them, and secrets are not shown, so those are not waited for.
 func settle(ctx context.Context, client *kgo.Client, c resourceChange) {
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	_ = awaitSettings(ctx, client, c.ResourceType, []string{c.ResourceName}, func(has map[string]string) bool { // the change is made anyway
 		return !slices.ContainsFunc(c.Configs, func(one kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
@@ -107,7 +107,7 @@ func askAll[T any](ctx context.Context, client *kgo.Client, ask func(context.Con
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -321,11 +321,11 @@ func (l *Link) readSource(ctx context.Context, reads ...wire.DescribeConfigsRequ
 	return all, nil
 }
 
-// patiently repeats a request while its error is one of a leader that moves or a broker that is away, for at most readPatience.
-func patiently(ctx context.Context, request func() error) error {
+// withRetries repeats a request while its error is one of a leader that moves or a broker that is away, for at most readTimeout.
+func withRetries(ctx context.Context, request func() error) error {
 	for began := time.Now(); ; {
 		err := request()
-		if err == nil || !faults.Starting(err) || time.Since(began) > readPatience || retry.Sleep(ctx, 2*pollEvery) != nil {
+		if err == nil || !faults.Starting(err) || time.Since(began) > readTimeout || retry.Sleep(ctx, 2*pollEvery) != nil {
 			return err
 		}
 	}

@@ -82,7 +82,7 @@ func (l *Link) hidesSchemas(ctx context.Context) bool {
 // sourceSchemas returns nil if the source has no topic of the default name.
 func (l *Link) sourceSchemas(ctx context.Context) (*schemalog.Log, error) {
 	var view *sourceView
-	err := patiently(ctx, func() (err error) {
+	err := withRetries(ctx, func() (err error) {
 		view, err = l.lookAtOffsets(ctx, copyrules.SchemasTopic)
 		return err
 	})
@@ -95,7 +95,7 @@ func (l *Link) sourceSchemas(ctx context.Context) (*schemalog.Log, error) {
 // judgeUnknownSchemas names the copies with an id that this cluster's registry uses only for its own topics. Without the source's
 // schemas that proves no clash: the schemas may be equal, or the records may merely begin like those of a registry's serializer.
 func (l *Link) judgeUnknownSchemas(ctx context.Context, copies, own localTopics, ours *schemalog.Log) (all findings) {
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	ownSubjects := map[string]bool{}
 	for _, t := range own {
@@ -236,7 +236,7 @@ func (l *Link) readRecords(ctx context.Context, s side, topic string, choose fun
 		if err != nil {
 			return err
 		}
-		from = localLog{scan.Topic{Client: l.client, Detail: detail, Patience: readPatience}}
+		from = localLog{scan.Topic{Client: l.client, Detail: detail, Timeout: readTimeout}}
 	}
 	ranges, err := from.ranges(ctx)
 	if err != nil {

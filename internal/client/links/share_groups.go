@@ -21,7 +21,7 @@ func (l *Link) localShares(ctx context.Context, source *sourceView) map[linkprot
 	if len(byName) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	groups.FetchOffsets(ctx, l.client, slices.Collect(maps.Values(byName))...)
 	started := map[linkproto.ShareOffsets]bool{}

@@ -76,7 +76,7 @@ func (l *Link) checkStandby(source *sourceView) error {
 
 // localGroups returns the groups of this cluster with their offsets, as far as the user may see them.
 func (l *Link) localGroups(ctx context.Context) []*groups.Group {
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	all, _ := groups.List(ctx, l.client, nil, nil) // the promotion checks them again, with the link's permissions
 	if len(all) > 0 {

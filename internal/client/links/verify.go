@@ -27,7 +27,7 @@ type Verified struct {
 	Batches    int64  `json:"batches"`  // that are the same byte for byte; 0 where records were compared
 	Records    int64  `json:"records"`  // that are the same, without markers
 	Uncopied   int64  `json:"uncopied"` // offsets at the source behind the end of the copy
-	// Differences has the first differencesMost of each partition.
+	// Differences has the first maxDifferences of each partition.
 	Differences []Difference `json:"differences"`
 }
 
@@ -47,7 +47,7 @@ func (d Difference) String() string {
 }
 
 const (
-	differencesMost = 10
+	maxDifferences = 10
 	// verifiedAtOnce is how many partitions are read at a time, of all topics together.
 	verifiedAtOnce = 8
 )
@@ -139,7 +139,7 @@ func (run *verification) comparisons(ctx context.Context, t localTopic) ([]*comp
 	if err != nil {
 		return nil, err
 	}
-	ours := localLog{scan.Topic{Client: run.stored, Detail: detail, Patience: readPatience}}
+	ours := localLog{scan.Topic{Client: run.stored, Detail: detail, Timeout: readTimeout}}
 	return comparisons(ctx, t, [2]log{ours, sourceLog{run.Link, t.name}})
 }
 
@@ -147,7 +147,7 @@ func (run *verification) topic(ctx context.Context, t localTopic) (Verified, err
 	v := Verified{Topic: t.name, Differences: []Difference{}}
 	all, err := run.comparisons(ctx, t)
 	if err == nil && t.settings[kafka.TopicLink] == "" {
-		err = patiently(ctx, func() error { return run.endAtPromotion(ctx, t, all) })
+		err = withRetries(ctx, func() error { return run.endAtPromotion(ctx, t, all) })
 	}
 	if err != nil {
 		return v, err
@@ -299,7 +299,7 @@ func only(s side) string { return "the records are only " + s.String() }
 func (c *comparison) differ(first, last int64, what string) {
 	if n := len(c.differences); n > 0 && c.differences[n-1].What == what && c.differences[n-1].Last+1 == first {
 		c.differences[n-1].Last = last
-	} else if n < differencesMost {
+	} else if n < maxDifferences {
 		c.differences = append(c.differences, Difference{c.partition, first, last, what})
 	}
 }

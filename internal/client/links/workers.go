@@ -47,7 +47,7 @@ func (l *Link) runningConnectors(ctx context.Context, topic string) (names []str
 	if len(members) == 0 {
 		return nil, unlisted
 	}
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	running, foreign := map[string]bool{}, false
 	err := l.readRecords(ctx, here, topic, allRanges, func(r record.Record) {
@@ -81,7 +81,7 @@ func (l *Link) runningConnectors(ctx context.Context, topic string) (names []str
 
 // workerMetadata returns the joined metadata of the members of all Connect groups, which has their URLs. An error may come with a part.
 func (l *Link) workerMetadata(ctx context.Context) (all []byte, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	listed, failure := kadm.NewClient(l.client).ListGroups(ctx)
 	request := kmsg.NewPtrDescribeGroupsRequest()

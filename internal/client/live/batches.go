@@ -22,8 +22,8 @@ type LargeTopics struct{ names sync.Map }
 //
 // Any goroutine may call Size. One at a time calls the other methods.
 type Batches struct {
-	Most  func(topic string) int32 // the largest batch by the options of the client
-	Large *LargeTopics
+	MaxBytes func(topic string) int32 // the largest batch by the options of the client
+	Large    *LargeTopics
 
 	topics   sync.Map // *batching by topic
 	outgrown bool
@@ -41,14 +41,14 @@ func (b *Batches) Learn(topic string, limit int32) {
 	t := &batching{limit: b.bound(topic, limit)}
 	t.size = t.limit
 	if _, large := b.Large.names.Load(topic); large {
-		t.size = b.Most(topic)
+		t.size = b.MaxBytes(topic)
 	}
 	b.topics.LoadOrStore(topic, t)
 }
 
 func (b *Batches) bound(topic string, limit int32) int32 {
-	most := b.Most(topic)
-	return max(min(cmp.Or(limit, most), most), 512) // kgo takes no less
+	maximum := b.MaxBytes(topic)
+	return max(min(cmp.Or(limit, maximum), maximum), 512) // kgo takes no less
 }
 
 // of returns the state of a topic, or nil before Learn.
@@ -72,7 +72,7 @@ func (b *Batches) Size(topic string) int32 {
 	if t := b.of(topic); t != nil {
 		return t.size
 	}
-	return b.Most(topic)
+	return b.MaxBytes(topic)
 }
 
 // Outgrown reports whether a new client would take a record that is too large for this one.
@@ -87,7 +87,7 @@ func (b *Batches) Produce(ctx context.Context, client *kgo.Client, r *kgo.Record
 			_ = client.Flush(ctx) // it fails only with ctx, and then the record fails, too
 			t.unflushed = size
 		}
-	case size > int64(t.limit) && t.limit < b.Most(r.Topic) && LimitFor(client, r, t.limit) > t.limit:
+	case size > int64(t.limit) && t.limit < b.MaxBytes(r.Topic) && LimitFor(client, r, t.limit) > t.limit:
 		b.Large.names.Store(r.Topic, true)
 		b.outgrown = true
 	}

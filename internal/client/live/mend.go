@@ -31,12 +31,12 @@ type shape struct {
 type mender struct {
 	*writer
 	*outlet
-	most    int           // records of the next round
-	last    int           // records of the last round; 0: they went straight to kgo
-	absent  bool          // the last lookup did not find the topic
-	misses  int           // rounds in a row that did not find the topic
-	pause   time.Duration // before the next of these
-	noticed bool
+	maxRecords int           // records of the next round
+	last       int           // records of the last round; 0: they went straight to kgo
+	absent     bool          // the last lookup did not find the topic
+	misses     int           // rounds in a row that did not find the topic
+	pause      time.Duration // before the next of these
+	noticed    bool
 }
 
 // startMending makes further records of a topic wait. The mutex is held.
@@ -44,7 +44,7 @@ func (w *writer) startMending(o *outlet) {
 	o.open = false
 	if !o.mending {
 		o.mending = true
-		w.goroutines.Go((&mender{writer: w, outlet: o, most: math.MaxInt32}).run)
+		w.goroutines.Go((&mender{writer: w, outlet: o, maxRecords: math.MaxInt32}).run)
 	}
 }
 
@@ -113,7 +113,7 @@ func (m *mender) judge(failed []*entry) {
 				return nil
 			})
 		default:
-			m.most = max(min(len(failed), m.most)/2, 1)
+			m.maxRecords = max(min(len(failed), m.maxRecords)/2, 1)
 		}
 	case misplaced != nil:
 		if !m.look(misplaced, false) {
@@ -130,7 +130,7 @@ func (m *mender) judge(failed []*entry) {
 		m.mu.Unlock()
 		m.look(head, false)
 	case len(failed) == 0:
-		m.most = min(m.most, math.MaxInt32/2) * 2
+		m.maxRecords = min(m.maxRecords, math.MaxInt32/2) * 2
 	}
 }
 
@@ -188,7 +188,7 @@ func (m *mender) look(e *entry, abandoned bool) (changed bool) {
 	} else {
 		limit = LimitFor(cluster.Client, e.record, limit)
 	}
-	now.limit = min(max(limit, 512), m.batchMost) // kgo takes no less
+	now.limit = min(max(limit, 512), m.maxBatch) // kgo takes no less
 	if was.id != now.id && was.id != (kadm.TopicID{}) {
 		e.owner.notify(Notice{Kind: Replaced, Topic: m.name})
 	}
@@ -255,7 +255,7 @@ func (m *mender) round(healthy bool) (done bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.halted.Store(false)
-	n := min(len(m.queue), m.most)
+	n := min(len(m.queue), m.maxRecords)
 	// kgo would fail a record above the limit and send those behind it. It goes alone, since the limit may have been raised.
 	large := slices.IndexFunc(m.queue[:n], func(e *entry) bool { return e.size > int64(m.shape.limit) })
 	if large >= 0 {

@@ -237,11 +237,11 @@ func (r *Reader) adjust(_ context.Context, from Offsets) (Offsets, error) {
 	return from, nil
 }
 
-// Poll waits for up to most records, or for all that are fetched if most is 0. It may return nothing before ctx has ended.
+// Poll waits for up to maxRecords records, or for all that are fetched if maxRecords is 0. It may return nothing before ctx has ended.
 //
 // After a notice of the kind Replaced, the owner drops what it keeps by offsets of that topic, and commits none of them. The next poll
 // begins the new topic; a member of a share group leaves and joins again for that.
-func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
+func (r *Reader) Poll(ctx context.Context, maxRecords int) (p Polled) {
 	if err := r.beginReplaced(); err != nil {
 		r.pause = longer(r.pause)
 		retry.Sleep(ctx, r.pause)
@@ -258,7 +258,7 @@ func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	if left := time.Until(r.resume); left > 0 {
 		retry.Sleep(ctx, left)
 	}
-	fetches := r.Client().PollRecords(ctx, most) // also after ctx has ended: with BlockRebalanceOnPoll, each poll blocks rebalances
+	fetches := r.Client().PollRecords(ctx, maxRecords) // also after ctx has ended: with BlockRebalanceOnPoll, each poll blocks rebalances
 
 	r.mu.Lock()
 	r.interrupt = nil

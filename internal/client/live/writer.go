@@ -38,8 +38,8 @@ type Owner struct {
 	lookups chan struct{} // has a token for each call of Limit under way
 }
 
-// lookupsMost bounds the calls of an owner's Limit at one time. Each may open a connection, and thousands of topics may begin at once.
-const lookupsMost = 16
+// maxLookups bounds the calls of an owner's Limit at one time. Each may open a connection, and thousands of topics may begin at once.
+const maxLookups = 16
 
 // limit returns max.message.bytes of a topic, or 0.
 func (o *Owner) limit(ctx context.Context, cluster *producer, topic string) int32 {
@@ -66,15 +66,15 @@ type Writer struct {
 
 // writer is what the Writers of all owners share.
 type writer struct {
-	config               WriterConfig
-	batchMost            int32
-	bytesMost, countMost int64
-	ctx                  context.Context // ends with Close
-	cancel               context.CancelFunc
-	goroutines           sync.WaitGroup
-	outlets              sync.Map // *outlet by topic; the watch on refusals reads it without the mutex
-	entries              sync.Pool
-	refreshed            onMetadata // see forget.go
+	config             WriterConfig
+	maxBatch           int32
+	maxBytes, maxCount int64
+	ctx                context.Context // ends with Close
+	cancel             context.CancelFunc
+	goroutines         sync.WaitGroup
+	outlets            sync.Map // *outlet by topic; the watch on refusals reads it without the mutex
+	entries            sync.Pool
+	refreshed          onMetadata // see forget.go
 
 	mu           sync.Mutex
 	room         *sync.Cond // bytes or count has fallen
@@ -135,11 +135,11 @@ func NewWriter(config WriterConfig) (*Writer, error) {
 	}
 	defer probe.Close()
 	w := &writer{
-		config: config, producers: map[*producer]bool{}, batchMost: probe.OptValue(kgo.ProducerBatchMaxBytes).(int32),
-		bytesMost: probe.OptValue(kgo.MaxBufferedBytes).(int64), countMost: probe.OptValue(kgo.MaxBufferedRecords).(int64),
+		config: config, producers: map[*producer]bool{}, maxBatch: probe.OptValue(kgo.ProducerBatchMaxBytes).(int32),
+		maxBytes: probe.OptValue(kgo.MaxBufferedBytes).(int64), maxCount: probe.OptValue(kgo.MaxBufferedRecords).(int64),
 	}
-	if w.bytesMost > 0 { // a record that is larger than the buffer is refused
-		w.batchMost = int32(min(int64(w.batchMost), max(w.bytesMost, 512)))
+	if w.maxBytes > 0 { // a record that is larger than the buffer is refused
+		w.maxBatch = int32(min(int64(w.maxBatch), max(w.maxBytes, 512)))
 	}
 	w.refreshed = make(onMetadata, 1)
 	w.room = sync.NewCond(&w.mu)
@@ -158,7 +158,7 @@ func NewWriter(config WriterConfig) (*Writer, error) {
 
 // For returns a writer for an owner. It shares connections, batches and memory with w, and ends with it.
 func (w *Writer) For(owner Owner) *Writer {
-	owner.lookups = make(chan struct{}, lookupsMost)
+	owner.lookups = make(chan struct{}, maxLookups)
 	return &Writer{w.writer, owner}
 }
 
@@ -259,7 +259,7 @@ func sizeOf(r *kgo.Record) int64 {
 // reserve waits for space in the buffer, whose bounds are those in the options.
 func (w *writer) reserve(ctx context.Context, size int64) error {
 	full := func() bool {
-		return w.count >= w.countMost || w.bytesMost > 0 && w.count > 0 && w.bytes+size > w.bytesMost
+		return w.count >= w.maxCount || w.maxBytes > 0 && w.count > 0 && w.bytes+size > w.maxBytes
 	}
 	if err := w.await(ctx, full); err != nil {
 		return err
@@ -357,7 +357,7 @@ func (w *writer) renew() (err error) {
 		if s, known := p.shapes.Load(topic); known {
 			return s.(shape).limit
 		}
-		return w.batchMost
+		return w.maxBatch
 	}
 	// Only reserve bounds the buffer. kgo must never wait for space in send: its promises, which free the space, need the mutex.
 	p.Client, err = transport.NewClient(append(slices.Clone(w.config.Options), kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0),

@@ -98,8 +98,8 @@ func TestFewLimitsAreAskedForAtOnce(t *testing.T) {
 			b.CreateTopic(records[n].Topic, 1)
 		}
 		b.must(w.ProduceSync(b.Context(), records...).FirstErr())
-		if most := slices.Max(peaks); most > 16 {
-			b.Errorf("%d lookups at once", most)
+		if limit := slices.Max(peaks); limit > 16 {
+			b.Errorf("%d lookups at once", limit)
 		}
 	})
 }

@@ -3,8 +3,8 @@ package memo
 
 import "sync"
 
-// most is how many answers a memo has. A client of a schema registry meets few schemas; broken records can name any number of them.
-const most = 1000
+// maxEntries is how many answers a memo has. A client of a schema registry meets few schemas; broken records can name any number of them.
+const maxEntries = 1000
 
 // Memo has an answer for each key. Its zero value is ready, and its methods may be called at once.
 type Memo[K comparable, V any] struct {
@@ -24,7 +24,7 @@ func (m *Memo[K, V]) Get(key K, find func() (V, error)) (V, error) {
 	m.mu.Lock()
 	a := m.known[key]
 	if a == nil {
-		if len(m.known) == 0 || len(m.known) >= most {
+		if len(m.known) == 0 || len(m.known) >= maxEntries {
 			m.known, m.bytes = make(map[K]*answer[V]), 0
 		}
 		a = new(answer[V])

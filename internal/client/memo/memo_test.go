@@ -27,10 +27,10 @@ func TestMemo(t *testing.T) {
 	if asked != 2 { // the error, and one answer for eight callers
 		t.Errorf("asked %d times", asked)
 	}
-	for i := range 3 * most {
+	for i := range 3 * maxEntries {
 		m.Get(i, find("", nil))
 	}
-	if len(m.known) > most {
+	if len(m.known) > maxEntries {
 		t.Errorf("%d answers are remembered", len(m.known))
 	}
 }

@@ -93,7 +93,7 @@ const othersAsked = 8
 // throughOthers asks for the status through several brokers, and returns nil if none has it. During an upgrade, a broker of an earlier release
 // drops the private tags that it forwards.
 func throughOthers(ctx context.Context, client *kgo.Client) *wire.ListPartitionReassignmentsResponseBalance {
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	brokers, _ := listBrokers(ctx, client)
 	if len(brokers) < 2 {

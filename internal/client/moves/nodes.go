@@ -31,8 +31,8 @@ type Node struct {
 	Started time.Time
 }
 
-// nodePatience is how long several brokers are awaited: one that hangs must not hide the others.
-const nodePatience = 5 * time.Second
+// nodeTimeout is how long several brokers are awaited: one that hangs must not hide the others.
+const nodeTimeout = 5 * time.Second
 
 // Nodes returns the nodes of the cluster by id. Every broker that is up is asked, and relays the answers of the controllers.
 func Nodes(ctx context.Context, client *kgo.Client) ([]Node, error) {
@@ -40,7 +40,7 @@ func Nodes(ctx context.Context, client *kgo.Client) ([]Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, nodePatience)
+	asking, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	answers := askEach(asking, client, brokers, func() kmsg.Request {
 		request := kmsg.NewPtrDescribeClusterRequest()

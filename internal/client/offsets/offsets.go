@@ -74,14 +74,14 @@ func (e *Error) Unwrap() error { return e.Err }
 type Leaders struct {
 	Client    *kgo.Client
 	Committed bool          // a log ends at its last stable offset
-	Patience  time.Duration // how long a leader that cannot answer yet is asked again, as after an election
+	Timeout   time.Duration // how long a leader that cannot answer yet is asked again, as after an election
 }
 
 // List returns for each partition either the offset of a timestamp or an error. The timestamp may be one of kafka's special ones. The
 // offset is -1 if the partition has no record from that time on.
 func (l Leaders) List(ctx context.Context, partitions []kafka.TopicPartition, timestamp int64) (Map, map[kafka.TopicPartition]error) {
 	found, failed := make(Map), make(map[kafka.TopicPartition]error)
-	for deadline := time.Now().Add(l.Patience); len(partitions) > 0; l.Client.ForceMetadataRefresh() {
+	for deadline := time.Now().Add(l.Timeout); len(partitions) > 0; l.Client.ForceMetadataRefresh() {
 		for _, shard := range l.Client.RequestSharded(ctx, l.request(partitions, timestamp)) {
 			found.add(shard, failed)
 		}

@@ -66,9 +66,9 @@ type identity struct {
 var noIdentity = identity{record.NoProducerID, record.NoProducerEpoch}
 
 // add puts a record into the last batch, or into a new one, which the sender has to know of: its linger begins, and the last is full.
-func (l *lane) add(e entry, most int) (begun bool) {
+func (l *lane) add(e entry, limit int) (begun bool) {
 	if n := len(l.batches); n > 0 {
-		if last := l.batches[n-1]; !last.full && !last.sent && last.size+e.size <= most {
+		if last := l.batches[n-1]; !last.full && !last.sent && last.size+e.size <= limit {
 			last.entries = append(last.entries, e)
 			last.size += e.size
 			return false
@@ -76,7 +76,7 @@ func (l *lane) add(e entry, most int) (begun bool) {
 		l.batches[n-1].full = true
 	}
 	b := &batch{entries: []entry{e}, size: record.HeaderLen + e.size, made: time.Now()}
-	b.full = b.size >= most
+	b.full = b.size >= limit
 	l.batches = append(l.batches, b)
 	return true
 }

@@ -13,8 +13,8 @@ import (
 
 const (
 	copyLook = 200 * time.Millisecond
-	// silenceMost is how long the broker of a copy may fail to answer.
-	silenceMost = time.Minute
+	// maxSilence is how long the broker of a copy may fail to answer.
+	maxSilence = time.Minute
 )
 
 // Recopy has a node set its replica aside. The cluster then copies it anew by itself. The request is sent once.
@@ -48,7 +48,7 @@ func AwaitInSync(ctx context.Context, client *kgo.Client, p Partition, node int3
 		case err == nil:
 			heard = time.Now()
 			progress(state.End)
-		case refused || time.Since(heard) > silenceMost:
+		case refused || time.Since(heard) > maxSilence:
 			return err
 		}
 		if err := sleep(ctx, copyLook); err != nil {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// leaderPatience is how long a partition waits for a leader that answers. leaderLook is the pause between two tries.
-	leaderPatience = 10 * time.Second
-	leaderLook     = 250 * time.Millisecond
+	// leaderTimeout is how long a partition waits for a leader that answers. leaderLook is the pause between two tries.
+	leaderTimeout = 10 * time.Second
+	leaderLook    = 250 * time.Millisecond
 
 	// smallPerLeader is how many small partitions a leader compares at once. smallInAll bounds their sum, because a broker may follow all
 	// leaders, and accepts 256 jobs.
@@ -76,11 +76,11 @@ func (v *Verification) run(ctx context.Context, partitions []Partition, perLeade
 		leaders.Go(func() {
 			var failing atomic.Bool
 			parallel.Do(len(led), min(perLeader, max(1, smallInAll/len(byLeader))), func(i int) {
-				p, patience := led[i], leaderPatience
+				p, timeout := led[i], leaderTimeout
 				if failing.Load() {
-					patience = 0 // another partition of this leader has waited for it
+					timeout = 0 // another partition of this leader has waited for it
 				}
-				result, err := v.compare(ctx, p, patience, func(read int64) {
+				result, err := v.compare(ctx, p, timeout, func(read int64) {
 					reporting.Lock()
 					defer reporting.Unlock()
 					v.Progress(p, read)
@@ -112,7 +112,7 @@ func leftOut(topic string, partition int32, why string) *verifyproto.Result {
 }
 
 // compare follows the leadership. It tries twice at least.
-func (v *Verification) compare(ctx context.Context, p Partition, patience time.Duration, progress func(int64)) (*verifyproto.Result, error) {
+func (v *Verification) compare(ctx context.Context, p Partition, timeout time.Duration, progress func(int64)) (*verifyproto.Result, error) {
 	var limit time.Time
 	for {
 		result, err := v.askLeader(ctx, p, progress)
@@ -121,7 +121,7 @@ func (v *Verification) compare(ctx context.Context, p Partition, patience time.D
 		case err == nil || final || ctx.Err() != nil:
 			return result, err
 		case limit.IsZero():
-			limit = time.Now().Add(patience)
+			limit = time.Now().Add(timeout)
 		case !time.Now().Before(limit):
 			return nil, err
 		default:

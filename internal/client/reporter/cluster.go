@@ -18,8 +18,8 @@ import (
 const (
 	// requestTimeout is a little more than a broker waits for a controller.
 	requestTimeout = 7 * time.Second
-	// triesMost is how many brokers get one report. A broker may be away, or of an earlier release.
-	triesMost = 3
+	// maxTries is how many brokers get one report. A broker may be away, or of an earlier release.
+	maxTries = 3
 )
 
 var errUnsupported = errors.New("it is Apache Kafka, or an earlier release")
@@ -41,7 +41,7 @@ func (c *cluster) submit(ctx context.Context, report finding.ServiceReport) erro
 	field := finding.Submission{Report: &report}.Field()
 	for try := 1; ; try++ {
 		err := c.send(ctx, field)
-		if err == nil || ctx.Err() != nil || c.refuses || try == triesMost {
+		if err == nil || ctx.Err() != nil || c.refuses || try == maxTries {
 			c.refuses = isRefusal(err)
 			return err
 		}

@@ -26,8 +26,8 @@ import (
 const (
 	// changeInterval is how often the list is compared with the last report.
 	changeInterval = time.Second
-	// stopPatience is how long Stop waits for the cluster and for the checks.
-	stopPatience = 2 * time.Second
+	// stopTimeout is how long Stop waits for the cluster and for the checks.
+	stopTimeout = 2 * time.Second
 )
 
 // Config describes a service.
@@ -86,9 +86,9 @@ func (r *Reporter) Start(cluster []kgo.Opt) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stop = func(cause error) {
-		patience, cancel := context.WithTimeout(context.Background(), stopPatience)
+		stopCtx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
-		context.AfterFunc(patience, abandon)
+		context.AfterFunc(stopCtx, abandon)
 		if !r.taken.Load() && !r.enrolled.Load() { // the cluster will not miss the service
 			abandon()
 		}
@@ -96,7 +96,7 @@ func (r *Reporter) Start(cluster []kgo.Opt) {
 		reporting.Wait()
 		select {
 		case <-checked:
-		case <-patience.Done(): // a check hangs, as on a disk that does not answer
+		case <-stopCtx.Done(): // a check hangs, as on a disk that does not answer
 		}
 	}
 }

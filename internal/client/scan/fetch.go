@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// ChunkLeast and ChunkMost are what is asked of one partition at a time, in bytes.
+	// ChunkLeast and MaxChunk are what is asked of one partition at a time, in bytes.
 	ChunkLeast = 64 << 10
-	ChunkMost  = 1 << 20
-	// fetchMost is the size of what one broker sends at a time, unless a single batch is larger.
-	fetchMost = 8 << 20
+	MaxChunk   = 1 << 20
+	// maxFetch is the size of what one broker sends at a time, unless a single batch is larger.
+	maxFetch = 8 << 20
 	// firstWithStable and firstWithIDs are the versions of Fetch that brought the last stable offset, and ids in place of topics' names.
 	firstWithStable = 4
 	firstWithIDs    = 13
@@ -47,13 +47,13 @@ type Chunk struct {
 
 // Fetch asks for each partition once, and again where its leader has moved. A broker that throttles the client leaves partitions out.
 func (t *Topic) Fetch(ctx context.Context, asks []Ask) ([]Chunk, error) {
-	return t.fetch(ctx, asks, fetchMost)
+	return t.fetch(ctx, asks, maxFetch)
 }
 
 // fetch is Fetch with a limit on the bytes of each broker.
-func (t *Topic) fetch(ctx context.Context, asks []Ask, most int32) (chunks []Chunk, err error) {
+func (t *Topic) fetch(ctx context.Context, asks []Ask, maxBytes int32) (chunks []Chunk, err error) {
 	err = t.retry(ctx, func() (err error) {
-		chunks, err = t.fetchOnce(ctx, asks, most)
+		chunks, err = t.fetchOnce(ctx, asks, maxBytes)
 		return err
 	})
 	if err != nil {
@@ -92,7 +92,7 @@ func (t *Topic) fetch(ctx context.Context, asks []Ask, most int32) (chunks []Chu
 	return chunks, nil
 }
 
-func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk, error) {
+func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, maxBytes int32) ([]Chunk, error) {
 	requests := make(map[int32]*kmsg.FetchRequest)
 	for _, a := range asks {
 		leader := t.Detail.Partitions[a.Partition].Leader
@@ -100,7 +100,7 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk,
 			return nil, t.failed(a.Partition, faults.Explain(kerr.LeaderNotAvailable))
 		}
 		if requests[leader] == nil {
-			requests[leader] = t.fetchRequest(most)
+			requests[leader] = t.fetchRequest(maxBytes)
 		}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = a.Partition, a.Offset, a.Bytes
@@ -128,9 +128,9 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk,
 	return all, failure
 }
 
-func (t *Topic) fetchRequest(most int32) *kmsg.FetchRequest {
+func (t *Topic) fetchRequest(maxBytes int32) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
-	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = 0, 0, most
+	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = 0, 0, maxBytes
 	if t.maxWait > 0 {
 		request.MaxWaitMillis, request.MinBytes = int32(t.maxWait.Milliseconds()), 1
 	}

@@ -105,13 +105,13 @@ func (s *Scan) round(ctx context.Context, round int, each func(*Record) error) (
 	// The partitions that have waited longest come first: a response is filled in the order of the request.
 	slices.SortStableFunc(s.open, func(a, b *place) int { return cmp.Compare(a.served, b.served) })
 	asks, places := make([]Ask, len(s.open)), make(map[int32]*place, len(s.open))
-	most := int64(ChunkMost)
+	maxBytes := int64(MaxChunk)
 	if m := s.Meter; m.Bytes > 0 {
-		most = min(most, (m.Bytes-m.Fetched)/int64(len(s.open))+1)
+		maxBytes = min(maxBytes, (m.Bytes-m.Fetched)/int64(len(s.open))+1)
 	}
 	for i, p := range s.open {
-		asks[i], places[p.Partition] = Ask{Partition: p.Partition, Offset: p.From, Bytes: min(p.bytes, int32(most))}, p
-		p.bytes = min(2*p.bytes, ChunkMost)
+		asks[i], places[p.Partition] = Ask{Partition: p.Partition, Offset: p.From, Bytes: min(p.bytes, int32(maxBytes))}, p
+		p.bytes = min(2*p.bytes, MaxChunk)
 	}
 	chunks, err := s.topic.fetchInTurn(ctx, asks)
 	if err != nil {
@@ -185,7 +185,7 @@ func (s *Scan) rest(ctx context.Context, moved bool) error {
 	case s.Added != nil || waiting < 0:
 	case s.stalled.IsZero():
 		s.stalled = time.Now()
-	case time.Since(s.stalled) > cmp.Or(s.topic.Patience, patienceUsual):
+	case time.Since(s.stalled) > cmp.Or(s.topic.Timeout, defaultTimeout):
 		return s.topic.failed(s.open[waiting].Partition, fmt.Errorf("its leader sends nothing for offset %d", s.open[waiting].From))
 	}
 	return retry.Sleep(ctx, idlePause)

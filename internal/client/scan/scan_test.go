@@ -31,7 +31,7 @@ func open(t *testing.T, c *kafkatest.Cluster) (*scan.Topic, *scan.Scan) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	topic := &scan.Topic{Client: client, Detail: detail, Committed: true, Patience: time.Minute}
+	topic := &scan.Topic{Client: client, Detail: detail, Committed: true, Timeout: time.Minute}
 	ranges, err := topic.Ranges(t.Context(), []int32{0})
 	if err != nil {
 		t.Fatal(err)

@@ -94,7 +94,7 @@ func (t *Tail) Ranges(ctx context.Context) ([]Range, error) {
 }
 
 func (t *Tail) ranges(ctx context.Context, topic *Topic) ([]Range, error) {
-	topic.Committed, topic.Patience = t.Isolation == Committed, endsTimeout
+	topic.Committed, topic.Timeout = t.Isolation == Committed, endsTimeout
 	return topic.Ranges(ctx, slices.Sorted(maps.Keys(topic.Detail.Partitions)))
 }
 
@@ -112,7 +112,7 @@ func (t *Tail) topicOf(detail kadm.TopicDetail) (*Topic, error) {
 		return nil, &Missing{Topic: t.Topic, Deleted: true}
 	}
 	t.ID = detail.ID
-	return &Topic{Client: t.Client, Detail: detail, Committed: t.Isolation != Uncommitted, Patience: noPatience}, nil
+	return &Topic{Client: t.Client, Detail: detail, Committed: t.Isolation != Uncommitted, Timeout: noRetries}, nil
 }
 
 // Read calls each for the parts of the ranges, those of one partition in order. If it returns nil, each has got every record that
@@ -223,5 +223,5 @@ func (v *verdict) final(err error) bool {
 	if v.missing.IsZero() {
 		v.missing = time.Now()
 	}
-	return time.Since(v.missing) > patienceUsual
+	return time.Since(v.missing) > defaultTimeout
 }

@@ -84,7 +84,7 @@ func (r *reading) fetch(ctx context.Context) (chunks []Chunk, err error) {
 	}
 	// Only the first partition of a request is sure to get a batch, so the one that has waited longest comes first.
 	slices.SortStableFunc(r.open, func(a, b *cursor) int { return cmp.Compare(a.served, b.served) })
-	maxBytes := min(r.Client.OptValue(kgo.FetchMaxBytes).(int32), fetchMost)
+	maxBytes := min(r.Client.OptValue(kgo.FetchMaxBytes).(int32), maxFetch)
 	maxPartitionBytes := min(r.Client.OptValue(kgo.FetchMaxPartitionBytes).(int32), maxBytes)
 	asks := make([]Ask, len(r.open))
 	for i, c := range r.open {

@@ -29,16 +29,16 @@ type Topic struct {
 	Client    *kgo.Client
 	Detail    kadm.TopicDetail
 	Committed bool          // read_committed
-	Patience  time.Duration // how long a request is repeated while a leader is missing; 0: patienceUsual
+	Timeout   time.Duration // how long a request is repeated while a leader is missing; 0: defaultTimeout
 
 	maxWait time.Duration // how long a leader may hold a fetch that finds no records
 }
 
 const (
-	// patienceUsual is enough for an election.
-	patienceUsual = 3 * time.Second
-	// noPatience is for a caller that repeats requests itself.
-	noPatience = -1
+	// defaultTimeout is enough for an election.
+	defaultTimeout = 3 * time.Second
+	// noRetries is for a caller that repeats requests itself.
+	noRetries = -1
 )
 
 // Missing is the error of a topic that does not exist, or was deleted while it was read.
@@ -94,11 +94,11 @@ func (t *Topic) refresh(ctx context.Context) error {
 	return err
 }
 
-// retry calls do until it succeeds, fails for good, or the patience ends. Between two calls it looks for new leaders.
+// retry calls do until it succeeds, fails for good, or the timeout ends. Between two calls it looks for new leaders.
 func (t *Topic) retry(ctx context.Context, do func() error) error {
-	patience := t.Patience
-	if patience == 0 {
-		patience = patienceUsual
+	timeout := t.Timeout
+	if timeout == 0 {
+		timeout = defaultTimeout
 	}
 	var until time.Time
 	for backoff := retry.Between(100*time.Millisecond, time.Second); ; {
@@ -107,7 +107,7 @@ func (t *Topic) retry(ctx context.Context, do func() error) error {
 			return err
 		}
 		if until.IsZero() {
-			until = time.Now().Add(patience)
+			until = time.Now().Add(timeout)
 		}
 		if time.Now().After(until) || backoff.Wait(ctx) != nil {
 			return err

@@ -39,6 +39,6 @@ func (t *Topic) fetchInTurn(ctx context.Context, asks []Ask) ([]Chunk, error) {
 	release := takeTurn(ctx)
 	defer release()
 	defer time.AfterFunc(fetchTurn, release).Stop()
-	most := int(t.Client.OptValue(kgo.FetchMaxBytes).(int32))
-	return t.fetch(ctx, asks, int32(min(max(most, len(asks)*askWorth), fetchMost)))
+	maxBytes := int(t.Client.OptValue(kgo.FetchMaxBytes).(int32))
+	return t.fetch(ctx, asks, int32(min(max(maxBytes, len(asks)*askWorth), maxFetch)))
 }

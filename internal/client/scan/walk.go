@@ -19,8 +19,8 @@ const (
 	batchUsual = 1 << 20
 	// roomWait is how long such a batch waits for room.
 	roomWait = 5 * time.Second
-	// problemsMost is how many problems a walker keeps.
-	problemsMost = 10
+	// maxProblems is how many problems a walker keeps.
+	maxProblems = 10
 )
 
 var decompressors record.Pool
@@ -113,11 +113,11 @@ func (k *walk) batch(b record.Batch) error {
 	}
 	ctx, cancel := context.WithTimeout(k.ctx, roomWait)
 	defer cancel()
-	most := cmp.Or(k.Unpacked, unpack.DefaultLimit)
-	plain, err := unpack.Batch(ctx, b, most)
+	maxBytes := cmp.Or(k.Unpacked, unpack.DefaultLimit)
+	plain, err := unpack.Batch(ctx, b, maxBytes)
 	switch {
 	case errors.Is(err, record.ErrTooLarge):
-		return fmt.Errorf("it unpacks to more bytes than %s allows (%d)", unpack.Key, most)
+		return fmt.Errorf("it unpacks to more bytes than %s allows (%d)", unpack.Key, maxBytes)
 	case err != nil:
 		return err
 	}
@@ -187,7 +187,7 @@ func (k *walk) damaged(offset int64, err error) {
 
 // Mention adds a sentence to Problems, unless it is there already or there are many.
 func (w *Walker) Mention(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); len(w.Problems) < problemsMost && !slices.Contains(w.Problems, text) {
+	if text := fmt.Sprintf(format, args...); len(w.Problems) < maxProblems && !slices.Contains(w.Problems, text) {
 		w.Problems = append(w.Problems, text)
 	}
 }

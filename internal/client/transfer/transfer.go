@@ -58,13 +58,13 @@ type Selection struct {
 	Budget scan.Budget
 }
 
-// Most returns how many records the selection can have.
-func (s Selection) Most() int64 {
-	most := scan.Size(s.Ranges)
+// MaxRecords returns how many records the selection can have.
+func (s Selection) MaxRecords() int64 {
+	limit := scan.Size(s.Ranges)
 	if s.Chosen != nil {
-		most = min(most, int64(len(s.Chosen)))
+		limit = min(limit, int64(len(s.Chosen)))
 	}
-	return min(most, cmp.Or(s.Limit, most))
+	return min(limit, cmp.Or(s.Limit, limit))
 }
 
 // Sink takes the records of a transfer.
@@ -89,16 +89,16 @@ type Progress struct {
 	Notes    []string `json:"notes,omitempty"`
 }
 
-// problemsMost is how many problems a transfer lists.
-const problemsMost = 10
+// maxProblems is how many problems a transfer lists.
+const maxProblems = 10
 
 func (p *Progress) mention(format string, args ...any) {
 	const more = "More records have problems."
 	switch text := fmt.Sprintf(format, args...); {
 	case slices.Contains(p.Problems, text):
-	case len(p.Problems) < problemsMost:
+	case len(p.Problems) < maxProblems:
 		p.Problems = append(p.Problems, text)
-	case len(p.Problems) == problemsMost:
+	case len(p.Problems) == maxProblems:
 		p.Problems = append(p.Problems, more)
 	}
 }
@@ -170,8 +170,8 @@ func (s Selection) Run(ctx context.Context, to Sink, report func(Progress) error
 	return p, err
 }
 
-// gapMost is how many offsets between two chosen records are read rather than skipped with another request.
-const gapMost = 1000
+// maxGap is how many offsets between two chosen records are read rather than skipped with another request.
+const maxGap = 1000
 
 // passes returns the ranges to read. A scan takes one range of each partition, so chosen records that lie far apart need several.
 func (s Selection) passes() (all [][]scan.Range) {
@@ -190,7 +190,7 @@ func (s Selection) passes() (all [][]scan.Range) {
 			continue
 		case last == nil || last.Partition != place.Partition:
 			pass = 0
-		case place.Offset-last.To < gapMost:
+		case place.Offset-last.To < maxGap:
 			last.To = place.Offset + 1
 			continue
 		default:

@@ -29,9 +29,9 @@ type lane struct {
 	waited int              // looks of that wait
 }
 
-// Look takes the places of all partitions, at even intervals. It returns those that have waited for more than patience looks, with
+// Look takes the places of all partitions, at even intervals. It returns those that have waited for more than maxChecks looks, with
 // the offsets that have waited. If these have no records, the caller passes them at the next look, with EmptyBefore.
-func (w *Watch[K]) Look(places map[K]Place, patience int) (starved map[K]Place) {
+func (w *Watch[K]) Look(places map[K]Place, maxChecks int) (starved map[K]Place) {
 	lanes := make(map[K]lane, len(places))
 	busy := false
 	for key, at := range places {
@@ -58,7 +58,7 @@ func (w *Watch[K]) Look(places map[K]Place, patience int) (starved map[K]Place) 
 		if busy {
 			l.due, l.waited = places[key].End, 0
 			lanes[key] = l
-		} else if l.waited > patience {
+		} else if l.waited > maxChecks {
 			starved[key] = Place{Next: l.next, End: l.due}
 		}
 	}

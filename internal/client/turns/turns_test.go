@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/turns"
 )
 
-const patience, looks, seeds = 20, 200, 150
+const maxChecks, looks, seeds = 20, 200, 150
 
 // partition is a log and its consumer.
 type partition struct {
@@ -89,7 +89,7 @@ func (m *model) look(number int) (found []int) {
 		p.seen = p.stored
 		places[n] = at
 	}
-	for n, waits := range m.watch.Look(places, patience) {
+	for n, waits := range m.watch.Look(places, maxChecks) {
 		if p := &m.partitions[n]; p.stored < len(p.records) && p.records[p.stored] < waits.End {
 			found = append(found, n)
 		} else {
@@ -129,17 +129,17 @@ func TestNoPartitionOfAConsumerThatTakesTurnsStarves(t *testing.T) {
 	}
 }
 
-// TestAPartitionThatIsLeftOutStarves allows twice the patience if a marker precedes the record that waits.
+// TestAPartitionThatIsLeftOutStarves allows twice the maxChecks if a marker precedes the record that waits.
 func TestAPartitionThatIsLeftOutStarves(t *testing.T) {
 	for seed := range uint64(seeds) {
 		m := newModel(seed)
 		m.speed = 5000
-		begins, every, within := 10+m.IntN(30), m.oneOf(1, 3, 12), patience
+		begins, every, within := 10+m.IntN(30), m.oneOf(1, 3, 12), maxChecks
 		if m.markers {
-			within = 2 * patience
+			within = 2 * maxChecks
 		}
 		shown := false
-		for look := range begins + 3*patience {
+		for look := range begins + 3*maxChecks {
 			if look == begins {
 				m.stalled = 0
 			}

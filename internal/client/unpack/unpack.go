@@ -51,8 +51,8 @@ func Limit(p map[string]string) (int, error) {
 }
 
 // Option lets a client unpack batches of at most so many bytes, within the room of the process.
-func Option(most int) kgo.Opt {
-	u := newUnpacker(most, process)
+func Option(maxBytes int) kgo.Opt {
+	u := newUnpacker(maxBytes, process)
 	return option{kgo.WithDecompressor(u), u}
 }
 
@@ -65,7 +65,7 @@ type option struct {
 // LimitOf returns how many bytes a batch may unpack to that a client reads, 0 if the client does not have the option Option.
 func LimitOf(c *kgo.Client) int {
 	if u, ours := decompressorOf(c).(*unpacker); ours {
-		return u.most
+		return u.maxBytes
 	}
 	return 0
 }
@@ -78,7 +78,7 @@ type Oversized struct {
 	Offset     int64 // of the first record
 	NextOffset int64 // behind the last record
 	Packed     int   // bytes; 0: not known
-	Most       int   // what the client allows; 0: not known
+	MaxBytes   int   // what the client allows; 0: not known
 }
 
 func (o *Oversized) Error() string {
@@ -91,8 +91,8 @@ func (o *Oversized) Error() string {
 		text += fmt.Sprintf(" of %s-%d", o.Topic, o.Partition)
 	}
 	text += " unpacks to more bytes than " + Key + " allows"
-	if o.Most > 0 {
-		text += fmt.Sprintf(" (%d)", o.Most)
+	if o.MaxBytes > 0 {
+		text += fmt.Sprintf(" (%d)", o.MaxBytes)
 	}
 	return text + "; a client with a larger value reads it"
 }
@@ -113,18 +113,18 @@ func OversizedOf(topic string, partition int32, err error) *Oversized {
 // ErrFull is the error of Batch when the context ends before the process has room.
 var ErrFull = errors.New("the process has no memory left for unpacked batches")
 
-// Batch returns a batch as it would be without compression, within the room of the process. If it unpacks to more than most bytes, the error is a
+// Batch returns a batch as it would be without compression, within the room of the process. If it unpacks to more than maxBytes bytes, the error is a
 // record.ErrTooLarge.
-func Batch(ctx context.Context, b record.Batch, most int) (record.Batch, error) {
+func Batch(ctx context.Context, b record.Batch, maxBytes int) (record.Batch, error) {
 	d := process.codecs.Get()
 	defer process.codecs.Put(d)
-	held, need, err := process.unpackLarge(d, b[:record.HeaderLen], b.Payload(), b.Codec(), int64(most), 0)
+	held, need, err := process.unpackLarge(d, b[:record.HeaderLen], b.Payload(), b.Codec(), int64(maxBytes), 0)
 	if need > 0 {
 		n, is := process.take(ctx, need)
 		if !is {
 			return nil, ErrFull
 		}
-		held, _, err = process.unpackLarge(d, b[:record.HeaderLen], b.Payload(), b.Codec(), int64(most), n)
+		held, _, err = process.unpackLarge(d, b[:record.HeaderLen], b.Payload(), b.Codec(), int64(maxBytes), n)
 	}
 	if err != nil {
 		return nil, err
@@ -135,8 +135,8 @@ func Batch(ctx context.Context, b record.Batch, most int) (record.Batch, error) 
 
 // unpacker implements kgo.Decompressor.
 type unpacker struct {
-	most int
-	room *room
+	maxBytes int
+	room     *room
 
 	mu      sync.Mutex
 	refused map[refusal]int // how often each batch was refused
@@ -149,15 +149,15 @@ type refusal struct {
 }
 
 const (
-	// refusalsMost is how often a reader gets the error of a batch. If the reader has not skipped the batch by then, the client stops
+	// maxRefusals is how often a reader gets the error of a batch. If the reader has not skipped the batch by then, the client stops
 	// reading the partition.
-	refusalsMost = 20
-	// refusedMost is how many refused batches are remembered.
-	refusedMost = 1000
+	maxRefusals = 20
+	// maxRefused is how many refused batches are remembered.
+	maxRefused = 1000
 )
 
-func newUnpacker(most int, r *room) *unpacker {
-	return &unpacker{most: most, room: r, refused: make(map[refusal]int)}
+func newUnpacker(maxBytes int, r *room) *unpacker {
+	return &unpacker{maxBytes: maxBytes, room: r, refused: make(map[refusal]int)}
 }
 
 // Decompress implements kgo.Decompressor.
@@ -165,7 +165,7 @@ func (u *unpacker) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byt
 	if codec == kgo.CodecNone {
 		return src, nil
 	}
-	out, err := u.room.unpack(src, record.Codec(codec), int64(u.most))
+	out, err := u.room.unpack(src, record.Codec(codec), int64(u.maxBytes))
 	if errors.Is(err, record.ErrTooLarge) {
 		return nil, u.refuse(src)
 	}
@@ -181,14 +181,14 @@ func (u *unpacker) refuse(payload []byte) error {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.refused) >= refusedMost {
+	if len(u.refused) >= maxRefused {
 		clear(u.refused)
 	}
 	at := refusal{b.BaseOffset(), b.CRC()}
-	if u.refused[at]++; u.refused[at] > refusalsMost {
+	if u.refused[at]++; u.refused[at] > maxRefusals {
 		return kgo.ErrMaxDecompress
 	}
-	return &Oversized{Epoch: b.LeaderEpoch(), Offset: b.BaseOffset(), NextOffset: b.NextOffset(), Packed: len(b), Most: u.most}
+	return &Oversized{Epoch: b.LeaderEpoch(), Offset: b.BaseOffset(), NextOffset: b.NextOffset(), Packed: len(b), MaxBytes: u.maxBytes}
 }
 
 // around returns the batch that a payload belongs to, or nil for an old format. The library passes only the payload to a
@@ -209,8 +209,8 @@ const (
 	smallBytes = 1 << 20
 	// roomUsual is the room of a process without a memory limit (GOMEMLIMIT). Others have half of their limit.
 	roomUsual = 1 << 30
-	// roomPatience is how long a batch waits for room. The client cannot leave its group or change its partitions meanwhile.
-	roomPatience = time.Second
+	// roomTimeout is how long a batch waits for room. The client cannot leave its group or change its partitions meanwhile.
+	roomTimeout = time.Second
 	// roomLook is the interval in which it looks for room.
 	roomLook = 2 * time.Millisecond
 	// roomAlarm is after how long without room for any batch a reader gets an error.
@@ -251,7 +251,7 @@ func newRoom(size func() int64) *room { return &room{size: size, first: make(cha
 var errFull = fmt.Errorf("the process has no memory left for unpacked batches: %w", kerr.ThrottlingQuotaExceeded)
 
 // unpack returns the content of a compressed batch.
-func (r *room) unpack(src []byte, codec record.Codec, most int64) ([]byte, error) {
+func (r *room) unpack(src []byte, codec record.Codec, maxBytes int64) ([]byte, error) {
 	d := r.codecs.Get()
 	defer r.codecs.Put(d)
 	buffer, _ := r.small.Get().(*[]byte)
@@ -260,15 +260,15 @@ func (r *room) unpack(src []byte, codec record.Codec, most int64) ([]byte, error
 		buffer = &b
 	}
 	defer r.small.Put(buffer)
-	d.MaxBytes = min(most, smallBytes)
+	d.MaxBytes = min(maxBytes, smallBytes)
 	out, err := d.Append((*buffer)[:0], src, codec)
 	if err == nil {
-		return r.keep(out, most)
+		return r.keep(out, maxBytes)
 	}
-	if !errors.Is(err, record.ErrTooLarge) || most <= smallBytes {
+	if !errors.Is(err, record.ErrTooLarge) || maxBytes <= smallBytes {
 		return nil, err
 	}
-	kept, need, err := r.unpackLarge(d, nil, src, codec, most, 0)
+	kept, need, err := r.unpackLarge(d, nil, src, codec, maxBytes, 0)
 	if need == 0 {
 		return kept, err
 	}
@@ -276,14 +276,14 @@ func (r *room) unpack(src []byte, codec record.Codec, most int64) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	kept, _, err = r.unpackLarge(d, nil, src, codec, most, n)
+	kept, _, err = r.unpackLarge(d, nil, src, codec, maxBytes, n)
 	return kept, err
 }
 
 // unpackLarge unpacks a batch that is not small. Its size is known only afterwards: a buffer that grew with it would leave several times the size
 // to the garbage collector. taken is what the batch has of the room already. If it has nothing and there is no room now, need is what it needs. What is
 // kept begins with the header.
-func (r *room) unpackLarge(d *record.Decompressor, header, src []byte, codec record.Codec, most, taken int64) (kept []byte, need int64, err error) {
+func (r *room) unpackLarge(d *record.Decompressor, header, src []byte, codec record.Codec, maxBytes, taken int64) (kept []byte, need int64, err error) {
 	r.large.Lock()
 	defer r.large.Unlock()
 	buffer, _ := r.scratch.Get().(*[]byte)
@@ -292,18 +292,18 @@ func (r *room) unpackLarge(d *record.Decompressor, header, src []byte, codec rec
 	}
 	defer r.scratch.Put(buffer)
 	for size := int64(8 * smallBytes); ; size *= 8 {
-		size = min(max(size, int64(len(*buffer))), most)
+		size = min(max(size, int64(len(*buffer))), maxBytes)
 		if int64(len(*buffer)) < size {
 			*buffer = nil
 			*buffer = make([]byte, size)
 		}
 		d.MaxBytes = size
 		out, err := d.Append((*buffer)[:0], src, codec)
-		if errors.Is(err, record.ErrTooLarge) && size < most {
+		if errors.Is(err, record.ErrTooLarge) && size < maxBytes {
 			continue
 		}
 		if err == nil && taken == 0 {
-			need, err = weight(out, most)
+			need, err = weight(out, maxBytes)
 			if err == nil && (len(r.first) > 0 || !r.fits(need, &taken)) {
 				return nil, need, nil
 			}
@@ -317,11 +317,11 @@ func (r *room) unpackLarge(d *record.Decompressor, header, src []byte, codec rec
 }
 
 // keep returns a copy of a small batch.
-func (r *room) keep(unpacked []byte, most int64) ([]byte, error) {
+func (r *room) keep(unpacked []byte, maxBytes int64) ([]byte, error) {
 	if len(unpacked) == 0 {
 		return []byte{}, nil
 	}
-	bytes, err := weight(unpacked, most)
+	bytes, err := weight(unpacked, maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -341,9 +341,9 @@ func (r *room) hold(header, unpacked []byte, taken int64) []byte {
 }
 
 // weight returns how many bytes the client needs for a batch and its records.
-func weight(unpacked []byte, most int64) (int64, error) {
+func weight(unpacked []byte, maxBytes int64) (int64, error) {
 	headers := recordBytes * records(unpacked)
-	if headers > 2*max(most, DefaultLimit) { // 700,000 records at the default
+	if headers > 2*max(maxBytes, DefaultLimit) { // 700,000 records at the default
 		return 0, fmt.Errorf("%w: %d records", record.ErrTooLarge, headers/recordBytes)
 	}
 	return int64(len(unpacked)) + headers, nil
@@ -382,7 +382,7 @@ func (r *room) wait(bytes int64) (taken int64, err error) {
 	if idle < 2*roomLook {
 		return 0, errFull
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), roomPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), roomTimeout)
 	defer cancel()
 	taken, is := r.take(ctx, bytes)
 	r.mu.Lock()

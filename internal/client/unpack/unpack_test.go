@@ -41,7 +41,7 @@ func TestABatchHasABound(t *testing.T) {
 			if got, err := u.Decompress(packed, kind); err != nil || !bytes.Equal(got, raw) {
 				t.Errorf("%s: %d bytes become %d: %v", name, len(raw), len(got), err)
 			}
-			u.most--
+			u.maxBytes--
 			_, err := u.Decompress(packed, kind)
 			if batch := OversizedOf("t", 1, err); batch == nil || batch.Offset != 70 || batch.NextOffset != 80 {
 				t.Errorf("%s: one byte more than allowed: %v", name, err)

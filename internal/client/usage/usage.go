@@ -27,8 +27,8 @@ var (
 	ErrDenied = faults.Code(kerr.ClusterAuthorizationFailed.Code, new("seeing who uses the cluster needs Describe on the cluster"))
 )
 
-// patience is how long brokers are awaited: one that hangs must not hide the others.
-const patience = 5 * time.Second
+// requestTimeout is how long brokers are awaited: one that hangs must not hide the others.
+const requestTimeout = 5 * time.Second
 
 // answers has what each broker that is up has answered.
 type answers map[int32]*moves.Description
@@ -40,7 +40,7 @@ func ask(ctx context.Context, client *kgo.Client, wanted func(broker int32) bool
 		return nil, err
 	}
 	brokers := slices.DeleteFunc(slices.Sorted(maps.Keys(racks)), func(id int32) bool { return !wanted(id) })
-	asking, cancel := context.WithTimeout(ctx, patience)
+	asking, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	all := answers{}
 	for _, d := range moves.Describe(asking, client, brokers, request) {
@@ -90,7 +90,7 @@ func explain(broker int32, failure error) string {
 	case failure == ErrDenied:
 		return fmt.Sprintf("broker %d asks for Describe on the cluster", broker)
 	case errors.Is(failure, context.DeadlineExceeded):
-		return fmt.Sprintf("broker %d did not answer within %v", broker, patience)
+		return fmt.Sprintf("broker %d did not answer within %v", broker, requestTimeout)
 	}
 	return fmt.Sprintf("broker %d did not answer (%v)", broker, failure)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/millrace-io/millrace/registry/format"
 )
 
-// The defaults of a schema may grow by defaultsMost bytes, where each value counts as valueBytes beside its text.
-const defaultsMost, valueBytes = 16 << 20, 16
+// The defaults of a schema may grow by maxDefaults bytes, where each value counts as valueBytes beside its text.
+const maxDefaults, valueBytes = 16 << 20, 16
 
 // CheckDefaults returns an error if the defaults are too large for a codec. A codec writes each default out in advance, with the
 // defaults of the fields that its records leave out, so defaults can double at each level of a small schema.
@@ -18,8 +18,8 @@ func (s *Schema) CheckDefaults() error {
 			if f.value == nil {
 				continue
 			}
-			if sum += sizes.of(f.schema, f.value).filled; sum > defaultsMost {
-				return fmt.Errorf("the defaults of the schema take more than %d MiB when they are written out", defaultsMost>>20)
+			if sum += sizes.of(f.schema, f.value).filled; sum > maxDefaults {
+				return fmt.Errorf("the defaults of the schema take more than %d MiB when they are written out", maxDefaults>>20)
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func (known defaultSizes) of(t *node, v *format.Node) defaultSize {
 	if v.Kind != format.Object && v.Kind != format.Array {
 		return defaultSize{whole: valueBytes + len(v.Text)}
 	}
-	const beyond = defaultsMost + 1
+	const beyond = maxDefaults + 1
 	if size, found := known[valueOf{t, v}]; found {
 		return size
 	}

@@ -17,12 +17,12 @@ func (s *Schema) Differences(writer format.Parsed, lenient bool) []format.Differ
 	return found
 }
 
-// stepsMost bounds a comparison to about a second.
-const stepsMost = 1_000_000
+// maxSteps bounds a comparison to about a second.
+const maxSteps = 1_000_000
 
 // Compare is Differences, and stops when a context ends.
 func (s *Schema) Compare(ctx context.Context, writer format.Parsed, _ bool) ([]format.Difference, error) {
-	c := &comparison{steps: format.NewSteps(ctx, stepsMost), seen: make(map[[2]*node]*format.Difference), indexes: make(map[*node]*index)}
+	c := &comparison{steps: format.NewSteps(ctx, maxSteps), seen: make(map[[2]*node]*format.Difference), indexes: make(map[*node]*index)}
 	return c.steps.Result(c.compare(s.root, writer.(*Schema).root, ""))
 }
 

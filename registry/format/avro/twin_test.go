@@ -121,8 +121,8 @@ func (c *twin) fields(r, w *node, path string) []format.Difference {
 	return found
 }
 
-// named writes a random schema of few records, enums and fixed types that name each other, also in unions of up to most types.
-func named(r *rand.Rand, most int) string {
+// named writes a random schema of few records, enums and fixed types that name each other, also in unions of up to maxMembers types.
+func named(r *rand.Rand, maxMembers int) string {
 	defined := 0
 	var schema func(depth int) string
 	schema = func(depth int) string {
@@ -133,7 +133,7 @@ func named(r *rand.Rand, most int) string {
 			return []string{`"int"`, `"long"`, `"string"`, `{"type":"array","items":"int"}`}[r.IntN(4)]
 		case n < 6:
 			seen, branches := make(map[string]bool), []string{`"null"`}
-			for range r.IntN(most) {
+			for range r.IntN(maxMembers) {
 				branch := schema(depth - 1)
 				if branch[0] != '[' && !strings.HasPrefix(branch, `{"type":"array"`) && !seen[branch] {
 					seen[branch] = true

@@ -23,10 +23,10 @@ func (b brevity) Validate(ctx *library.ValidatorContext, v any) {
 	if !failed {
 		return
 	}
-	if b.failures[b.part]++; b.failures[b.part] > causesMost {
+	if b.failures[b.part]++; b.failures[b.part] > maxCauses {
 		err = b.repeated
 	}
-	prune(err, causesMost)
+	prune(err, maxCauses)
 	ctx.AddErr(err)
 }
 

@@ -22,15 +22,15 @@ func (s *Schema) Differences(writer format.Parsed, lenient bool) []format.Differ
 
 // Compare is Differences, and stops when a context ends.
 func (s *Schema) Compare(ctx context.Context, writer format.Parsed, lenient bool) ([]format.Difference, error) {
-	steps := format.NewSteps(ctx, stepsMost)
+	steps := format.NewSteps(ctx, maxSteps)
 	// A pair that is met while it is compared counts as compatible, which ends recursion. Where it turns out not to be,
 	// what was built on that is compared again.
 	all, doomed := make(shapes), make(map[pair]bool)
 	for {
-		c := &comparison{steps: steps, shapes: all, lenient: lenient, doomed: doomed, seen: make(map[pair][]format.Difference), under: make(map[pair]bool), hoped: make(map[pair]bool), left: comparisonsMost}
+		c := &comparison{steps: steps, shapes: all, lenient: lenient, doomed: doomed, seen: make(map[pair][]format.Difference), under: make(map[pair]bool), hoped: make(map[pair]bool), left: maxComparisons}
 		found := c.compare(all.of(writer.(*Schema).compiled), all.of(s.compiled), "#/")
 		if c.left < 0 {
-			return steps.Result([]format.Difference{{Kind: "TOO_COMPLEX", Path: "#/", Text: fmt.Sprintf("The {reader} and the {writer} schema need more than %d comparisons", comparisonsMost)}})
+			return steps.Result([]format.Difference{{Kind: "TOO_COMPLEX", Path: "#/", Text: fmt.Sprintf("The {reader} and the {writer} schema need more than %d comparisons", maxComparisons)}})
 		}
 		known := len(doomed)
 		for p := range c.hoped {
@@ -45,8 +45,8 @@ func (s *Schema) Compare(ctx context.Context, writer format.Parsed, lenient bool
 }
 
 const (
-	comparisonsMost = 100_000   // pairs of schemas that are compared in a row
-	stepsMost       = 2_000_000 // of all rows together, with the names, values and patterns that are searched
+	maxComparisons = 100_000   // pairs of schemas that are compared in a row
+	maxSteps       = 2_000_000 // of all rows together, with the names, values and patterns that are searched
 )
 
 // pair are the shapes of a writer and a reader.

@@ -63,7 +63,7 @@ func (c *comparison) matches(re library.Regexp, name string) bool {
 	if own, is := re.(*pattern); is { // those of a draft's own schema are the library's
 		re, steps = own.Regexp, steps+own.instructions*int64(len(name))/1024
 	}
-	return c.steps.Take(int(min(steps, stepsMost+1))) && re.MatchString(name)
+	return c.steps.Take(int(min(steps, maxSteps+1))) && re.MatchString(name)
 }
 
 // set makes a list of names searchable.

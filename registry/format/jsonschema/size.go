@@ -12,8 +12,8 @@ import (
 // for each part writes the path to it once for each step of the path. So its work is estimated before, and what it would not
 // finish while a client waits is refused.
 
-// workMost is the longest that a schema may keep the compiler busy, in nanoseconds of a processor of 2024.
-const workMost = 10e9
+// maxWork is the longest that a schema may keep the compiler busy, in nanoseconds of a processor of 2024.
+const maxWork = 10e9
 
 // What the keywords of a schema have below them. The other keywords have no schemas.
 const (
@@ -51,7 +51,7 @@ func checkSize(documents []*format.Node) error {
 	for _, d := range documents {
 		s.schema(d, 0, 1)
 	}
-	if s.err == nil && s.work() > workMost {
+	if s.err == nil && s.work() > maxWork {
 		return fmt.Errorf("the schema is too large to be compiled: with its references it has %.0f parts, whose paths have %.0f bytes together", s.parts, s.paths)
 	}
 	return s.err
@@ -107,14 +107,14 @@ func isPart(ref string) bool {
 	return true
 }
 
-// exponentMost bounds the digits of a number: the compiler computes them all. A double has 308.
-const exponentMost = 1000
+// maxExponent bounds the digits of a number: the compiler computes them all. A double has 308.
+const maxExponent = 1000
 
 func (s *size) numbers(n *format.Node) {
 	if n.Kind == format.Number {
 		if at := strings.IndexAny(n.Text, "eE"); at >= 0 {
-			if exponent, err := strconv.Atoi(n.Text[at+1:]); err != nil || max(exponent, -exponent) > exponentMost {
-				s.err = n.Errorf("the exponent of %s is larger than %d", n.Text, exponentMost)
+			if exponent, err := strconv.Atoi(n.Text[at+1:]); err != nil || max(exponent, -exponent) > maxExponent {
+				s.err = n.Errorf("the exponent of %s is larger than %d", n.Text, maxExponent)
 			}
 		}
 	}

@@ -19,26 +19,26 @@ const (
 	stepsFree, stepsEach, stepsBranch = 500_000, 100, 8
 	// An error keeps the path of its value, so a step counts once more for each stepLevels of nesting.
 	stepLevels = 32
-	// causesMost is how many causes an error names.
-	causesMost = 50
-	// errorsMost is how many errors a validation may keep. A value that could have more is validated by the brief copy of the schema.
-	errorsMost = 100_000
-	// digitsMost bounds a number with the zeros of its exponent. The library computes them all, and panics beyond a million.
-	digitsMost = 10_000
+	// maxCauses is how many causes an error names.
+	maxCauses = 50
+	// maxErrors is how many errors a validation may keep. A value that could have more is validated by the brief copy of the schema.
+	maxErrors = 100_000
+	// maxDigits bounds a number with the zeros of its exponent. The library computes them all, and panics beyond a million.
+	maxDigits = 10_000
 )
 
 var errSteps = errors.New("the value takes too many steps to validate: the schema tries several branches at each of its levels")
 
-var errDigits = fmt.Errorf("a number has more than %d digits", digitsMost)
+var errDigits = fmt.Errorf("a number has more than %d digits", maxDigits)
 
 // Validate reports why a value, as encoding/json decodes it with UseNumber, is no instance of the schema.
 func (s *Schema) Validate(v any) (err error) {
 	var x extent
-	if x.add(v, 1); x.digits > digitsMost {
+	if x.add(v, 1); x.digits > maxDigits {
 		return errDigits
 	}
 	unmetered := s.meter == nil && s.instructions > matchingFree/(1+x.bytes) // a brief copy always has a meter
-	if unmetered || x.values > errorsMost/(1+s.branches)/(1+x.depth/stepLevels+x.digits/500) {
+	if unmetered || x.values > maxErrors/(1+s.branches)/(1+x.depth/stepLevels+x.digits/500) {
 		if s, err = s.brief.get(); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (s *Schema) Validate(v any) (err error) {
 		return nil
 	}
 	if invalid, ok := err.(*library.ValidationError); ok {
-		prune(invalid, causesMost)
+		prune(invalid, maxCauses)
 	}
 	return errors.New(strings.Join(strings.Fields(err.Error()), " "))
 }
@@ -103,12 +103,12 @@ func fanOut(s *library.Schema, known map[*library.Schema]int) int {
 	sum, below := 0, 0
 	for i, part := range partsOf(s) { // the branches come first
 		if n := fanOut(part, known); i < branchesOf(s) {
-			sum = min(sum+1+n, errorsMost)
+			sum = min(sum+1+n, maxErrors)
 		} else {
 			below = max(below, n)
 		}
 	}
-	known[s] = min(sum+below, errorsMost)
+	known[s] = min(sum+below, maxErrors)
 	return known[s]
 }
 

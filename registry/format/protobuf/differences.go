@@ -16,12 +16,12 @@ func (s *Schema) Differences(writer format.Parsed, lenient bool) []format.Differ
 	return found
 }
 
-// stepsMost bounds a comparison to about a second.
-const stepsMost = 5_000_000
+// maxSteps bounds a comparison to about a second.
+const maxSteps = 5_000_000
 
 // Compare is Differences, and stops when a context ends.
 func (s *Schema) Compare(ctx context.Context, writer format.Parsed, _ bool) ([]format.Difference, error) {
-	c := &comparison{steps: format.NewSteps(ctx, stepsMost), seen: make(map[[2]protoreflect.FullName]bool), numbers: make(map[protoreflect.MessageDescriptor]fields)}
+	c := &comparison{steps: format.NewSteps(ctx, maxSteps), seen: make(map[[2]protoreflect.FullName]bool), numbers: make(map[protoreflect.MessageDescriptor]fields)}
 	from, to := writer.(*Schema).file, s.file
 	if from.Package() != to.Package() {
 		c.add("PACKAGE_CHANGED", "#/", "The package at '%s' in the {reader} schema does not match the package in the {writer} schema")

@@ -193,9 +193,9 @@ func (w *writer) statements(m *descriptorpb.DescriptorProto) (all [][]*descripto
 
 const maxField = 1<<29 - 1
 
-func span(from, to, most int32) string {
+func span(from, to, limit int32) string {
 	switch {
-	case to >= most:
+	case to >= limit:
 		return fmt.Sprintf("%d to max", from)
 	case from == to:
 		return strconv.Itoa(int(from))

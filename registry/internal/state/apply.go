@@ -148,14 +148,14 @@ func (m *Machine) Apply(r Record) error {
 	return nil
 }
 
-// RecordMost is how large a record is that the registry writes: a schema of format.MaxText, escaped.
-const RecordMost = 12 << 20
+// MaxRecord is how large a record is that the registry writes: a schema of format.MaxText, escaped.
+const MaxRecord = 12 << 20
 
 // checkSize refuses a record that takes too much memory to decode. It admits all that a release has written, whatever the number of
 // values: lists and maps of texts take memory in proportion to their bytes, and a written rule or reference has over 24 bytes.
 func checkSize(r Record) error {
 	structs, _ := jsoncount.Of(r.Value, "tags", "properties", "sensitive", "params")
-	if len(r.Value) <= RecordMost && structs <= jsoncount.StoredMost {
+	if len(r.Value) <= MaxRecord && structs <= jsoncount.MaxStored {
 		return jsoncount.CheckStored(r.MaxIDs)
 	}
 	return jsoncount.CheckStored(r.Value, r.MaxIDs)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {
-	many := strings.Repeat("{},", jsoncount.StoredMost)
+	many := strings.Repeat("{},", jsoncount.MaxStored)
 	m, key := NewMachine(), keyOf("SCHEMA", "s", 1)
 	err := m.Apply(Record{Key: key, Value: []byte(`{"id":1,"ruleSet":{"domainRules":[` + many + `{}]}}`)})
 	if err == nil || m.Snapshot().Len() > 0 {
@@ -21,7 +21,7 @@ func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {
 
 func TestTheIDOfASkippedSchemaStaysTaken(t *testing.T) {
 	for name, metadata := range map[string]string{
-		"too many values": `{"sensitive":[` + strings.Repeat(`"",`, RecordMost/3) + `""]}`,
+		"too many values": `{"sensitive":[` + strings.Repeat(`"",`, MaxRecord/3) + `""]}`,
 		"another form":    `{"sensitive":true}`,
 	} {
 		m := NewMachine()
@@ -33,7 +33,7 @@ func TestTheIDOfASkippedSchemaStaysTaken(t *testing.T) {
 }
 
 func TestWhatAReleaseHasWrittenIsReadWhole(t *testing.T) {
-	const n = jsoncount.StoredMost
+	const n = jsoncount.MaxStored
 	m := NewMachine()
 	metadata := `{"sensitive":[` + strings.Repeat(`"a",`, n) + `"z"]}`
 	rules := `{"domainRules":[` + strings.Repeat(`{"name":"a","disabled":false},`, n/3) + `{"name":"z","disabled":false}]}`

@@ -72,8 +72,8 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 	return response
 }
 
-// voterPatience is how long a broker waits for a voter to say which software it runs.
-const voterPatience = 2 * time.Second
+// voterTimeout is how long a broker waits for a voter to say which software it runs.
+const voterTimeout = 2 * time.Second
 
 // processes describes this node. A broker adds the voters that are no brokers, which its client cannot reach.
 func (c *call) processes() []wire.DescribeClusterResponseProcesses {
@@ -87,7 +87,7 @@ func (c *call) processes() []wire.DescribeClusterResponseProcesses {
 			all = append(all, wire.DescribeClusterResponseProcesses{NodeID: id})
 		}
 	}
-	ctx, cancel := context.WithTimeout(c, voterPatience)
+	ctx, cancel := context.WithTimeout(c, voterTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := 1; i < len(all); i++ {

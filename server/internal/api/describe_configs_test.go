@@ -231,7 +231,7 @@ func TestSettingsAreToldOfAFewTimes(t *testing.T) {
 	add(kafka.ResourceTopic, "plain")
 	response := describeConfigs(g.call(4), request).(*wire.DescribeConfigsResponse)
 	for i, r := range response.Results[:1000] {
-		if told := r.ErrorCode == kafka.None && len(r.Configs) > 0; told != (i < namedMost) || !told && (r.ErrorCode != kafka.InvalidRequest || len(r.Configs) > 0) {
+		if told := r.ErrorCode == kafka.None && len(r.Configs) > 0; told != (i < maxNamed) || !told && (r.ErrorCode != kafka.InvalidRequest || len(r.Configs) > 0) {
 			t.Fatalf("broker 1, %d times: %v with %d settings", i+1, r.ErrorCode, len(r.Configs))
 		}
 	}

@@ -66,9 +66,9 @@ func (t *Table) fetch(r *listener.Request) {
 	f.Version, f.ReplicaID, f.ReplicaEpoch = r.Header.Version, in.ReplicaID, in.ReplicaEpoch
 	if in.ReplicaID >= 0 {
 		r.Exempt() // its quotas are those of replication
-	} else if most, limited := r.MostFetched(); limited {
-		in.MaxBytes = min(in.MaxBytes, most)
-		in.MinBytes = min(in.MinBytes, most)
+	} else if limit, limited := r.MaxFetchBytes(); limited {
+		in.MaxBytes = min(in.MaxBytes, limit)
+		in.MinBytes = min(in.MinBytes, limit)
 	}
 	f.MaxWait, f.MinBytes, f.MaxBytes = time.Duration(in.MaxWaitMs)*time.Millisecond, in.MinBytes, in.MaxBytes
 	f.SessionID, f.SessionEpoch, f.ClientID, f.Rack = in.SessionID, in.SessionEpoch, r.Header.ClientID, string(in.RackID)

@@ -30,8 +30,8 @@ func fetchSnapshot(c *call, request *wire.FetchSnapshotRequest) wire.Message {
 			if t.Name != kafka.MetadataTopic || p.Partition != 0 {
 				one.ErrorCode = kafka.UnknownTopicOrPartition
 			} else {
-				most := min(int(request.MaxBytes), snapshotPiece)
-				bytes, size, err := c.t.o.Quorum.ReadSnapshot(quorum.SnapshotOf(p.SnapshotID.EndOffset, p.SnapshotID.Epoch), p.Position, most)
+				limit := min(int(request.MaxBytes), snapshotPiece)
+				bytes, size, err := c.t.o.Quorum.ReadSnapshot(quorum.SnapshotOf(p.SnapshotID.EndOffset, p.SnapshotID.Epoch), p.Position, limit)
 				one.UnalignedRecords, one.Size, one.ErrorCode = bytes, size, kafka.CodeOf(err)
 				one.RaftIndex = int64(c.t.o.Quorum.IndexOf(quorum.SnapshotOf(p.SnapshotID.EndOffset, p.SnapshotID.Epoch)))
 			}

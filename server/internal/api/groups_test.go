@@ -286,7 +286,7 @@ func TestGroupsThatAreNamedAgainAndAgain(t *testing.T) {
 			answers[p.ErrorCode]++
 		}
 	}
-	if answers[kafka.None] != namedMost || answers[stop] != manyOffsets-namedMost {
+	if answers[kafka.None] != maxNamed || answers[stop] != manyOffsets-maxNamed {
 		t.Errorf("one partition, %d times: %v", manyOffsets, answers)
 	}
 }

@@ -88,14 +88,14 @@ func (c *call) ownMetrics() ([]byte, error) {
 	return page.Bytes(), nil
 }
 
-// inspectPatience is how long a broker waits for a voter, beside the duration of a profile.
-const inspectPatience = 3 * time.Second
+// inspectTimeout is how long a broker waits for a voter, beside the duration of a profile.
+const inspectTimeout = 3 * time.Second
 
 func (c *call) inspectVoter(asked *wire.DescribeClusterRequestInspect) ([]byte, error) {
 	if c.t.o.AskController == nil || !slices.Contains(c.t.voters(), asked.NodeID) {
 		return nil, kafka.InvalidRequest.Errorf("node %d answers for itself and for voters, not for node %d", c.t.o.NodeID, asked.NodeID)
 	}
-	ctx, cancel := context.WithTimeout(c, inspectPatience+min(max(amount.Millis(int64(asked.DurationMs)), 0), profile.MaxDuration))
+	ctx, cancel := context.WithTimeout(c, inspectTimeout+min(max(amount.Millis(int64(asked.DurationMs)), 0), profile.MaxDuration))
 	defer cancel()
 	answer, err := c.t.o.AskController(ctx, asked.NodeID, &wire.DescribeClusterRequest{EndpointType: endpointsOfControllers, Inspect: asked})
 	response, _ := answer.(*wire.DescribeClusterResponse)

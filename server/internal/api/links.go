@@ -24,8 +24,8 @@ import (
 const (
 	// checkTimeout bounds the check of a source. Clients wait 30 seconds for a response.
 	checkTimeout = 15 * time.Second
-	// readsMost is how many reads of the source a request may ask for.
-	readsMost = 64
+	// maxReads is how many reads of the source a request may ask for.
+	maxReads = 64
 )
 
 // checkLinkKey refuses a change of how a topic is linked unless the caller may alter the settings of the cluster: the topic would get
@@ -265,8 +265,8 @@ func (c *call) describeLink(name string, asked *wire.DescribeConfigsRequestLink,
 	if len(asked.Reads) == 0 {
 		return nil
 	}
-	if len(asked.Reads) > readsMost {
-		return kafka.InvalidRequest.Errorf("the request has %d reads; at most %d are allowed", len(asked.Reads), readsMost)
+	if len(asked.Reads) > maxReads {
+		return kafka.InvalidRequest.Errorf("the request has %d reads; at most %d are allowed", len(asked.Reads), maxReads)
 	}
 	for _, r := range asked.Reads {
 		if !c.allowed(OpRead, ResTopic, r.Topic) {

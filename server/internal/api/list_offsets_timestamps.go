@@ -16,8 +16,8 @@ import (
 const (
 	// MaxTimestampReads is how many timestamps a leader reads for one scrape.
 	MaxTimestampReads = 1000
-	// timestampPatience is how long a request waits for its reads: half of the time that the coordinator waits for the response.
-	timestampPatience = 500 * time.Millisecond
+	// timestampTimeout is how long a request waits for its reads: half of the time that the coordinator waits for the response.
+	timestampTimeout = 500 * time.Millisecond
 	// maxPendingReads bounds readsForNodes.
 	maxPendingReads = 64
 )
@@ -64,7 +64,7 @@ func addTimestamps(ctx context.Context, request *wire.ListOffsetsRequest, respon
 			asked[kafka.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}] = p.TimestampsAt
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, timestampPatience)
+	ctx, cancel := context.WithTimeout(ctx, timestampTimeout)
 	defer cancel()
 	reads := 0
 	read := func(tp kafka.TopicPartition, offset int64) int64 {

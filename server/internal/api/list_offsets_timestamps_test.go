@@ -36,7 +36,7 @@ func TestTimestampsForANodeAreBounded(t *testing.T) {
 			t.Errorf("one offset more than the limit: %v", got)
 		}
 		begun := time.Now()
-		if got := ask(1, hangs, 2); !slices.Equal(got, []int64{10, -1, -1}) || time.Since(begun) != timestampPatience {
+		if got := ask(1, hangs, 2); !slices.Equal(got, []int64{10, -1, -1}) || time.Since(begun) != timestampTimeout {
 			t.Errorf("with a read that hangs: %v after %v", got, time.Since(begun))
 		}
 		for range maxPendingReads + 5 {

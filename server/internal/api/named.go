@@ -6,16 +6,16 @@ import "github.com/millrace-io/millrace/kafka"
 // response to a small request is bounded by the size of the cluster, and fits into memory.
 type named[K comparable] map[K]int
 
-// namedMost is how often one request may ask for the same thing.
-const namedMost = 4
+// maxNamed is how often one request may ask for the same thing.
+const maxNamed = 4
 
 // check counts a mention of a thing. The error carries INVALID_REQUEST: the request names it too often.
 func (n *named[K]) check(thing K) error {
 	if *n == nil {
 		*n = make(named[K])
 	}
-	if (*n)[thing]++; (*n)[thing] > namedMost {
-		return kafka.InvalidRequest.Errorf("the request names the same resource more than %d times", namedMost)
+	if (*n)[thing]++; (*n)[thing] > maxNamed {
+		return kafka.InvalidRequest.Errorf("the request names the same resource more than %d times", maxNamed)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 func TestWhatIsNamedTooOftenIsRefused(t *testing.T) {
 	var asked named[string]
 	for i := range 10 {
-		if code, want := kafka.CodeOf(asked.check("a")), i >= namedMost; code == kafka.InvalidRequest != want {
+		if code, want := kafka.CodeOf(asked.check("a")), i >= maxNamed; code == kafka.InvalidRequest != want {
 			t.Errorf("a, %d times: %v", i+1, code)
 		}
 	}

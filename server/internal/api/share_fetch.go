@@ -91,8 +91,8 @@ func (t *Table) shareFetch(r *listener.Request) {
 	}
 	c.setFetch(partitions)
 	c.waits.Store(2)
-	patience := max(time.Duration(c.in.MaxWaitMs)*time.Millisecond, leastAckWait)
-	c.acknowledgeShares(*c.in.GroupID, *c.in.MemberID, c.acks, c.in.IsRenewAck, patience, func(errs []error) {
+	timeout := max(time.Duration(c.in.MaxWaitMs)*time.Millisecond, leastAckWait)
+	c.acknowledgeShares(*c.in.GroupID, *c.in.MemberID, c.acks, c.in.IsRenewAck, timeout, func(errs []error) {
 		c.ackErrs = errs
 		c.ready()
 	})
@@ -165,8 +165,8 @@ func (c *shareFetch) setFetch(partitions []kafka.TopicIDPartition) {
 	f := &c.fetch
 	f.Group, f.Member, f.Records, f.BatchSize, f.Exact = *c.in.GroupID, *c.in.MemberID, int(c.in.MaxRecords), int(c.in.BatchSize), c.in.ShareAcquireMode == recordLimit
 	f.MaxWait, f.MaxBytes = time.Duration(c.in.MaxWaitMs)*time.Millisecond, c.t.o.Replicas.MaxFetchBytes(c.in.MaxBytes)
-	if most, limited := c.MostFetched(); limited {
-		f.MaxBytes = min(f.MaxBytes, most)
+	if limit, limited := c.MaxFetchBytes(); limited {
+		f.MaxBytes = min(f.MaxBytes, limit)
 	}
 	f.MinBytes = min(c.in.MinBytes, f.MaxBytes)
 	f.Done = func(*sharepartition.Fetch) { c.ready() }
@@ -214,11 +214,11 @@ type shareAcks struct {
 const leastAckWait = 5 * time.Second
 
 // inTime returns done, which is called with an error when it was not called in time. What is late takes effect, but is not reported.
-func inTime(patience time.Duration, done func(error)) func(error) {
+func inTime(timeout time.Duration, done func(error)) func(error) {
 	var once sync.Once
-	timer := time.AfterFunc(patience, func() {
+	timer := time.AfterFunc(timeout, func() {
 		once.Do(func() {
-			done(kafka.CoordinatorNotAvailable.Errorf("the share coordinator has not stored the acknowledgement within %s, and may still do so", patience))
+			done(kafka.CoordinatorNotAvailable.Errorf("the share coordinator has not stored the acknowledgement within %s, and may still do so", timeout))
 		})
 	})
 	return func(err error) {
@@ -229,9 +229,9 @@ func inTime(patience time.Duration, done func(error)) func(error) {
 	}
 }
 
-// acknowledgeShares applies acknowledgements, and calls done with the error of each partition. With a patience above 0 it waits no longer
+// acknowledgeShares applies acknowledgements, and calls done with the error of each partition. With a timeout above 0 it waits no longer
 // than that.
-func (c *call) acknowledgeShares(group, member string, all []shareAcks, renew bool, patience time.Duration, done func([]error)) {
+func (c *call) acknowledgeShares(group, member string, all []shareAcks, renew bool, timeout time.Duration, done func([]error)) {
 	readable := c.readable()
 	gather(all, func(a shareAcks, done func(error)) {
 		err := readable(a.at)
@@ -242,8 +242,8 @@ func (c *call) acknowledgeShares(group, member string, all []shareAcks, renew bo
 			done(err)
 			return
 		}
-		if patience > 0 {
-			done = inTime(patience, done)
+		if timeout > 0 {
+			done = inTime(timeout, done)
 		}
 		c.t.o.Shares.Acknowledge(group, member, a.at, a.acks, done)
 	}, done)

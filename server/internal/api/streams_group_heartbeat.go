@@ -139,9 +139,9 @@ func (c *call) createStreamsTopics(group string, topics []wire.CreateTopicsReque
 
 // someOf names the first three of a list, and says how many more there are.
 func someOf(list []string) string {
-	const most = 3
-	if len(list) <= most {
+	const limit = 3
+	if len(list) <= limit {
 		return strings.Join(list, ", ")
 	}
-	return strings.Join(list[:most], ", ") + " and " + strconv.Itoa(len(list)-most) + " more"
+	return strings.Join(list[:limit], ", ") + " and " + strconv.Itoa(len(list)-limit) + " more"
 }

@@ -49,8 +49,8 @@ const (
 	// noteEvery is how often a decision is written that repeats, and noteLook how often it is looked for new ones.
 	noteEvery = time.Minute
 	noteLook  = time.Second
-	// notesMost is how many decisions are kept apart; more are counted and left out.
-	notesMost = 50_000
+	// maxNotes is how many decisions are kept apart; more are counted and left out.
+	maxNotes = 50_000
 	// notesInBatch is how many decisions one request writes.
 	notesInBatch = 1000
 )
@@ -65,7 +65,7 @@ func (n *notes) add(d decision) {
 	defer n.mu.Unlock()
 	one := n.of[d]
 	if one == nil {
-		if len(n.of) >= notesMost {
+		if len(n.of) >= maxNotes {
 			n.dropped++
 			return
 		}

@@ -58,7 +58,7 @@ func (w *Writer) OthersCanLead() bool {
 
 // writeNotes writes the decisions that are due, or all that are not written yet.
 func (w *Writer) writeNotes(ctx context.Context, now time.Time, all bool) {
-	w.drain(now, all, func(batch []byte) error { return w.writePatiently(ctx, w.Authorizer.notes.topic, batch) })
+	w.drain(now, all, func(batch []byte) error { return w.writeWithRetries(ctx, w.Authorizer.notes.topic, batch) })
 }
 
 // drain passes the changes and the decisions to write. Those that it cannot write wait for the next call, because a failover of the
@@ -125,8 +125,8 @@ func (w *Writer) batchOfDecisions(decisions []decision, counts map[decision]int,
 	return b.Build(nil)
 }
 
-// writePatiently is writeBatch with retries.
-func (w *Writer) writePatiently(ctx context.Context, topic string, batch []byte) error {
+// writeWithRetries is writeBatch with retries.
+func (w *Writer) writeWithRetries(ctx context.Context, topic string, batch []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for try := 0; ; try++ {

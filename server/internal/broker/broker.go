@@ -239,7 +239,7 @@ func (b *Broker) answered(response wire.Message, err error) {
 	if err == nil {
 		b.unanswered.End(b.log, "heartbeats reach the active controller again")
 	} else if before != Gone {
-		b.unanswered.Fail(b.log, streak.Patience, "the controller does not answer; retrying this broker's registration or heartbeat. "+
+		b.unanswered.Fail(b.log, streak.GracePeriod, "the controller does not answer; retrying this broker's registration or heartbeat. "+
 			"Check that a majority of the controllers is running and reachable", "state", state, "err", err)
 	}
 	if registered {

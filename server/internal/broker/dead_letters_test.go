@@ -76,8 +76,8 @@ func (c *dlqCluster) topic(name, enabled string) {
 func TestDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDLQCluster(t, "dlq.g")
-		if most, err := c.queue.MaxBatchBytes(t.Context(), "g"); most != 1000 || err != nil { // it creates the topic
-			t.Fatal(most, err)
+		if limit, err := c.queue.MaxBatchBytes(t.Context(), "g"); limit != 1000 || err != nil { // it creates the topic
+			t.Fatal(limit, err)
 		}
 		c.errors = []kafka.ErrorCode{kafka.NotLeaderOrFollower, kafka.None, kafka.MessageTooLarge}
 		begun := time.Now()

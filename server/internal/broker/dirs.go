@@ -63,7 +63,7 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 			}
 		}
 		if err != nil {
-			failures.Fail(b.log, streak.Patience, "reporting the directories of replicas to the controller keeps failing; retrying. "+
+			failures.Fail(b.log, streak.GracePeriod, "reporting the directories of replicas to the controller keeps failing; retrying. "+
 				"Check that the active controller is reachable", "replicas", len(sent), "err", err)
 			backoff = min(max(2*backoff, backoffMin), backoffMax)
 			timer := time.NewTimer(backoff)

@@ -20,10 +20,10 @@ type Leaders interface {
 
 var _ Leaders = (*replica.Manager)(nil)
 
-// followersPatience is how long a broker that stops waits for its followers, and followersLook how often it checks.
+// followersTimeout is how long a broker that stops waits for its followers, and followersLook how often it checks.
 const (
-	followersPatience = time.Second
-	followersLook     = 2 * time.Millisecond
+	followersTimeout = time.Second
+	followersLook    = 2 * time.Millisecond
 )
 
 // obey does what the response to a heartbeat asks for.
@@ -47,13 +47,13 @@ func (b *Broker) awaitFollowers(ctx context.Context) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, followersPatience)
+	ctx, cancel := context.WithTimeout(ctx, followersTimeout)
 	defer cancel()
 	for reached := leaders.HandOverAll(); !reached(); {
 		select {
 		case <-ctx.Done():
 			b.log.Warn("some followers are behind while this broker stops: the controlled shutdown has timed out waiting for the "+
-				"partitions that it leads to be replicated. Records that were acknowledged with acks=1 may be lost", "timeout", followersPatience)
+				"partitions that it leads to be replicated. Records that were acknowledged with acks=1 may be lost", "timeout", followersTimeout)
 			return
 		case <-time.After(followersLook):
 		}

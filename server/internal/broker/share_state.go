@@ -124,10 +124,10 @@ func (s *ShareState) run(f func()) bool {
 	return !s.closed
 }
 
-// The time between two tries grows from shareAgainFirst to shareAgainMost.
+// The time between two tries grows from shareAgainFirst to maxShareAgain.
 const (
 	shareAgainFirst = 50 * time.Millisecond
-	shareAgainMost  = time.Second
+	maxShareAgain   = time.Second
 )
 
 // later calls f with true after a pause, or with false when the ShareState is closed.
@@ -256,7 +256,7 @@ func (r *stateRequest[Q, A]) tried(places []int, pause time.Duration) {
 			r.done(r.answers)
 			return
 		}
-		r.try(again, min(2*pause, shareAgainMost))
+		r.try(again, min(2*pause, maxShareAgain))
 	})
 }
 

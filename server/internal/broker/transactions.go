@@ -22,8 +22,8 @@ type Transactions struct {
 	Txns     *txn.Coordinator
 	// MarkerTimeout is how long a partition may take to commit a marker before it is sent again.
 	MarkerTimeout time.Duration
-	// RetryBackoff and RetryMost are those of txn.Config.
-	RetryBackoff, RetryMost time.Duration
+	// RetryBackoff and MaxRetryBackoff are those of txn.Config.
+	RetryBackoff, MaxRetryBackoff time.Duration
 	// Remote returns what another broker is asked by, as Peers.At does; nil where there is no way to any.
 	Remote func(node int32) RemoteTransactions
 }
@@ -106,7 +106,7 @@ func (t *Transactions) Admit(id string, p txn.Producer, partitions []kafka.Topic
 	begun := time.Now()
 	var ask func()
 	answer := func(errs []error) {
-		if implicit && concurrent(errs) && time.Since(begun) < t.RetryMost {
+		if implicit && concurrent(errs) && time.Since(begun) < t.MaxRetryBackoff {
 			time.AfterFunc(t.RetryBackoff, ask)
 			return
 		}

@@ -240,7 +240,7 @@ func BenchmarkGetRelease(b *testing.B) {
 func TestGarbageIsBounded(t *testing.T) {
 	const limit = 128 << 20
 	b := New(limit)
-	most := limit + b.garbage()
+	maximum := limit + b.garbage()
 	heap, total, size, collections := int64(0), int64(0), 0, 0 // what buffers take, what all together took, the next one
 	b.collect = func() {
 		s := b.Stats()
@@ -265,8 +265,8 @@ func TestGarbageIsBounded(t *testing.T) {
 			total += int64(buf.Cap())
 		}
 		lent = append(lent, buf)
-		if heap > most {
-			t.Fatalf("buffers take %d bytes of the heap, and may take %d", heap, most)
+		if heap > maximum {
+			t.Fatalf("buffers take %d bytes of the heap, and may take %d", heap, maximum)
 		}
 	}
 	if collections == 0 || int64(collections) > 1+total/b.garbage() {

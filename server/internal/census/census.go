@@ -50,9 +50,9 @@ func (id Identity) bounded() Identity {
 }
 
 // shortened returns valid UTF-8 that does not keep a longer text alive.
-func shortened(text string, most int) string {
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most], "") + "…"
+func shortened(text string, limit int) string {
+	if len(text) > limit {
+		return strings.ToValidUTF8(text[:limit], "") + "…"
 	}
 	return strings.ToValidUTF8(text, "?")
 }

@@ -50,8 +50,8 @@ func newClient(c *Census, id Identity, now time.Time) *Client {
 	return &Client{census: c, id: id, user: c.userOf(id.Principal), label: &label, firstMs: now.UnixMilli()}
 }
 
-// versionsMost is how many versions of an API fit into Client.versions.
-const versionsMost = 32
+// maxVersions is how many versions of an API fit into Client.versions.
+const maxVersions = 32
 
 // Asked notes a request, also one in a version that the broker refuses.
 func (c *Client) Asked(key wire.APIKey, version int16, now time.Time) {
@@ -59,7 +59,7 @@ func (c *Client) Asked(key wire.APIKey, version int16, now time.Time) {
 		return
 	}
 	c.last.set(now.UnixMilli())
-	if key < 0 || int(key) >= len(c.versions) || version < 0 || version >= versionsMost {
+	if key < 0 || int(key) >= len(c.versions) || version < 0 || version >= maxVersions {
 		return
 	}
 	if bit := uint32(1) << version; c.versions[key].Load()&bit == 0 {

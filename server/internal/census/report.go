@@ -56,7 +56,7 @@ func (c *Client) sentVersions() (sent []wire.DescribeClusterResponseVersions) {
 			continue
 		}
 		info, known := wire.Lookup(wire.APIKey(key))
-		for version := range int16(versionsMost) {
+		for version := range int16(maxVersions) {
 			if bits&(1<<version) != 0 {
 				refused := !known || version < info.MinVersion || version > info.MaxVersion
 				sent = append(sent, wire.DescribeClusterResponseVersions{ApiKey: int16(key), Version: version, Refused: refused})

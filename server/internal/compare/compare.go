@@ -33,9 +33,9 @@ type Cluster interface {
 }
 
 const (
-	attemptsMost = 4
-	// Patience is how long a replica may take to reach an end or a start, and a cleaner to finish its pass.
-	Patience = 30 * time.Second
+	maxAttempts = 4
+	// Timeout is how long a replica may take to reach an end or a start, and a cleaner to finish its pass.
+	Timeout = 30 * time.Second
 	// firstSleep and longestSleep bound the pauses between two questions meanwhile.
 	firstSleep, longestSleep = 10 * time.Millisecond, time.Second
 )
@@ -74,7 +74,7 @@ func (c *comparison) decide(ctx context.Context) (*verifyproto.Result, error) {
 	cluster := c.cluster
 	var suspects []verifyproto.Difference
 	var why error
-	for range attemptsMost {
+	for range maxAttempts {
 		members, err := cluster.Members()
 		if err != nil && len(c.damaged) == 0 {
 			return nil, err
@@ -223,9 +223,9 @@ func (a *attempt) refresh(ctx context.Context, ask verifyproto.StateAsk) error {
 	})
 }
 
-// await asks for the states again until something holds for all replicas, or Patience has passed.
+// await asks for the states again until something holds for all replicas, or Timeout has passed.
 func (a *attempt) await(ctx context.Context, holds func(*replica) bool) error {
-	for waited, pause := time.Duration(0), firstSleep; !a.all(holds) && waited < Patience; pause = min(2*pause, longestSleep) {
+	for waited, pause := time.Duration(0), firstSleep; !a.all(holds) && waited < Timeout; pause = min(2*pause, longestSleep) {
 		if err := a.cluster.Sleep(ctx, pause); err != nil {
 			return err
 		}
@@ -243,7 +243,7 @@ func (a *attempt) reach(ctx context.Context, end int64) error {
 	if err := a.await(ctx, has); err != nil || a.all(has) {
 		return err
 	}
-	return fmt.Errorf("a replica did not reach offset %d within %v", end, Patience)
+	return fmt.Errorf("a replica did not reach offset %d within %v", end, Timeout)
 }
 
 func (a *attempt) checkUnchanged(ctx context.Context) error {

@@ -54,7 +54,7 @@ func (m *model) Ask(_ context.Context, node int32, ask verifyproto.Ask) (verifyp
 				d.Items = append(d.Items, verifyproto.Item{Position: offset, Offset: offset, Hash: hash})
 			}
 		}
-		if !ask.Digest.List || d.Count > verifyproto.ItemsMost {
+		if !ask.Digest.List || d.Count > verifyproto.MaxItems {
 			d.Items = nil
 		}
 		return verifyproto.Answer{Digest: d}, nil

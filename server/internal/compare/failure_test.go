@@ -67,7 +67,7 @@ func TestEveryFailedCallEndsTheAttempt(t *testing.T) {
 		"all steps have work": func(c *scripted) { c.histories = busy().histories },
 		"a batch differs":     func(c *scripted) { c.replicas[1].log[5] = written{} },
 		"a batch differs in a long log": func(c *scripted) {
-			for ; c.end <= verifyproto.ItemsMost; c.end++ {
+			for ; c.end <= verifyproto.MaxItems; c.end++ {
 				for _, h := range c.replicas {
 					h.log[c.end] = written{}
 				}
@@ -188,7 +188,7 @@ func TestAReplicaThatDoesNotCooperateIsNamedInTheResult(t *testing.T) {
 			}
 		}, "incomplete; left out 1: it did not save the result: injected failure"},
 		"it repeats a page": {func(c *scripted) {
-			c.replicas[0].intact, c.pageMost, c.failAt = 8, 0, 1000
+			c.replicas[0].intact, c.maxPage, c.failAt = 8, 0, 1000
 		}, "incomplete" + noResult + "node 0: its list of records does not advance"},
 	}.check(t, verifyproto.CompareAsk{})
 }
@@ -232,7 +232,7 @@ func TestASearchThatDoesNotConvergeIsBounded(t *testing.T) {
 		c := &scripted{histories: alike(0, 0, 0), failAt: 1000}
 		c.onAnswer = func(node int32, _ verifyproto.Ask, answer *verifyproto.Answer) error {
 			if node == 1 {
-				answer.Digest.Count = verifyproto.ItemsMost + 1
+				answer.Digest.Count = verifyproto.MaxItems + 1
 				answer.Digest.Sums[0]++
 			}
 			return nil
@@ -243,7 +243,7 @@ func TestASearchThatDoesNotConvergeIsBounded(t *testing.T) {
 		if len(found) > 0 { // what it has found still counts
 			want = nil
 		}
-		if err := s.within(t.Context(), verifyproto.Range{High: c.end}); !errors.Is(err, want) || s.rounds != roundsMost {
+		if err := s.within(t.Context(), verifyproto.Range{High: c.end}); !errors.Is(err, want) || s.rounds != maxRounds {
 			t.Errorf("with %d differences: %v after %d rounds, want %v", len(found), err, s.rounds, want)
 		}
 	}

@@ -103,7 +103,7 @@ type histories struct {
 	*model
 	replicas  []*history
 	compacted bool
-	pageMost  int
+	maxPage   int
 	// young says that no record has expired, and expendable that retention may have deleted some all the same.
 	young, expendable bool
 }
@@ -135,7 +135,7 @@ func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (ver
 		items = append(items, verifyproto.Item{Position: offset, Offset: offset, Hash: w.hash(), Aborted: w.role == verifyproto.Aborted})
 		switch {
 		case !within.Has(offset):
-		case d.Records.Len() == c.pageMost:
+		case d.Records.Len() == c.maxPage:
 			d.Next = min(d.Next, offset)
 		default:
 			d.Records = d.Records.Append(verifyproto.Record{Offset: offset, Hash: uint32(w.hash()), Role: w.role})
@@ -162,7 +162,7 @@ func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (ver
 // drawHistories gives each replica the same log, and then its own compactions and its own start.
 func drawHistories(dice *rand.Rand) (c *histories, log map[int64]written) {
 	log = drawLog(dice)
-	c = &histories{model: newModel(dice, 2+dice.IntN(3), 0), compacted: dice.IntN(4) > 0, pageMost: 1 + dice.IntN(20)}
+	c = &histories{model: newModel(dice, 2+dice.IntN(3), 0), compacted: dice.IntN(4) > 0, maxPage: 1 + dice.IntN(20)}
 	c.end = int64(len(log))
 	everCompacted, start := c.compacted || dice.IntN(2) == 0, int64(0)
 	for range c.logs {

@@ -14,7 +14,7 @@ import (
 
 // alike returns equal logs of 12 records with 4 keys, from these starts on.
 func alike(starts ...int64) *histories {
-	c := &histories{model: newModel(rand.New(rand.NewPCG(1, 1)), len(starts), 0), pageMost: 2}
+	c := &histories{model: newModel(rand.New(rand.NewPCG(1, 1)), len(starts), 0), maxPage: 2}
 	c.end = 12
 	for _, start := range starts {
 		h := &history{log: map[int64]written{}}

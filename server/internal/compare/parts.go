@@ -141,13 +141,13 @@ func (a *attempt) awaitRest(ctx context.Context, rests func(*replica) bool) erro
 	if err := a.await(ctx, rests); err != nil || a.all(rests) {
 		return err
 	}
-	return fmt.Errorf("a cleaner did not finish its pass within %v", Patience)
+	return fmt.Errorf("a cleaner did not finish its pass within %v", Timeout)
 }
 
 // holds reports whether a replica has a transaction open. One whose log begins inside it knows a later first offset, so a transaction
 // that began below from stands for any of its producer. A list that was cut says nothing about younger ones.
 func holds(open []verifyproto.Transaction, t verifyproto.Transaction, from int64) bool {
-	if len(open) >= verifyproto.OpenMost && open[len(open)-1].First < t.First {
+	if len(open) >= verifyproto.MaxOpen && open[len(open)-1].First < t.First {
 		return true
 	}
 	return slices.ContainsFunc(open, func(o verifyproto.Transaction) bool {
@@ -209,7 +209,7 @@ func (a *attempt) compareOpen(ctx context.Context) error {
 	return nil
 }
 
-// compareStarts allows a follower a lower start for Patience, and a higher one as far as retention or object storage explains it.
+// compareStarts allows a follower a lower start for Timeout, and a higher one as far as retention or object storage explains it.
 //
 // Each replica applies retention by its own clock, and the topic's retention may have been raised since. So while the common records
 // agree, an unexplained higher start is no difference: it stays a debt of the ledger, and the verdict is "incomplete". Otherwise it is

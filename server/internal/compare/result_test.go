@@ -143,7 +143,7 @@ func TestRecordsThatRetentionDeletesDuringASearchAreNoDifference(t *testing.T) {
 }
 
 func TestATruncatedListOfTransactionsSaysNothingAboutYoungerOnes(t *testing.T) {
-	open, younger := make([]verifyproto.Transaction, verifyproto.OpenMost), verifyproto.Transaction{Producer: 7, First: 5}
+	open, younger := make([]verifyproto.Transaction, verifyproto.MaxOpen), verifyproto.Transaction{Producer: 7, First: 5}
 	if full, shorter := holds(open, younger, 0), holds(open[1:], younger, 0); !full || shorter {
 		t.Errorf("a full list may hold it: %t; a shorter one: %t", full, shorter)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/internal/verifyproto"
 )
 
-// roundsMost bounds the digests of one search. Ten lead to one item among all offsets or keys.
-const roundsMost = 24
+// maxRounds bounds the digests of one search. Ten lead to one item among all offsets or keys.
+const maxRounds = 24
 
 var errDamaged = errors.New("its log is damaged")
 
@@ -43,10 +43,10 @@ func (s *search) floor() int64 {
 }
 
 func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
-	if s.rounds == roundsMost && len(s.found) > 0 {
+	if s.rounds == maxRounds && len(s.found) > 0 {
 		return nil
 	}
-	if s.rounds == roundsMost {
+	if s.rounds == maxRounds {
 		return errChanged
 	}
 	listing := s.rounds > 0
@@ -54,7 +54,7 @@ func (s *search) within(ctx context.Context, positions verifyproto.Range) error 
 	if err != nil {
 		return err
 	}
-	few := !slices.ContainsFunc(digests, func(d *verifyproto.Digest) bool { return d.Count > verifyproto.ItemsMost })
+	few := !slices.ContainsFunc(digests, func(d *verifyproto.Digest) bool { return d.Count > verifyproto.MaxItems })
 	if few && listing {
 		s.judgeItems(digests)
 		s.settle(positions)

@@ -67,18 +67,18 @@ func (s *shard[M]) load() {
 	}
 }
 
-// openAgainFirst is when a log is opened again that this node does not lead yet, or had no file descriptor for. openAgainMost is the
+// openAgainFirst is when a log is opened again that this node does not lead yet, or had no file descriptor for. maxOpenAgain is the
 // longest pause of later tries.
 const (
 	openAgainFirst = 100 * time.Millisecond
-	openAgainMost  = time.Second
+	maxOpenAgain   = time.Second
 )
 
 // loadLater schedules a new load after a pause, from an empty machine, since a part of the log may have been replayed. The caller
 // holds mu, and the shard is loading.
 func (s *shard[M]) loadLater() {
 	s.empty()
-	s.openPause = min(max(2*s.openPause, openAgainFirst), openAgainMost)
+	s.openPause = min(max(2*s.openPause, openAgainFirst), maxOpenAgain)
 	s.openAt = s.runtime.o.Now().Add(s.openPause)
 }
 

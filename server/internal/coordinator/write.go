@@ -116,7 +116,7 @@ func (s *shard[M]) write(res Result, now time.Time) error {
 		err = s.add(records, size, &res, now)
 	case res.Split:
 		err = s.addSplit(records, limit, &res, now)
-	case s.runtime.o.Codec != record.CodecNone && size <= pressedMost:
+	case s.runtime.o.Codec != record.CodecNone && size <= maxPressed:
 		err = s.addPressed(records, size, &res, now)
 	default:
 		err = kafka.RecordListTooLarge.Errorf("a change of %d records is %d bytes, more than a batch of %d may be", len(records), size, limit)
@@ -205,9 +205,9 @@ func (s *shard[M]) addSplit(records []stored, limit int, res *Result, now time.T
 	return nil
 }
 
-// pressedMost is the largest size of a change before compression. A coordinator that loads the partition must be able to decompress
+// maxPressed is the largest size of a change before compression. A coordinator that loads the partition must be able to decompress
 // it.
-const pressedMost = 64 << 20
+const maxPressed = 64 << 20
 
 // addPressed is add for a change that may fit into a batch only after compression, such as that of a very large group. Only the append
 // shows whether it fits, so it gets a separate batch, whose failure affects no other request.

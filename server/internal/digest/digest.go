@@ -18,8 +18,8 @@ type Source struct {
 	Limiter commitlog.Limiter
 	// Scrub checks the log as commitlog.Log.ScrubEach does, and acts on what it finds.
 	Scrub func(ctx context.Context, visit func(*record.Header)) error
-	// KeysMost bounds the keys of a table that are in memory at a time. A larger table takes several reads.
-	KeysMost int
+	// MaxKeys bounds the keys of a table that are in memory at a time. A larger table takes several reads.
+	MaxKeys int
 }
 
 // Of makes a digest, without its After. Records that retention or compaction removes meanwhile may be left out.
@@ -34,7 +34,7 @@ func (s Source) Of(ctx context.Context, ask *verifyproto.DigestAsk) (*verifyprot
 	case verifyproto.OfTable:
 		err = s.table(ctx, sum)
 	}
-	if sum.Count > verifyproto.ItemsMost {
+	if sum.Count > verifyproto.MaxItems {
 		sum.Items = nil
 	}
 	return &sum.Digest, err
@@ -55,7 +55,7 @@ func (s *sums) add(item verifyproto.Item) {
 	}
 	s.Sums[(item.Position-s.ask.Positions.Low)/s.width] += h
 	s.Count++
-	if s.ask.List && s.Count <= verifyproto.ItemsMost {
+	if s.ask.List && s.Count <= verifyproto.MaxItems {
 		s.Items = append(s.Items, item)
 	}
 }
@@ -110,7 +110,7 @@ func (s Source) records(ctx context.Context, sum *sums) error {
 			seed = mix(seed, uint64(h.ProducerID))
 		}
 		err := unpack.each(batch, within, func(r *record.Record) {
-			if sum.Records.Len() == verifyproto.RecordsMost {
+			if sum.Records.Len() == verifyproto.MaxRecords {
 				sum.Next = min(sum.Next, r.Offset)
 				return
 			}
@@ -133,7 +133,7 @@ func (s Source) KeyAt(ctx context.Context, offset int64) (key []byte, err error)
 	var unpack unpacker
 	err = s.walk(ctx, at, func(_ *record.Header, batch []byte) error {
 		return unpack.each(batch, at, func(r *record.Record) {
-			key = append(key, r.Key[:min(len(r.Key), verifyproto.KeyBytesMost)]...)
+			key = append(key, r.Key[:min(len(r.Key), verifyproto.MaxKeyBytes)]...)
 		})
 	})
 	return key, err

@@ -53,7 +53,7 @@ func sourceOf(t testing.TB, fs vfs.FS, dir string, next func(log *commitlog.Log)
 	}
 	read := &counter{}
 	scrub := func(ctx context.Context, visit func(*record.Header)) error { return log.ScrubEach(ctx, read, visit) }
-	return Source{Log: log, Limiter: read, Scrub: scrub, KeysMost: 1 << 21}, read
+	return Source{Log: log, Limiter: read, Scrub: scrub, MaxKeys: 1 << 21}, read
 }
 
 // filling returns batches of so many records with 100 bytes each, up to a size. Their keys are drawn from a number of keys.
@@ -129,7 +129,7 @@ func TestAScrubAndAWalkGiveTheSameSumsInOneRead(t *testing.T) {
 func TestATableThatDoesNotFitTakesSeveralReads(t *testing.T) {
 	s, read := sourceOf(t, vfs.NewMem(), "t-0", filling(1<<19, 20, 500, record.CodecLz4))
 	want := s.whole(t, verifyproto.OfTable, false)
-	s.KeysMost = 100
+	s.MaxKeys = 100
 	if got := s.whole(t, verifyproto.OfTable, false); got.Sums != want.Sums || got.Count != 500 || read.bytes < 6*s.Log.Size() {
 		t.Errorf("%d keys in %d reads", got.Count, read.bytes/s.Log.Size())
 	}
@@ -157,7 +157,7 @@ func BenchmarkAgainstScrub(b *testing.B) {
 		kind    verifyproto.Kind
 		records int
 		codec   record.Codec
-		most    float64
+		limit   float64
 	}{
 		{"plain/batches of 16 KB", verifyproto.OfBatches, 150, record.CodecNone, 1.5},
 		{"plain/batches of one record", verifyproto.OfBatches, 1, record.CodecNone, 1.5},
@@ -177,8 +177,8 @@ func BenchmarkAgainstScrub(b *testing.B) {
 			ratio := float64(digest) / float64(scrub)
 			b.ReportMetric(ratio, "scrubs/op")
 			b.ReportMetric(digest.Seconds()*1e9/float64(s.Log.Size())/float64(b.N), "CPU-s/GB")
-			if c.most > 0 && ratio > c.most {
-				b.Errorf("the digest costs %.2f times the scrub; at most %.1f is allowed", ratio, c.most)
+			if c.limit > 0 && ratio > c.limit {
+				b.Errorf("the digest costs %.2f times the scrub; at most %.1f is allowed", ratio, c.limit)
 			}
 		})
 	}

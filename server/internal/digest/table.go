@@ -24,7 +24,7 @@ type keys map[int64]last
 // do not fit in memory.
 type table struct {
 	positions verifyproto.Range
-	most      int
+	limit     int
 	committed keys
 	// open has the records of each producer's transaction until its marker comes. opened counts them.
 	open   map[int64]keys
@@ -35,7 +35,7 @@ func (s Source) table(ctx context.Context, sum *sums) error {
 	all := sum.ask.Positions
 	for low, width := all.Low, all.High-all.Low; low < all.High; low += width {
 		width = min(width, all.High-low)
-		t := &table{positions: verifyproto.Range{Low: low, High: low + width}, most: s.KeysMost, committed: keys{}, open: map[int64]keys{}}
+		t := &table{positions: verifyproto.Range{Low: low, High: low + width}, limit: s.MaxKeys, committed: keys{}, open: map[int64]keys{}}
 		if err := s.fill(ctx, t, sum.ask); err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (t *table) put(h *record.Header, position int64, r last) {
 		own[position] = r
 		t.opened += len(own)
 	}
-	for len(t.committed)+t.opened > t.most && t.positions.High-t.positions.Low > 1 {
+	for len(t.committed)+t.opened > t.limit && t.positions.High-t.positions.Low > 1 {
 		t.halve()
 	}
 }

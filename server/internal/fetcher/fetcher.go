@@ -213,7 +213,7 @@ func (f *fetcher) run() {
 			select {
 			case r := <-s.answers:
 				f.take(r)
-			case <-time.After(f.joinPatience()):
+			case <-time.After(f.joinTimeout()):
 				close(s.requests)
 				f.abandon()
 				s = f.newSender(ctx)
@@ -239,9 +239,9 @@ func (f *fetcher) abandon() {
 // opening reports whether the request under way asks for a new session.
 func (f *fetcher) opening() bool { return f.sessionEpoch == fetchsession.NextEpoch(0) }
 
-// joinPatience is how long a new partition waits for the response to a request that lacks it. A request that opens a session is not
+// joinTimeout is how long a new partition waits for the response to a request that lacks it. A request that opens a session is not
 // parked. To give it up would leave that session on the leader, and cost both sides another request with all partitions.
-func (f *fetcher) joinPatience() time.Duration {
+func (f *fetcher) joinTimeout() time.Duration {
 	if f.opening() && !f.sessionless {
 		return time.Second
 	}
@@ -376,7 +376,7 @@ func (f *fetcher) take(r fetchResult) {
 	if err != nil {
 		r.discard()
 		if f.pool.ctx.Err() == nil {
-			f.failures.Fail(f.pool.o.Log, streak.Patience, "fetching from a leader keeps failing, so this broker's replicas fall "+
+			f.failures.Fail(f.pool.o.Log, streak.GracePeriod, "fetching from a leader keeps failing, so this broker's replicas fall "+
 				"behind; retrying. Check the leader, and the network to its inter-broker listener", "leader", f.leader, "err", err)
 		}
 		f.sessionEpoch = 0 // the next request still has the id, which closes that session
@@ -460,7 +460,7 @@ func (f *fetcher) noteRefusal(x *following, code kafka.ErrorCode) {
 		f.refused = nil
 		return
 	}
-	f.refusals.Fail(log, streak.Patience, "a leader keeps returning errors to this follower's fetches; retrying. Check the leader's log "+
+	f.refusals.Fail(log, streak.GracePeriod, "a leader keeps returning errors to this follower's fetches; retrying. Check the leader's log "+
 		"for errors about this partition", "leader", f.leader, "partition", partition, "err", code)
 }
 

@@ -62,7 +62,7 @@ func TestEveryResponseIsReleasedOnceAfterItsUse(t *testing.T) {
 	}{
 		"one directory":                 {new(lender), 1, time.Millisecond},
 		"two directories":               {new(lender), 2, time.Millisecond},
-		"one directory of two hangs":    {new(lender), 2, 4 * storePatience},
+		"one directory of two hangs":    {new(lender), 2, 4 * storeTimeout},
 		"the responses are empty":       {&lender{empty: true}, 2, 0},
 		"the leader refuses the caller": {&lender{code: kafka.ClusterAuthorizationFailed}, 1, 0},
 	} {

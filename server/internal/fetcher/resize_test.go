@@ -68,7 +68,7 @@ func TestAPartitionChangesItsFetcherWhenNothingIsPending(t *testing.T) {
 		throttled, later bool
 	}{
 		"the fetcher stores":                      {directories: 1, takes: 30 * time.Millisecond},
-		"the fetcher continues without the store": {directories: 2, takes: 3 * storePatience},
+		"the fetcher continues without the store": {directories: 2, takes: 3 * storeTimeout},
 		"every response is throttled":             {directories: 1, throttled: true},
 		"every response causes a back-off":        {directories: 1, later: true},
 	} {

@@ -38,8 +38,8 @@ func (all *deliveries) add(x *following, response *wire.FetchResponsePartitions)
 	*all = append(*all, &delivery{dir: x.Directory, answers: []Answer{a}, done: make(chan struct{})})
 }
 
-// storePatience is how long the fetcher waits for a directory before it continues without it.
-const storePatience = 500 * time.Millisecond
+// storeTimeout is how long the fetcher waits for a directory before it continues without it.
+const storeTimeout = 500 * time.Millisecond
 
 // storeAll has every directory store its answers. The last one that finishes calls release.
 func (f *fetcher) storeAll(all deliveries, release func()) {
@@ -58,14 +58,14 @@ func (f *fetcher) storeAll(all deliveries, release func()) {
 			}
 		})
 	}
-	patience := time.NewTimer(storePatience)
-	defer patience.Stop()
+	timer := time.NewTimer(storeTimeout)
+	defer timer.Stop()
 	late := false
 	for _, d := range all {
 		if !late {
 			select {
 			case <-d.done:
-			case <-patience.C:
+			case <-timer.C:
 				late = true
 			}
 		}

@@ -18,9 +18,9 @@ const refusalLifetime = time.Second
 // Cache holds the fetch sessions of a broker.
 type Cache struct {
 	slots int
-	// most is how many partitions all sessions may have together, or 0 for any number. A client sends a few bytes for each, and the broker
+	// maxPartitions is how many partitions all sessions may have together, or 0 for any number. A client sends a few bytes for each, and the broker
 	// keeps hundreds for as long as the session lasts.
-	most int
+	maxPartitions int
 
 	mu   sync.Mutex
 	byID map[int32]*session
@@ -33,9 +33,9 @@ type Cache struct {
 	draw func() int32
 }
 
-// New returns a cache for that many sessions, which together may have mostPartitions partitions; 0 means any number.
-func New(slots, mostPartitions int) *Cache {
-	return &Cache{slots: slots, most: mostPartitions, byID: map[int32]*session{}, draw: rand.Int32}
+// New returns a cache for that many sessions, which together may have maxPartitions partitions; 0 means any number.
+func New(slots, maxPartitions int) *Cache {
+	return &Cache{slots: slots, maxPartitions: maxPartitions, byID: map[int32]*session{}, draw: rand.Int32}
 }
 
 // create makes a session for a full fetch with that many responses. It returns the session locked, or nil if there is no room.
@@ -90,13 +90,13 @@ func (c *Cache) resize(s *session) bool {
 
 // room reports whether so many more partitions may be held. The caller holds mu.
 func (c *Cache) room(partitions int) bool {
-	if c.most == 0 {
+	if c.maxPartitions == 0 {
 		return true
 	}
 	for _, s := range c.byID {
 		partitions += s.size
 	}
-	return partitions <= c.most
+	return partitions <= c.maxPartitions
 }
 
 // unused reports whether any new session may evict this one. The caller holds Cache.mu.
@@ -117,7 +117,7 @@ func (c *Cache) mayFit(partitions int, to sessionWorth, now time.Time) bool {
 			partitions += s.size
 		}
 	}
-	return c.most == 0 || partitions <= c.most
+	return c.maxPartitions == 0 || partitions <= c.maxPartitions
 }
 
 // evict removes one session for the sake of a new one: the longest idle, or else the one that is worth least. The caller holds mu.

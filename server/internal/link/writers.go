@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// writersFor is for how long a refused writer is reported, and writersMost how many are kept.
-	writersFor  = 10 * time.Minute
-	writersMost = 1000
-	// clientIDMost cuts the ids that clients choose.
-	clientIDMost = 200
+	// writersFor is for how long a refused writer is reported, and maxWriters how many are kept.
+	writersFor = 10 * time.Minute
+	maxWriters = 1000
+	// maxClientID cuts the ids that clients choose.
+	maxClientID = 200
 )
 
 // Writer is a client that has tried to write to a copy.
@@ -48,8 +48,8 @@ func (m *Manager) Refused(w Writer, now time.Time) {
 		maps.DeleteFunc(all.seen, func(_ Writer, a attempts) bool { return now.Sub(a.last) > writersFor })
 		all.pruned = now
 	}
-	w.ClientID = strings.Clone(w.ClientID[:min(len(w.ClientID), clientIDMost)])
-	if a, known := all.seen[w]; known || len(all.seen) < writersMost {
+	w.ClientID = strings.Clone(w.ClientID[:min(len(w.ClientID), maxClientID)])
+	if a, known := all.seen[w]; known || len(all.seen) < maxWriters {
 		all.seen[w] = attempts{a.count + 1, now}
 	}
 }

@@ -103,7 +103,7 @@ func ParseLimits(get func(key string) (string, bool), listeners []string, addres
 			all = append(all, fmt.Errorf("%s: the address of %q is not known, so its limit does not apply: %w", maxPerIPOverrides, o.host, err))
 		}
 		for _, ip := range ips {
-			limits.IPs[ip.Unmap()] = o.most
+			limits.IPs[ip.Unmap()] = o.limit
 		}
 	}
 	return limits, errors.Join(all...)
@@ -111,9 +111,9 @@ func ParseLimits(get func(key string) (string, bool), listeners []string, addres
 
 // CheckLimits checks the limits in combination: some client must be able to connect.
 func CheckLimits(get func(key string) (string, bool)) error {
-	most, _ := get(maxPerIP)
+	limit, _ := get(maxPerIP)
 	overrides, _ := get(maxPerIPOverrides)
-	if n, err := config.ParseInt32(most); err == nil && n == 0 && strings.TrimSpace(overrides) == "" {
+	if n, err := config.ParseInt32(limit); err == nil && n == 0 && strings.TrimSpace(overrides) == "" {
 		return fmt.Errorf("%s is 0, which needs %s: otherwise nobody can connect", maxPerIP, maxPerIPOverrides)
 	}
 	return nil
@@ -127,8 +127,8 @@ func Address(host string) (netip.Addr, bool) {
 
 // override is one entry of max.connections.per.ip.overrides.
 type override struct {
-	host string
-	most int
+	host  string
+	limit int
 }
 
 // parseOverrides reads a list such as `10.0.0.7:100,::1:5,example.com:10`: the number follows the last colon.
@@ -140,8 +140,8 @@ func parseOverrides(text string) ([]override, error) {
 			return all, fmt.Errorf("the entry %q is not address:number", entry)
 		}
 		host, number := strings.TrimSpace(entry[:i]), strings.TrimSpace(entry[i+1:])
-		most, err := config.ParseInt32(number)
-		if err != nil || most < 0 {
+		limit, err := config.ParseInt32(number)
+		if err != nil || limit < 0 {
 			return all, fmt.Errorf("the entry %q has %q for a number of connections", entry, number)
 		}
 		if strings.ContainsFunc(host, func(r rune) bool {
@@ -149,7 +149,7 @@ func parseOverrides(text string) ([]override, error) {
 		}) {
 			return all, fmt.Errorf("the entry %q has %q for an address or a host name", entry, host)
 		}
-		all = append(all, override{host, int(most)})
+		all = append(all, override{host, int(limit)})
 	}
 	return all, nil
 }

@@ -63,7 +63,7 @@ func FuzzFrames(f *testing.F) {
 			drained := make(chan struct{})
 			go func() {
 				defer close(drained)
-				c.SetReadDeadline(time.Now().Add(patience))
+				c.SetReadDeadline(time.Now().Add(testTimeout))
 				if _, err := new(bytes.Buffer).ReadFrom(c); timedOut(err) {
 					t.Errorf("tcp %v: the listener does not go on", tcp)
 				}

@@ -78,7 +78,7 @@ func (n *node) serveOn(socket net.Listener) {
 }
 
 func (n *node) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		n.t.Errorf("Close: %v", err)
@@ -127,11 +127,11 @@ func (c *client) next() (id int32, body []byte) {
 	return id, body
 }
 
-// patience is the limit of a wait. It is below stallTimeout, whose end would close a connection that a test expects to see closed.
-const patience = stallTimeout - 5*time.Second
+// testTimeout is the limit of a wait. It is below stallTimeout, whose end would close a connection that a test expects to see closed.
+const testTimeout = stallTimeout - 5*time.Second
 
 func (c *client) read() (id int32, body []byte, err error) {
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(testTimeout))
 	var head [8]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
 		return 0, nil, err
@@ -271,7 +271,7 @@ func rangeAnswer(r *Request, body wire.Range) wire.Response {
 // eventually waits for what another goroutine is about to do, where there is no event to wait for.
 func eventually(t testing.TB, what string, is func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !is(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !is(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			testrun.TimedOut(t, "%s", what)
 		}

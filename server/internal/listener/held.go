@@ -111,9 +111,9 @@ func (c *Conn) weigh(r *Request) error {
 	if r.frameLen < weighFrom {
 		return nil
 	}
-	n, most := weighFactor*int64(r.frameLen), b.Limit()/2
-	if n > most {
-		return fmt.Errorf("a %s of %d bytes may take %d bytes of memory; half of memory.budget.bytes is %d: %w", r.Header.Key, r.frameLen, n, most, budget.ErrTooLarge)
+	n, limit := weighFactor*int64(r.frameLen), b.Limit()/2
+	if n > limit {
+		return fmt.Errorf("a %s of %d bytes may take %d bytes of memory; half of memory.budget.bytes is %d: %w", r.Header.Key, r.frameLen, n, limit, budget.ErrTooLarge)
 	}
 	if !b.TryAcquire(n) {
 		if err := c.await(func(ctx context.Context) error { return b.Acquire(ctx, n) }); err != nil {

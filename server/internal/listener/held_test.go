@@ -273,7 +273,7 @@ func TestUnsentAnswersAreBounded(t *testing.T) {
 		fill func(r *Request) wire.Response
 	}{
 		"in memory": {1, size + size/4, func(r *Request) wire.Response { return answer(r, pattern(size)...) }},
-		"ranges":    {2, 2 * copyMost, func(r *Request) wire.Response { return rangeAnswer(r, fileRange{file: file, n: size}) }},
+		"ranges":    {2, 2 * maxCopy, func(r *Request) wire.Response { return rangeAnswer(r, fileRange{file: file, n: size}) }},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

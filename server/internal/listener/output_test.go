@@ -137,15 +137,15 @@ func TestFileIsCutWhileItIsSent(t *testing.T) {
 	})
 	c := n.dial()
 	c.send(frame(wire.KeyFetch, 12, 1), frame(wire.KeyFetch, 12, 2), frame(wire.KeyFetch, 12, 3))
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(testTimeout))
 	all, err := io.ReadAll(c)
 	if timedOut(err) {
 		testrun.TimedOut(t, "the connection is still open")
 	} else if err != nil && !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatal(err)
 	}
-	if most := 2 * (100<<10 + 16); len(all) < 100<<10 || len(all) > most {
-		t.Errorf("%d bytes came, want an answer and at most the one that was cut, %d", len(all), most)
+	if limit := 2 * (100<<10 + 16); len(all) < 100<<10 || len(all) > limit {
+		t.Errorf("%d bytes came, want an answer and at most the one that was cut, %d", len(all), limit)
 	}
 	eventually(t, "all ranges released", func() bool { return live.Load() == 0 })
 	eventually(t, "a line in the log", func() bool { return strings.Contains(n.log.String(), errTest.Error()) })
@@ -206,11 +206,11 @@ func TestSlowReader(t *testing.T) {
 	for what, async := range map[string]bool{"answered at once": false, "answered by others": true} {
 		t.Run(what, func(t *testing.T) {
 			content := pattern(200 << 10)
-			var live, most atomic.Int32
+			var live, peak atomic.Int32
 			b := budget.New(32 << 20)
 			n := start(t, Config{Budget: b}, func(r *Request) {
 				response := rangeAnswer(r, newCounted(wire.BytesRange(content), &live))
-				most.Store(max(most.Load(), live.Load()))
+				peak.Store(max(peak.Load(), live.Load()))
 				if async {
 					go r.Complete(response)
 				} else {
@@ -236,7 +236,7 @@ func TestSlowReader(t *testing.T) {
 					t.Fatal("the server takes whatever comes")
 				}
 			}
-			if got := most.Load(); got > 2*queueMax+1 {
+			if got := peak.Load(); got > 2*queueMax+1 {
 				t.Errorf("%d answers were held for a client that does not read", got)
 			}
 			if used := b.InUse(); used > 4<<20 {
@@ -316,18 +316,18 @@ func TestRangesAreReleasedOnce(t *testing.T) {
 func TestLittleIsCopiedWhenMemoryIsShort(t *testing.T) {
 	memory := budget.New(256 << 20)
 	o := &output{c: &Conn{l: New(Config{Budget: memory}, nil)}}
-	if got := o.most(); got != copyMost {
+	if got := o.maxWriteBytes(); got != maxCopy {
 		t.Errorf("with all memory free: %d bytes at a time", got)
 	}
 	if !memory.TryAcquire(128 << 20) {
 		t.Fatal("no memory")
 	}
-	if got := o.most(); got != copyChunk {
+	if got := o.maxWriteBytes(); got != copyChunk {
 		t.Errorf("with half of the memory in use: %d bytes at a time", got)
 	}
 	memory.Release(128 << 20)
 	memory.Resize(48 << 20)
-	if got := o.most(); got != 48<<20/32 {
+	if got := o.maxWriteBytes(); got != 48<<20/32 {
 		t.Errorf("of a small budget: %d bytes at a time", got)
 	}
 }

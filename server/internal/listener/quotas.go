@@ -92,8 +92,8 @@ func (m *Limits) of(l *Listener) Ceiling {
 
 // ofIP returns how many connections an address may have.
 func (m *Limits) ofIP(ip netip.Addr) int {
-	if most, ok := m.IPs[ip]; ok {
-		return most
+	if limit, ok := m.IPs[ip]; ok {
+		return limit
 	}
 	return m.PerIP
 }
@@ -283,11 +283,11 @@ func (p *pace) set(rate int, now time.Time) {
 	if rate == p.rate {
 		return
 	}
-	most := paceWindow * float64(rate)
+	limit := paceWindow * float64(rate)
 	if p.refill(now); p.rate == 0 || p.rate == NoLimit {
-		p.free = most
+		p.free = limit
 	}
-	p.rate, p.free = rate, min(p.free, most)
+	p.rate, p.free = rate, min(p.free, limit)
 }
 
 func (p *pace) refill(now time.Time) {

@@ -217,9 +217,9 @@ func TestParseLimits(t *testing.T) {
 	if limits.Ceiling != (Ceiling{100, 50}) || limits.PerIP != 10 || limits.Listeners["INTERNAL"] != (Ceiling{20, 50}) || limits.Listeners["CLIENT"] != (Ceiling{100, 5}) {
 		t.Errorf("%+v", limits)
 	}
-	for ip, most := range map[string]int{"10.0.0.7": 3, "fe80::1": 6, "127.0.0.1": 7, "10.0.0.8": 10} {
-		if got := limits.ofIP(netip.MustParseAddr(ip)); got != most {
-			t.Errorf("%s may have %d connections, want %d", ip, got, most)
+	for ip, limit := range map[string]int{"10.0.0.7": 3, "fe80::1": 6, "127.0.0.1": 7, "10.0.0.8": 10} {
+		if got := limits.ofIP(netip.MustParseAddr(ip)); got != limit {
+			t.Errorf("%s may have %d connections, want %d", ip, got, limit)
 		}
 	}
 	set["max.connections.per.ip.overrides"] = "no-such-host.invalid:1,10.0.0.7:3"

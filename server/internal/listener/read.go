@@ -98,8 +98,8 @@ func (in *input) next(c *Conn) ([]byte, error) {
 				if want = wire.FrameHead + size; want > readMin {
 					// The last step needs two buffers at once. A connection that needs more than the limit would wait for its own
 					// memory.
-					if most := int64(want) + int64(want)/4; most > c.l.cfg.Budget.Limit() {
-						return nil, fmt.Errorf("a request of %d bytes takes %d bytes of memory, and memory.budget.bytes is %d: %w", size, most, c.l.cfg.Budget.Limit(), budget.ErrTooLarge)
+					if limit := int64(want) + int64(want)/4; limit > c.l.cfg.Budget.Limit() {
+						return nil, fmt.Errorf("a request of %d bytes takes %d bytes of memory, and memory.budget.bytes is %d: %w", size, limit, c.l.cfg.Budget.Limit(), budget.ErrTooLarge)
 					}
 					want = min(want, max(trustMax, in.usual+in.usual/4, 4*len(unread)))
 				}
@@ -142,9 +142,9 @@ func (in *input) more(c *Conn, want int) error {
 	}
 }
 
-// patience is how long the client may send nothing; 0 for ever. A client that has a buffer for the rest of its
+// timeout is how long the client may send nothing; 0 for ever. A client that has a buffer for the rest of its
 // request is given less.
-func (in *input) patience(c *Conn) time.Duration {
+func (in *input) timeout(c *Conn) time.Duration {
 	idle := max(c.l.cfg.IdleTimeout, 0)
 	if stall := c.l.cfg.StallTimeout; in.buf != nil && in.end > in.at && (idle == 0 || stall < idle) {
 		return stall
@@ -154,19 +154,19 @@ func (in *input) patience(c *Conn) time.Duration {
 
 // late decides what a deadline that passed means: an error ends the connection.
 func (in *input) late(c *Conn, now time.Time) error {
-	patience := in.patience(c)
-	if patience == 0 || now.Sub(in.last) < patience {
+	timeout := in.timeout(c)
+	if timeout == 0 || now.Sub(in.last) < timeout {
 		return nil // the deadline was set for what has changed since
 	}
 	if in.buf != nil && in.end > in.at {
-		return fmt.Errorf("received %d bytes of a request, and nothing more for %s", in.end-in.at, patience)
+		return fmt.Errorf("received %d bytes of a request, and nothing more for %s", in.end-in.at, timeout)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.produces+c.others > 0 || c.writing: // the client waits for us
 		in.last = now
-	case now.Sub(c.answered) < patience: // it did until now
+	case now.Sub(c.answered) < timeout: // it did until now
 		in.last = c.answered
 	default:
 		return errIdle
@@ -176,8 +176,8 @@ func (in *input) late(c *Conn, now time.Time) error {
 
 // deadline sets the read deadline, unless the one that is set is good to an eighth.
 func (in *input) deadline(c *Conn) error {
-	patience := in.patience(c)
-	if patience == 0 {
+	timeout := in.timeout(c)
+	if timeout == 0 {
 		if in.due.IsZero() {
 			return nil
 		}
@@ -188,10 +188,10 @@ func (in *input) deadline(c *Conn) error {
 	if in.last.IsZero() {
 		in.last = now
 	}
-	if left := in.due.Sub(now); patience-patience/8 < left && left <= patience {
+	if left := in.due.Sub(now); timeout-timeout/8 < left && left <= timeout {
 		return nil
 	}
-	in.due = now.Add(patience)
+	in.due = now.Add(timeout)
 	return c.nc.SetReadDeadline(in.due)
 }
 

@@ -39,11 +39,11 @@ func (r *Request) ThrottleMs() int32 { return int32(r.throttle.Milliseconds()) }
 // Exempt takes a request of another node out of the quotas. It is called before the request is complete.
 func (r *Request) Exempt() { r.exempt = true }
 
-// MostFetched returns the maximum size of the records in a response to Fetch or ShareFetch, if the client has a quota. It bounds the time for
+// MaxFetchBytes returns the maximum size of the records in a response to Fetch or ShareFetch, if the client has a quota. It bounds the time for
 // which the client is throttled afterwards.
-func (r *Request) MostFetched() (int32, bool) {
-	most, limited := c32(r.Conn.l.cfg.Quotas.Rates.Most(quota.Fetch, r.Conn.user(), r.Header.ClientID))
-	return most, limited && !r.exempt
+func (r *Request) MaxFetchBytes() (int32, bool) {
+	limit, limited := c32(r.Conn.l.cfg.Quotas.Rates.MaxBurst(quota.Fetch, r.Conn.user(), r.Header.ClientID))
+	return limit, limited && !r.exempt
 }
 
 func c32(n float64, limited bool) (int32, bool) { return int32(min(max(n, 1), 1<<30)), limited }

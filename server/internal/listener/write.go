@@ -23,9 +23,9 @@ const (
 	copyLeast = 16 << 10
 	// copyShared is the size of a buffer for many small ranges.
 	copyShared = 128 << 10
-	// copyMost is how much is copied for one write while memory is plenty. The more of it there is, the fewer times the
+	// maxCopy is how much is copied for one write while memory is plenty. The more of it there is, the fewer times the
 	// client, and then this side again, sleep and are woken.
-	copyMost = 4 << 20
+	maxCopy = 4 << 20
 	// gatherMax is how many pieces one writev takes. Up to crumbs in all one copy is cheaper than a vector.
 	gatherMax = 1024
 	crumbs    = 16 << 10
@@ -287,7 +287,7 @@ func (o *output) copyRange(r wire.Range) error {
 		if err := o.add(b); err != nil {
 			return err
 		}
-		if o.size >= invariants.Threshold(o.most(), 4<<10) {
+		if o.size >= invariants.Threshold(o.maxWriteBytes(), 4<<10) {
 			if err := o.flush(); err != nil {
 				return err
 			}
@@ -296,15 +296,15 @@ func (o *output) copyRange(r wire.Range) error {
 	return nil
 }
 
-// most is how much to gather for one write. A slow client holds that much, so it is a small share of the budget, and
+// maxWriteBytes is how much to gather for one write. A slow client holds that much, so it is a small share of the budget, and
 // little when memory gets short.
-func (o *output) most() int {
+func (o *output) maxWriteBytes() int {
 	b := o.c.l.cfg.Budget
 	limit := b.Limit()
 	if b.InUse() > limit/4 {
 		return copyChunk
 	}
-	return int(max(copyChunk, min(copyMost, limit/32)))
+	return int(max(copyChunk, min(maxCopy, limit/32)))
 }
 
 // buffer finds memory for a copy of up to n bytes, good until the next flush.

@@ -177,19 +177,19 @@ func BenchmarkProduce(b *testing.B) {
 // BenchmarkFetch reads a partition over and over, one request at a time.
 func BenchmarkFetch(b *testing.B) {
 	const batches = 64
-	for _, most := range []int32{1, 100_000, 1_000_000} {
-		b.Run(fmt.Sprintf("%dKB", (most+999)/1000), func(b *testing.B) {
+	for _, limit := range []int32{1, 100_000, 1_000_000} {
+		b.Run(fmt.Sprintf("%dKB", (limit+999)/1000), func(b *testing.B) {
 			n := startNode(b, "log.durability", "cache")
 			id, conn := n.hotTopic("hot", 1)
-			batch := hotBatch(min(int(most), 100_000))
+			batch := hotBatch(min(int(limit), 100_000))
 			conn.produced(hotFrames(id, 1, 1, batch, batches), batches)
 
 			req := kmsg.NewPtrFetchRequest()
-			req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = hotFetch, 1000, 1, most, -1
+			req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = hotFetch, 1000, 1, limit, -1
 			topic := kmsg.NewFetchRequestTopic()
 			topic.TopicID = id
 			partition := kmsg.NewFetchRequestTopicPartition()
-			partition.FetchOffset, partition.PartitionMaxBytes = 1, most
+			partition.FetchOffset, partition.PartitionMaxBytes = 1, limit
 			topic.Partitions = append(topic.Partitions, partition)
 			req.Topics = append(req.Topics, topic)
 			frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("hot")).AppendRequest(nil, req, 1)

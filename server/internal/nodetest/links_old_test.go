@@ -77,9 +77,9 @@ func (o oldSource) serve(client net.Conn, address string) {
 	}
 	defer broker.Close()
 	offered := &wire.ApiVersionsResponse{}
-	o.versions.EachMaxKeyVersion(func(key, most int16) {
+	o.versions.EachMaxKeyVersion(func(key, limit int16) {
 		if o.without == 0 || wire.APIKey(key) != o.without {
-			offered.ApiKeys = append(offered.ApiKeys, wire.ApiVersionsResponseApiKeys{ApiKey: key, MaxVersion: most})
+			offered.ApiKeys = append(offered.ApiKeys, wire.ApiVersionsResponseApiKeys{ApiKey: key, MaxVersion: limit})
 		}
 	})
 	for request := readFrame(client); request != nil; request = readFrame(client) {
@@ -92,12 +92,12 @@ func (o oldSource) serve(client net.Conn, address string) {
 			return readFrame(broker)
 		}
 		var response []byte
-		switch most, _ := o.versions.LookupMaxKeyVersion(int16(h.Key)); {
+		switch limit, _ := o.versions.LookupMaxKeyVersion(int16(h.Key)); {
 		case h.ClientID == "kgo":
 			response = pass()
-		case h.Key == wire.KeyApiVersions && h.Version > most:
+		case h.Key == wire.KeyApiVersions && h.Version > limit:
 			response = encode(0, &wire.ApiVersionsResponse{ErrorCode: kafka.UnsupportedVersion})
-		case h.Version > most || h.Key == o.without:
+		case h.Version > limit || h.Key == o.without:
 		case h.Key == wire.KeyApiVersions:
 			response = encode(h.Version, offered)
 		case h.Key == wire.KeySaslAuthenticate && o.login != nil:

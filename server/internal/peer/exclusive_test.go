@@ -46,8 +46,8 @@ func TestAnExclusiveCallEndsWithItsConnection(t *testing.T) {
 	p := peer.New(peer.Options{NodeID: 1, Network: network, Locate: func(int32) (peer.Endpoint, bool) { return o.endpoint(), true }})
 	defer p.Close()
 
-	var patient sync.WaitGroup
-	patient.Go(func() {
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
 		if _, err := p.CallExclusive(t.Context(), 2, &wire.BrokerHeartbeatRequest{}); err != nil {
 			t.Errorf("the call that was not given up: %v", err)
 		}
@@ -62,7 +62,7 @@ func TestAnExclusiveCallEndsWithItsConnection(t *testing.T) {
 		t.Errorf("the call that was given up: %v, and %d connections were reset", err, network.count.Load())
 	}
 	close(answer)
-	patient.Wait()
+	waiting.Wait()
 
 	if _, err := p.CallExclusive(ctx, 2, &wire.BrokerHeartbeatRequest{CurrentMetadataOffset: 1}); err == nil {
 		t.Error("a call that was given up before it began is answered")

@@ -21,10 +21,10 @@ const (
 )
 
 var obstacles = [...]struct {
-	message  string
-	patience time.Duration
+	message string
+	timeout time.Duration
 }{
-	noAnswer:  {"cannot connect to another node; retrying. Check that it is running, and the network to it", streak.Patience},
+	noAnswer:  {"cannot connect to another node; retrying. Check that it is running, and the network to it", streak.GracePeriod},
 	noLogin:   {"authentication with another node failed; check the SASL credentials and TLS certificates of both", 0},
 	wrongNode: {"a wrong node answers at another node's address; check advertised.listeners and the voters", 0},
 }
@@ -69,7 +69,7 @@ func (p *Pool) noteDial(node int32, at Endpoint, kind obstacle, err error) {
 	}
 	streaks := p.failing[node].streaks
 	if err != nil {
-		streaks[kind].Fail(p.o.Log, obstacles[kind].patience, obstacles[kind].message, "node", node, "address", at, "err", err)
+		streaks[kind].Fail(p.o.Log, obstacles[kind].timeout, obstacles[kind].message, "node", node, "address", at, "err", err)
 		p.failing[node] = dialFailures{streaks, Failure{node, at, err, kind != noAnswer}, time.Now()}
 		return
 	}

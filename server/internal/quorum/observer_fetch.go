@@ -191,7 +191,7 @@ func Join(ctx context.Context, o Options) error {
 				continue
 			}
 		}
-		failures.Fail(o.Log, streak.Patience, "waiting for a controller that has the metadata log; check that the controllers are "+
+		failures.Fail(o.Log, streak.GracePeriod, "waiting for a controller that has the metadata log; check that the controllers are "+
 			"running, and reachable at the configured addresses", "err", err)
 		select {
 		case <-time.After(fetchBackoff):
@@ -266,7 +266,7 @@ func (n *Node) fetchLoop() {
 				continue
 			}
 		}
-		failures.Fail(n.log, streak.Patience, "cannot fetch the metadata log from the active controller; will retry. Check that "+
+		failures.Fail(n.log, streak.GracePeriod, "cannot fetch the metadata log from the active controller; will retry. Check that "+
 			"controller and the network to it", "from", to, "err", err)
 		select {
 		case <-time.After(pause):

@@ -169,8 +169,8 @@ func (r *Rates) find(kind Kind, user, client string) (limit float64, of account,
 	return 0, account{}, false
 }
 
-// Most returns how much a client may spend at once if it is to wait for ten seconds at the most afterwards; false without a limit.
-func (r *Rates) Most(kind Kind, user, client string) (float64, bool) {
+// MaxBurst returns how much a client may spend at once if it is to wait for ten seconds at the most afterwards; false without a limit.
+func (r *Rates) MaxBurst(kind Kind, user, client string) (float64, bool) {
 	if !r.Limits(kind) {
 		return 0, false
 	}

@@ -127,7 +127,7 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 		open = append(open, verifyproto.Transaction{Producer: t.ProducerID, First: t.FirstOffset})
 	}
 	slices.SortFunc(open, func(a, b verifyproto.Transaction) int { return cmp.Compare(a.First, b.First) })
-	return open[:min(len(open), verifyproto.OpenMost)]
+	return open[:min(len(open), verifyproto.MaxOpen)]
 }
 
 // clockSkew is how far the clock of another broker's retention may be ahead.
@@ -164,7 +164,7 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, re
 		}
 		keys, release := m.reserveKeys(query.Offsets.High - query.Offsets.Low)
 		defer release()
-		source.KeysMost = int(keys)
+		source.MaxKeys = int(keys)
 	}
 	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
 		if _, err := p.log.History(); err != nil { // wakes the log, or the scrub would let it go cold before the rest is read

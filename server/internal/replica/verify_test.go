@@ -160,7 +160,7 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 			c.writeAll("a=1 b=2,c=3")
 			c.deleteTo(1, 2)
 			c.deleteTo(2, 2)
-			time.AfterFunc(compare.Patience-5*time.Second, func() { c.deleteTo(3, 2) })
+			time.AfterFunc(compare.Timeout-5*time.Second, func() { c.deleteTo(3, 2) })
 		}, "equal"},
 		{"a start that moves during the comparison", []string{"retention.ms", "60000"}, func(c *trio) {
 			c.writeAll("a=1 | b=2 | c=3")

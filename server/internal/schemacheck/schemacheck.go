@@ -62,9 +62,9 @@ type schemaUse struct {
 
 // How long the broker remembers and waits.
 const (
-	schemasMost    = 100_000 // ids that are remembered
+	maxSchemas     = 100_000 // ids that are remembered
 	unknownSchemas = time.Second
-	schemaPatience = 5 * time.Second
+	schemaTimeout  = 5 * time.Second
 )
 
 // New reads the settings. A trust store that cannot be used is the error of each question.
@@ -80,7 +80,7 @@ func New(lookup func(key string) (value string, set bool)) *Check {
 	if err != nil {
 		s.broken = fmt.Errorf("%s%w", registryTrust, err)
 	}
-	s.client = http.Client{Timeout: schemaPatience, Transport: secure.Transport(&http.Transport{IdleConnTimeout: time.Minute})}
+	s.client = http.Client{Timeout: schemaTimeout, Transport: secure.Transport(&http.Transport{IdleConnTimeout: time.Minute})}
 	urls, _ := lookup(registryKey)
 	for u := range strings.SplitSeq(urls, ",") {
 		if u = strings.TrimSpace(u); u != "" {
@@ -111,7 +111,7 @@ func (s *Check) Registered(topic string, key bool, strategy string, id int32) (b
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.known)+len(s.unknown) >= schemasMost {
+	if len(s.known)+len(s.unknown) >= maxSchemas {
 		clear(s.known)
 		clear(s.unknown)
 	}

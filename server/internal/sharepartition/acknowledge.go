@@ -203,7 +203,7 @@ func (s *State) Write(to *wire.WriteShareGroupStateRequestPartitions) bool {
 		if state == acquired { // acquired again since the change: an acquisition is not stored
 			state, count = available, count-1
 		} else if state.terminal() && r.first-s.start > exactSpan {
-			state, count = archived, mostDeliveries
+			state, count = archived, maxDeliveries
 		}
 		if n := len(to.StateBatches); n > 0 {
 			last := &to.StateBatches[n-1]

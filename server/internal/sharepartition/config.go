@@ -57,8 +57,8 @@ func parseReset(value string) reset {
 		n, _ := strconv.ParseFloat(parts[i+1], 64) // "" is 0
 		seconds += n * unit
 	}
-	const most = float64(never) / float64(time.Second)
-	return reset{earliest: seconds >= most, back: time.Duration(min(seconds, most/2) * float64(time.Second))}
+	const limit = float64(never) / float64(time.Second)
+	return reset{earliest: seconds >= limit, back: time.Duration(min(seconds, limit/2) * float64(time.Second))}
 }
 
 // span is a setting of the brokers, and the bounds of a group's own value.

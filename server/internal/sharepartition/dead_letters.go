@@ -131,12 +131,12 @@ func (p *partition) countDeadLetters(records []DeadLetter, err error) {
 }
 
 func (p *partition) writeDeadLetters(records []DeadLetter) error {
-	most, err := p.m.o.DeadLetters.MaxBatchBytes(p.m.ctx, p.group)
+	limit, err := p.m.o.DeadLetters.MaxBatchBytes(p.m.ctx, p.group)
 	if err != nil {
 		return err
 	}
 	settings := p.m.settings(p.group)
-	b := deadLetterBatch{p: p, most: most, topic: []byte(p.topicName()), partition: []byte(strconv.Itoa(int(p.partition))), group: []byte(p.group)}
+	b := deadLetterBatch{p: p, maxBytes: limit, topic: []byte(p.topicName()), partition: []byte(strconv.Itoa(int(p.partition))), group: []byte(p.group)}
 	b.topicID = []byte(p.topic.String())
 	b.Reset(record.NewBuilderOptions())
 	for _, r := range records {
@@ -173,7 +173,7 @@ func (p *partition) copyRecords(b *deadLetterBatch, l *DeadLetter) (next int64, 
 		if err != nil || slice.Range == nil {
 			return next, nil
 		}
-		originals, end, err := readOriginals(p.m.o.Budget, slice.Range, next, min(slice.NextOffset, l.Last+1), b.most)
+		originals, end, err := readOriginals(p.m.o.Budget, slice.Range, next, min(slice.NextOffset, l.Last+1), b.maxBytes)
 		slice.Range.Release()
 		if err != nil {
 			return next, fmt.Errorf("read records: %w", err)
@@ -201,7 +201,7 @@ func (p *partition) copyRecords(b *deadLetterBatch, l *DeadLetter) (next int64, 
 type deadLetterBatch struct {
 	record.Builder
 	p                       *partition
-	most                    int
+	maxBytes                int
 	topic, partition, group []byte
 	topicID                 []byte
 }
@@ -226,9 +226,9 @@ func (b *deadLetterBatch) add(l *DeadLetter, offset int64, copied *original) err
 		r.Key, r.Value, size = copied.key, copied.value, copied.size
 	}
 	const slack = 32 // for fields whose size depends on the position in the batch
-	fits := func() bool { return record.HeaderLen+record.Size(&r, 0, 0)+slack <= b.most }
+	fits := func() bool { return record.HeaderLen+record.Size(&r, 0, 0)+slack <= b.maxBytes }
 	extras := []record.RecordHeader{{Key: []byte("__dlq.errors.topic.id"), Value: b.topicID}}
-	if size > b.most || !fits() {
+	if size > b.maxBytes || !fits() {
 		why := fmt.Sprintf("Its %d bytes are too large for max.message.bytes of the dead-letter topic.", size)
 		r.Key, r.Value = nil, nil
 		extras = append(extras, record.RecordHeader{Key: []byte("__dlq.errors.copy.omitted"), Value: []byte(why)})
@@ -239,7 +239,7 @@ func (b *deadLetterBatch) add(l *DeadLetter, offset int64, copied *original) err
 			r.Headers = r.Headers[:len(r.Headers)-1]
 		}
 	}
-	if b.Count() > 0 && b.Len()+record.Size(&r, 0, 0)+slack > b.most {
+	if b.Count() > 0 && b.Len()+record.Size(&r, 0, 0)+slack > b.maxBytes {
 		if err := b.flush(); err != nil {
 			return err
 		}

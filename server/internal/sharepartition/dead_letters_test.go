@@ -17,14 +17,14 @@ import (
 
 // memoryQueue is a dead-letter queue in memory.
 type memoryQueue struct {
-	mu      sync.Mutex
-	most    int
-	err     error
-	sizes   []int    // of the batches
-	records []string // as text
+	mu       sync.Mutex
+	maxBytes int
+	err      error
+	sizes    []int    // of the batches
+	records  []string // as text
 }
 
-func (q *memoryQueue) MaxBatchBytes(context.Context, string) (int, error) { return q.most, nil }
+func (q *memoryQueue) MaxBatchBytes(context.Context, string) (int, error) { return q.maxBytes, nil }
 
 func (q *memoryQueue) Write(_ context.Context, group string, partition int32, batch []byte) error {
 	q.mu.Lock()
@@ -48,7 +48,7 @@ func (q *memoryQueue) Write(_ context.Context, group string, partition int32, ba
 
 func TestDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		queue := &memoryQueue{most: 1500}
+		queue := &memoryQueue{maxBytes: 1500}
 		n := newNode(t, 1, "share.auto.offset.reset", "earliest", "share.delivery.count.limit", "2", "errors.deadletterqueue.topic.name", "dlq.g", "errors.deadletterqueue.copy.record.enable", "true")
 		defer n.close()
 		n.shares.o.DeadLetters = queue
@@ -74,7 +74,7 @@ func TestDeadLetters(t *testing.T) {
 		check(t, "the last record", queue.records[16],
 			"g/0 20 topic=t partition=0 offset=19 group=g delivery.count=2 message=Offset delivery count exceeded the threshold."+id)
 		for _, size := range queue.sizes {
-			if size > queue.most {
+			if size > queue.maxBytes {
 				t.Errorf("a batch of %d bytes", size)
 			}
 		}
@@ -93,11 +93,11 @@ func TestDeadLetters(t *testing.T) {
 func TestTheTopicIDNeverCostsALetterItsCopy(t *testing.T) {
 	var forms []string
 	for size := 1; size < 1000; size++ {
-		b := deadLetterBatch{most: 1000, topicID: []byte(topicT.String())}
+		b := deadLetterBatch{maxBytes: 1000, topicID: []byte(topicT.String())}
 		b.Reset(record.NewBuilderOptions())
 		check(t, "add", b.add(&DeadLetter{}, 0, &original{value: make([]byte, size), size: size}), nil)
 		batch := string(b.Build(nil))
-		check(t, "it fits", len(batch) <= b.most, true)
+		check(t, "it fits", len(batch) <= b.maxBytes, true)
 		forms = append(forms, fmt.Sprintf("copy=%t id=%t", !strings.Contains(batch, "copy.omitted"), strings.Contains(batch, "topic.id")))
 	}
 	check(t, "by size", strings.Join(slices.Compact(forms), ", "), "copy=true id=true, copy=true id=false, copy=false id=true")

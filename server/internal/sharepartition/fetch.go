@@ -216,8 +216,8 @@ func (p *partition) errorFor(f *Fetch) error {
 	return p.err
 }
 
-// availableBytes returns the size of the records that a fetch can read, up to most. respond is set when the fetch must not wait any longer.
-func (p *partition) availableBytes(f *Fetch, most int) (n int, respond bool) {
+// availableBytes returns the size of the records that a fetch can read, up to maxBytes. respond is set when the fetch must not wait any longer.
+func (p *partition) availableBytes(f *Fetch, maxBytes int) (n int, respond bool) {
 	settings := p.m.settings(p.group)
 	var then calls
 	p.mu.Lock()
@@ -237,7 +237,7 @@ func (p *partition) availableBytes(f *Fetch, most int) (n int, respond bool) {
 		return 0, false
 	}
 	end, _ := p.log.End(settings.ReadCommitted)
-	s, _, err := p.log.Fetch(from, most, settings.ReadCommitted, true, p.wakeFetches)
+	s, _, err := p.log.Fetch(from, maxBytes, settings.ReadCommitted, true, p.wakeFetches)
 	if err != nil {
 		return 0, true
 	}
@@ -248,8 +248,8 @@ func (p *partition) availableBytes(f *Fetch, most int) (n int, respond bool) {
 		n = s.Range.Len()
 		s.Range.Release()
 	}
-	if s.HitMaxBytes { // the slice ends with a whole batch, before most bytes
-		n = most
+	if s.HitMaxBytes { // the slice ends with a whole batch, before maxBytes bytes
+		n = maxBytes
 	}
 	return n, s.MoreSegments && n > 0
 }

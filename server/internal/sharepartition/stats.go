@@ -7,13 +7,13 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// mostDeliveries is the largest delivery limit that a group can have.
-const mostDeliveries = 25
+// maxDeliveries is the largest delivery limit that a group can have.
+const maxDeliveries = 25
 
 // counters are the figures of a node that outlive its share partitions.
 type counters struct {
-	acquired     [mostDeliveries + 1]atomic.Int64 // by the number of the delivery; the last is also for larger ones
-	acknowledged [ackRenew + 1]atomic.Int64       // by type
+	acquired     [maxDeliveries + 1]atomic.Int64 // by the number of the delivery; the last is also for larger ones
+	acknowledged [ackRenew + 1]atomic.Int64      // by type
 	loads        atomic.Int64
 	loadNanos    atomic.Int64
 
@@ -22,7 +22,7 @@ type counters struct {
 
 func (c *counters) countAcquired(all []Acquired) {
 	for _, a := range all {
-		c.acquired[min(max(a.DeliveryCount, 0), mostDeliveries)].Add(a.LastOffset - a.FirstOffset + 1)
+		c.acquired[min(max(a.DeliveryCount, 0), maxDeliveries)].Add(a.LastOffset - a.FirstOffset + 1)
 	}
 }
 
@@ -44,7 +44,7 @@ type Stats struct {
 	// Sessions is the number of share sessions, Cached that of the partitions in them.
 	Sessions, Cached int
 	// Acquired counts the records that members have acquired, by the number of the delivery.
-	Acquired [mostDeliveries + 1]int64
+	Acquired [maxDeliveries + 1]int64
 	// Accepted, Released, Rejected and Renewed count acknowledged records.
 	Accepted, Released, Rejected, Renewed int64
 	// DeadLettersWritten and DeadLettersFailed count the records that were to go to a dead-letter queue.

@@ -126,8 +126,8 @@ type open struct {
 // unheard marks a request whose response is lost because its connection is closed.
 const unheard = -1
 
-// ask sends a request. waits is how long the group itself may let it wait, patience how long the client does.
-func (c *client) ask(what string, waits, patience time.Duration, deliver func(answer), silence func()) {
+// ask sends a request. waits is how long the group itself may let it wait, timeout how long the client does.
+func (c *client) ask(what string, waits, timeout time.Duration, deliver func(answer), silence func()) {
 	w := c.w
 	c.call++
 	call := c.call
@@ -141,7 +141,7 @@ func (c *client) ask(what string, waits, patience time.Duration, deliver func(an
 		}
 		c.travel(what, waits, call, deliver)
 	}
-	c.later(patience, func() {
+	c.later(timeout, func() {
 		if c.call == call {
 			c.call++
 			w.say("%s: no answer to %s", c.name, what)

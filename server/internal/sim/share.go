@@ -341,7 +341,7 @@ func (w *world) uneven(g *theGroup) string {
 		}
 	}
 	for _, topics := range together {
-		least, most := math.MaxInt, 0
+		least, greatest := math.MaxInt, 0
 		for _, m := range living {
 			if len(topics) == 0 || !slices.Contains(existing(m), topics[0]) {
 				continue
@@ -352,10 +352,10 @@ func (w *world) uneven(g *theGroup) string {
 					n++
 				}
 			}
-			least, most = min(least, n), max(most, n)
+			least, greatest = min(least, n), max(greatest, n)
 		}
-		if most-1 > least {
-			return fmt.Sprintf("members of %s have from %d to %d partitions of %v", g.name, least, most, topics)
+		if greatest-1 > least {
+			return fmt.Sprintf("members of %s have from %d to %d partitions of %v", g.name, least, greatest, topics)
 		}
 	}
 	return ""

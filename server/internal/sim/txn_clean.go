@@ -28,7 +28,7 @@ func (w *txnWorld) pass(log *commitlog.Log, firstDirty, limit int64) int64 {
 	room := int64(1 + w.roll(200))
 	done, err := log.Clean(context.Background(), commitlog.CleanOptions{
 		FirstDirty: firstDirty, Limit: limit, Now: w.clock(),
-		Keys: func(most int64) *commitlog.KeyMap { return commitlog.NewKeyMap(1<<14, 1, min(most, room)) },
+		Keys: func(maximum int64) *commitlog.KeyMap { return commitlog.NewKeyMap(1<<14, 1, min(maximum, room)) },
 	})
 	w.must("compact", err)
 	return done.FirstDirty

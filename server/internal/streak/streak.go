@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Patience is how long an operation may fail before that is worth a line. Elections and restarts take less.
-const Patience = 5 * time.Second
+// GracePeriod is how long an operation may fail before that is worth a line. Elections and restarts take less.
+const GracePeriod = 5 * time.Second
 
 // Streak is the failures of one operation since it last worked. The zero value is ready. It is not safe for concurrent use.
 type Streak struct {
@@ -16,12 +16,12 @@ type Streak struct {
 	logged bool
 }
 
-// Fail notes a failure, and logs a warning the first time that the streak is as old as patience.
-func (s *Streak) Fail(log *slog.Logger, patience time.Duration, message string, args ...any) {
+// Fail notes a failure, and logs a warning the first time that the streak is as old as gracePeriod.
+func (s *Streak) Fail(log *slog.Logger, gracePeriod time.Duration, message string, args ...any) {
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
-	if !s.logged && time.Since(s.since) >= patience {
+	if !s.logged && time.Since(s.since) >= gracePeriod {
 		s.logged = true
 		log.Warn(message, args...)
 	}

@@ -15,7 +15,7 @@ func TestALongStreakIsLoggedOnceAndAShortOneNever(t *testing.T) {
 		var s Streak
 		for _, seconds := range []int{4, 4, 60, 4, 60} {
 			for range seconds {
-				s.Fail(log, Patience, "failing")
+				s.Fail(log, GracePeriod, "failing")
 				time.Sleep(time.Second)
 			}
 			s.End(log, "recovered")

@@ -23,10 +23,10 @@ import (
 // Invariants: used <= limit, except for a single item that is larger. An item is in at most one list, and in none once it is absent, so
 // the heap holds only what used counts.
 type cache struct {
-	store   Store
-	limit   int64
-	most    int // requests at once
-	fetches rate
+	store       Store
+	limit       int64
+	maxRequests int // requests at once
+	fetches     rate
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -46,7 +46,7 @@ type cache struct {
 	// read-ahead does not evict the chunks that readers are in the middle of.
 	prefetched int64
 
-	reachMost int // how many chunks are fetched ahead of a reader at most
+	maxReach int // how many chunks are fetched ahead of a reader at most
 
 	failure  error     // of the store, the last time; nil when it has answered since
 	pause    time.Time // until when it is left alone
@@ -114,16 +114,16 @@ const (
 )
 
 func newCache(store Store, limit int64) *cache {
-	c := &cache{store: store, limit: limit, most: 1, items: make(map[place]*item)}
-	c.reachMost = int(max(1, min(16, c.limit/chunkBytes/4)))
+	c := &cache{store: store, limit: limit, maxRequests: 1, items: make(map[place]*item)}
+	c.maxReach = int(max(1, min(16, c.limit/chunkBytes/4)))
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
-func (c *cache) setMost(most int) {
+func (c *cache) setMaxRequests(maxRequests int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.most = most
+	c.maxRequests = maxRequests
 	c.dispatch()
 }
 
@@ -229,7 +229,7 @@ func (c *cache) charge(it *item, cost int64) {
 
 // dispatch begins requests while there is room.
 func (c *cache) dispatch() {
-	for !c.closed && c.fetching < c.most {
+	for !c.closed && c.fetching < c.maxRequests {
 		next := cmp.Or(c.urgent.Front(), c.later.Front())
 		if next == nil {
 			return

@@ -182,7 +182,7 @@ func (p *Partition) advanced(s *stream, next int64) int {
 		*s = stream{next, 1, now}
 		return 0
 	}
-	*s = stream{next, min(2*s.reach, p.t.chunks.reachMost), now}
+	*s = stream{next, min(2*s.reach, p.t.chunks.maxReach), now}
 	return s.reach
 }
 

@@ -34,7 +34,7 @@ func newReplay(t *testing.T, partitions, chunks int) *replay {
 		}
 		return nil
 	}})
-	tier.chunkBytes, tier.chunks.limit, tier.chunks.reachMost = replayChunk, replayCache, 16
+	tier.chunkBytes, tier.chunks.limit, tier.chunks.maxReach = replayChunk, replayCache, 16
 	tier.Limit(Limits{Fetches: replayReaders})
 	for range 2 * chunks {
 		l.append(1, 1, 1000, make([]byte, replayChunk/2-100))

@@ -30,7 +30,7 @@ func (t *Tier) MarkDeleted(ctx context.Context, topic string, id kafka.TopicID) 
 // Sweep deletes the objects of topics that are marked as deleted, and that known has not known for an hour, in which Sweep was called at
 // least twice. known must speak of a current image of the cluster; where that is in doubt, Forget begins the hour anew.
 func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicID) bool) (deleted int, err error) {
-	const patience = time.Hour
+	const gracePeriod = time.Hour
 	t.sweeping.Lock()
 	defer t.sweeping.Unlock()
 	seen := make(map[kafka.TopicID]time.Time)
@@ -59,7 +59,7 @@ func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicI
 	}
 	t.unknown = seen
 	for id, since := range seen {
-		if now.Sub(since) < patience || known(id) {
+		if now.Sub(since) < gracePeriod || known(id) {
 			continue
 		}
 		dir := t.root + dirs[id] + "/"

@@ -81,7 +81,7 @@ func (t *Tier) Limit(l Limits) {
 	t.copies.set(l.CopyRate)
 	for _, c := range []*cache{t.indexes, t.chunks} {
 		c.fetches.set(l.FetchRate)
-		c.setMost(max(1, l.Fetches))
+		c.setMaxRequests(max(1, l.Fetches))
 	}
 }
 

@@ -261,8 +261,8 @@ const (
 	longestTierPause = 30 * time.Second
 )
 
-// readersMost is how many waiting readers a partition remembers. Object storage may be down for long, and the others retry.
-const readersMost = 1000
+// maxReaders is how many waiting readers a partition remembers. Object storage may be down for long, and the others retry.
+const maxReaders = 1000
 
 // whenLoaded arranges that ready is called once it is known what object storage has. It returns false if that is known already.
 func (t *Partition) whenLoaded(ready func()) bool {
@@ -274,7 +274,7 @@ func (t *Partition) whenLoaded(ready func()) bool {
 	if t.stored.Loaded() {
 		return false
 	}
-	if ready != nil && len(t.readers) < readersMost {
+	if ready != nil && len(t.readers) < maxReaders {
 		t.readers = append(t.readers, ready)
 	}
 	return true

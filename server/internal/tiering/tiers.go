@@ -78,7 +78,7 @@ type Tiers struct {
 // New returns the tiered storage of a broker.
 func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{},
-		removing: map[Place]removal{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
+		removing: map[Place]removal{}, loads: lane{limit: loadsAtOnce}, copies: lane{limit: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -91,11 +91,11 @@ func (s *Tiers) SetCopiers(copiers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := &s.copies
-	l.most = max(1, copiers)
+	l.limit = max(1, copiers)
 	if s.closed {
 		return
 	}
-	for range min(l.most-l.running, len(l.waiting)) {
+	for range min(l.limit-l.running, len(l.waiting)) {
 		l.running++
 		s.work.Go(func() { s.run(l) })
 	}
@@ -115,16 +115,16 @@ func (s *Tiers) after(delay time.Duration, f func()) {
 
 // lane runs jobs, a bounded number at a time.
 type lane struct {
-	most, running int
-	waiting       []func()
+	limit, running int
+	waiting        []func()
 }
 
 // loadsAtOnce is how many partitions are looked up at a time: a node that starts may lead many.
 const loadsAtOnce = 16
 
-// closePatience is how long close waits for object storage: a request that does not end with its context must not keep the logs from
+// closeTimeout is how long close waits for object storage: a request that does not end with its context must not keep the logs from
 // being closed.
-const closePatience = 2 * time.Second
+const closeTimeout = 2 * time.Second
 
 // Close ends all copying and reading.
 func (s *Tiers) Close() {
@@ -139,7 +139,7 @@ func (s *Tiers) Close() {
 	}()
 	select {
 	case <-over:
-	case <-time.After(closePatience):
+	case <-time.After(closeTimeout):
 		s.log.Warn("object storage does not answer, and the broker stops without waiting for it")
 	}
 }
@@ -156,7 +156,7 @@ func (s *Tiers) do(l *lane, job func()) {
 		return
 	}
 	l.waiting = append(l.waiting, job)
-	if l.running < l.most {
+	if l.running < l.limit {
 		l.running++
 		s.work.Go(func() { s.run(l) })
 	}
@@ -165,7 +165,7 @@ func (s *Tiers) do(l *lane, job func()) {
 func (s *Tiers) run(l *lane) {
 	for {
 		s.mu.Lock()
-		if s.closed || len(l.waiting) == 0 || l.running > l.most {
+		if s.closed || len(l.waiting) == 0 || l.running > l.limit {
 			l.running--
 			s.mu.Unlock()
 			return
@@ -231,8 +231,8 @@ func (s *Tiers) logFailures(led []*Partition) {
 }
 
 const (
-	removePause    = time.Second
-	removePatience = time.Hour // then tier.Sweep finds what is left of a deleted topic
+	removePause   = time.Second
+	removeTimeout = time.Hour // then tier.Sweep finds what is left of a deleted topic
 )
 
 type removal struct {
@@ -262,7 +262,7 @@ func (s *Tiers) Remove(key Place, epoch int32, wanted func() bool) {
 		}
 		s.mu.Unlock()
 		err := stored.Delete(s.ctx, r.epoch)
-		if err != nil && time.Since(begun) < removePatience {
+		if err != nil && time.Since(begun) < removeTimeout {
 			if pause == removePause {
 				s.log.Warn("the tiered segments of a partition could not be deleted; will retry. Check the object store and the "+
 					"permission to delete objects", "partition", key.Name, "err", err)

@@ -19,11 +19,11 @@ import (
 const servicePrefix, mutePrefix = "service.", "mute."
 
 const (
-	// servicesMost is the room of each kind of service, so that the users of one kind cannot keep another out.
-	servicesMost = 64
-	mutesMost    = 256
-	// valueMost keeps a setting well below the 32,767 bytes that a string of the protocol may have.
-	valueMost = 16 << 10
+	// maxServices is the room of each kind of service, so that the users of one kind cannot keep another out.
+	maxServices = 64
+	maxMutes    = 256
+	// maxValue keeps a setting well below the 32,767 bytes that a string of the protocol may have.
+	maxValue = 16 << 10
 )
 
 // Entry is a service in the roster.
@@ -81,14 +81,14 @@ func (n Notes) Mute(m finding.Mute, by string, now time.Time) (Changes, error) {
 			others++
 		}
 	}
-	if others >= mutesMost {
-		return nil, kafka.PolicyViolation.Errorf("the cluster has %d mutes already; end some, or mute a code without a subject", mutesMost)
+	if others >= maxMutes {
+		return nil, kafka.PolicyViolation.Errorf("the cluster has %d mutes already; end some, or mute a code without a subject", maxMutes)
 	}
 	m.Until = now.Add(m.For).UTC()
 	m.By = by
 	stored := value(m)
-	if len(*stored) > valueMost {
-		return nil, kafka.PolicyViolation.Errorf("the subjects of the mute take more than %d bytes; mute them one by one", valueMost)
+	if len(*stored) > maxValue {
+		return nil, kafka.PolicyViolation.Errorf("the subjects of the mute take more than %d bytes; mute them one by one", maxValue)
 	}
 	changes[muteKey(m)] = stored
 	return changes, nil
@@ -121,9 +121,9 @@ func (n Notes) Enrol(r *finding.ServiceReport, runs bool, now time.Time) (Change
 	entry, known := n.Services[r.Service]
 	switch {
 	case r.Phase == finding.Running && !known:
-		if kind := finding.ServiceKind(r.Service); n.count(kind) >= servicesMost {
+		if kind := finding.ServiceKind(r.Service); n.count(kind) >= maxServices {
 			return nil, kafka.PolicyViolation.Errorf("the cluster knows %d services of the kind %s already; "+
-				"`millrace cluster forget` removes those that are gone", servicesMost, kind)
+				"`millrace cluster forget` removes those that are gone", maxServices, kind)
 		}
 		entry.Topic = r.Topic
 	case r.Phase == finding.Running && !entry.Stopped.IsZero():

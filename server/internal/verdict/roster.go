@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// kindBytesMost bounds the memory of the reports of each kind of service.
-	kindBytesMost = 4 << 20
+	// maxKindBytes bounds the memory of the reports of each kind of service.
+	maxKindBytes = 4 << 20
 	// overhead is what a report or a finding takes beside its texts.
 	overhead = 512
 	// expectedWithin is how soon a new active controller hears a service that runs.
@@ -90,8 +90,8 @@ func (r *Roster) Take(sent *finding.ServiceReport, now time.Time) (runs bool, er
 		delete(r.reports, from)
 		return runs, nil
 	}
-	if bytes > kindBytesMost {
-		return false, kafka.PolicyViolation.Errorf("the reports of the services of the kind %s take more than %d MiB", kind, kindBytesMost>>20)
+	if bytes > maxKindBytes {
+		return false, kafka.PolicyViolation.Errorf("the reports of the services of the kind %s take more than %d MiB", kind, maxKindBytes>>20)
 	}
 	if r.reports == nil {
 		r.reports = make(map[process]report)

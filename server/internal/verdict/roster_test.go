@@ -149,23 +149,23 @@ func TestANewControllerWaitsForTheServices(t *testing.T) {
 }
 
 func TestEachKindOfServiceHasItsOwnRoom(t *testing.T) {
-	fills := func(what string, most int, report func(l *leading, i int) error) {
+	fills := func(what string, limit int, report func(l *leading, i int) error) {
 		t.Helper()
 		l := newLeading(t)
 		var err error
-		for i := 0; i <= most && err == nil; i++ {
+		for i := 0; i <= limit && err == nil; i++ {
 			err = report(l, i)
 		}
 		if kafka.CodeOf(err) != kafka.PolicyViolation {
-			t.Errorf("%d %s: %v", most+1, what, err)
+			t.Errorf("%d %s: %v", limit+1, what, err)
 		}
 		if err := l.report("backup/b", "p", finding.Running, unchecked); err != nil {
 			t.Errorf("the backup beside too many %s: %v", what, err)
 		}
 	}
-	fills("services", servicesMost, func(l *leading, i int) error { return l.report(fmt.Sprint("connect/", i), "p", finding.Running) })
+	fills("services", maxServices, func(l *leading, i int) error { return l.report(fmt.Sprint("connect/", i), "p", finding.Running) })
 	many := slices.Repeat([]finding.Finding{unchecked}, 256)
-	fills("processes", kindBytesMost/overhead/len(many), func(l *leading, i int) error {
+	fills("processes", maxKindBytes/overhead/len(many), func(l *leading, i int) error {
 		return l.report(workers, fmt.Sprint(i), finding.OneOff, many...)
 	})
 }
@@ -181,7 +181,7 @@ func TestMutesAreStoredUntilTheyExpire(t *testing.T) {
 		t.Errorf("the mute is stored as %+v", first)
 	}
 	l.now = l.now.Add(time.Second)
-	for node := range mutesMost {
+	for node := range maxMutes {
 		if err := mute(node); err != nil {
 			t.Fatal(err)
 		}
@@ -189,14 +189,14 @@ func TestMutesAreStoredUntilTheyExpire(t *testing.T) {
 	if _, err := l.notes().Unmute(first, l.now); kafka.CodeOf(err) != kafka.ResourceNotFound {
 		t.Errorf("the end of an earlier mute ends the one that has replaced it: %v", err)
 	}
-	if err := mute(mutesMost); kafka.CodeOf(err) != kafka.PolicyViolation {
+	if err := mute(maxMutes); kafka.CodeOf(err) != kafka.PolicyViolation {
 		t.Errorf("one mute too many: %v", err)
 	}
 	l.now = l.now.Add(time.Minute)
-	if err := mute(mutesMost); err != nil || len(l.notes().Mutes) != 1 {
+	if err := mute(maxMutes); err != nil || len(l.notes().Mutes) != 1 {
 		t.Errorf("after their end, %d mutes are stored: %v", len(l.notes().Mutes), err)
 	}
-	l.write(l.notes().Unmute(finding.Mute{Code: finding.NodeDown, Subject: fmt.Sprint("node/", mutesMost)}, l.now))
+	l.write(l.notes().Unmute(finding.Mute{Code: finding.NodeDown, Subject: fmt.Sprint("node/", maxMutes)}, l.now))
 	if len(l.settings) != 1 {
 		t.Errorf("the settings are %v", l.settings)
 	}

@@ -19,9 +19,9 @@ const (
 	variableDecimal = "io.debezium.data.VariableScaleDecimal"
 
 	// The largest decimal that is converted: the time for its digits grows faster than its length.
-	decimalBytesMost = 4 << 10
-	// zerosMost is how many zeros may stand between the point and the digits. A smaller number gets an exponent.
-	zerosMost = 40
+	maxDecimalBytes = 4 << 10
+	// maxZeros is how many zeros may stand between the point and the digits. A smaller number gets an exponent.
+	maxZeros = 40
 )
 
 // The units of the types that count from midnight, and of those that count from 1970.
@@ -130,7 +130,7 @@ func appendInstant(b []byte, t time.Time, style Style) []byte {
 
 // appendDecimal appends an integer in two's complement, divided by 10 to the power of scale.
 func appendDecimal(b, unscaled []byte, scale int) []byte {
-	if len(unscaled) == 0 || len(unscaled) > decimalBytesMost {
+	if len(unscaled) == 0 || len(unscaled) > maxDecimalBytes {
 		return nil
 	}
 	n := new(big.Int).SetBytes(unscaled)
@@ -142,7 +142,7 @@ func appendDecimal(b, unscaled []byte, scale int) []byte {
 	switch whole := len(digits) - scale; {
 	case scale == 0:
 		return append(b, digits...)
-	case scale < 0 || whole < -zerosMost:
+	case scale < 0 || whole < -maxZeros:
 		return fmt.Appendf(b, "%se%d", digits, -scale)
 	case whole > 0:
 		return fmt.Appendf(b, "%s.%s", digits[:whole], digits[whole:])

@@ -101,7 +101,7 @@ func TestBinaryDataDoesNotFloodTheRegistry(t *testing.T) {
 	for i := range 1000 {
 		d.Open([]byte{0, 0, 1, byte(i >> 8), byte(i), 0})
 	}
-	if got := d.Open([]byte{0, 0, 0, 0, 3, '1'}); asked != unknownMost || got.Err == nil {
+	if got := d.Open([]byte{0, 0, 0, 0, 3, '1'}); asked != maxUnknown || got.Err == nil {
 		t.Errorf("the registry was asked %d times, and then a record with a schema is %+v", asked, got)
 	}
 }

@@ -30,10 +30,10 @@ type Finder func(ctx context.Context, name string) (format.Parsed, error)
 
 const (
 	lookupTimeout = 4 * time.Second
-	// unknownMost is how many ids the registry may not know before it is asked no more: binary data only seems to have them.
-	unknownMost = 20
-	// idMost is the greatest id that is taken for one without the word of the registry.
-	idMost = 1<<24 - 1
+	// maxUnknown is how many ids the registry may not know before it is asked no more: binary data only seems to have them.
+	maxUnknown = 20
+	// maxId is the greatest id that is taken for one without the word of the registry.
+	maxId = 1<<24 - 1
 	// awayPause is how long a registry that has failed is not asked again.
 	awayPause = 10 * time.Second
 )
@@ -149,7 +149,7 @@ func (d *Decoder) byPrefix(b []byte) (Opened, error) {
 	}
 	s, err := d.find(reference{id: id})
 	if s == nil {
-		if id > idMost {
+		if id > maxId {
 			err = nil
 		}
 		return Opened{}, err
@@ -192,14 +192,14 @@ func (d *Decoder) find(r reference) (*schema, error) {
 		return s, nil
 	case d.unknown[r] != nil:
 		return nil, d.unknown[r]
-	case d.away != nil && (len(d.unknown) >= unknownMost || time.Since(d.awayAt) < awayPause):
+	case d.away != nil && (len(d.unknown) >= maxUnknown || time.Since(d.awayAt) < awayPause):
 		return nil, d.away
 	}
 	parsed, err := d.ask(r)
 	if refusal, answered := errors.AsType[*sr.ResponseError](err); answered && refusal.StatusCode == http.StatusNotFound {
 		d.unknown[r] = fmt.Errorf("%w %v", errUnknown, r)
-		if len(d.unknown) >= unknownMost {
-			d.away = fmt.Errorf("its schema was not looked up, since the registry did not know %d others", unknownMost)
+		if len(d.unknown) >= maxUnknown {
+			d.away = fmt.Errorf("its schema was not looked up, since the registry did not know %d others", maxUnknown)
 		}
 		return nil, d.unknown[r]
 	}

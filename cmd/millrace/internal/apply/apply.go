@@ -182,8 +182,8 @@ func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, repo
 const (
 	// resourceTimeout bounds the requests for one resource. A worker may wait for a rebalance.
 	resourceTimeout = 2 * time.Minute
-	// patience is how long a broker or a worker may be behind.
-	patience = 15 * time.Second
+	// requestTimeout is how long a broker or a worker may be behind.
+	requestTimeout = 15 * time.Second
 )
 
 // reconcile plans a resource and carries the plan out, again while the plan was out of date.
@@ -195,7 +195,7 @@ func (r *run) reconcile(ctx context.Context, j job, v *view, result *Result, now
 	ctx, cancel := context.WithTimeout(ctx, resourceTimeout)
 	defer cancel()
 	var err error
-	poll(ctx, time.Now().Add(patience), func() bool {
+	poll(ctx, time.Now().Add(requestTimeout), func() bool {
 		var p plan
 		p, err = j.plan(ctx, v)
 		switch {
@@ -243,7 +243,7 @@ func (r *run) carryOut(ctx context.Context, j job, p plan, result *Result) error
 
 // settle waits until every broker, the worker and the registry show the changes. It gives up in silence: the changes are made.
 func (r *run) settle(ctx context.Context, changed []job) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(requestTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	await := func(jobs []job, look func([]job) *view) {

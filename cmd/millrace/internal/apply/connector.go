@@ -94,13 +94,13 @@ func (r *run) connector(ctx context.Context, _ *view, c *manifest.Connector) (p 
 	return p, nil
 }
 
-// startPatience is how long a connector may take to get a state after a change.
-const startPatience = 5 * time.Second
+// startTimeout is how long a connector may take to get a state after a change.
+const startTimeout = 5 * time.Second
 
 // status reads the status of a connector. A worker shows the state that a connector has, never the one that it was asked for. So one that
 // is to be paused or stopped gets some time to start.
 func (r *run) status(ctx context.Context, c *manifest.Connector) (status connectorStatus, err error) {
-	poll(ctx, time.Now().Add(startPatience), func() bool {
+	poll(ctx, time.Now().Add(startTimeout), func() bool {
 		status = connectorStatus{}
 		if err = r.askWorker(ctx, http.MethodGet, connectorPath(c)+"/status", nil, &status); refusedWith(err, http.StatusNotFound) {
 			err = nil // a new connector has no status yet

@@ -106,7 +106,7 @@ func (r *restoring) flags(cmd *cobra.Command) {
 	f.StringVar(&r.rate, "rate", "", "the maximum `BYTES` per second that each broker fetches (default: no limit)")
 	f.StringVar(&r.Listen, "listen", "", "where the brokers connect to this command, as `HOST:PORT` (default: a free port)")
 	f.StringVar(&r.Advertise, "advertise", "", "the `HOST:PORT` at which the brokers reach --listen, if that differs")
-	f.DurationVar(&r.Patience, "wait", restore.DefaultPatience, "how long to wait without progress before giving up")
+	f.DurationVar(&r.Timeout, "wait", restore.DefaultTimeout, "how long to wait without progress before giving up")
 }
 
 func (r *restoring) read(names []string) (err error) {

@@ -18,15 +18,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// patience is how long one answer is awaited.
-const patience = 10 * time.Second
+// requestTimeout is how long one answer is awaited.
+const requestTimeout = 10 * time.Second
 
 // addCluster adds what any broker can tell, finds the nodes, and returns the id of the cluster. Each question may fail alone: a cluster
 // without a quorum answers only some.
 func (b *Bundle) addCluster(ctx context.Context, client *kgo.Client, nodes nodeSet) (id string) {
 	from := health.AnyBroker{Client: client}
 	step := func(part string, do func(context.Context) error) {
-		bounded, cancel := context.WithTimeout(ctx, patience)
+		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		if err := do(bounded); err != nil {
 			b.lacks(nil, part, err)
@@ -54,7 +54,7 @@ func (b *Bundle) addCluster(ctx context.Context, client *kgo.Client, nodes nodeS
 		return err
 	})
 	step("quorum", func(ctx context.Context) error {
-		q, err := health.DescribeQuorum(ctx, from, patience/2)
+		q, err := health.DescribeQuorum(ctx, from, requestTimeout/2)
 		if err != nil {
 			return err
 		}

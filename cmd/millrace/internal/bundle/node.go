@@ -68,8 +68,8 @@ var cpuTime = 5 * time.Second
 const (
 	// nodesAtOnce bounds the memory: the metrics of a node with many topics have megabytes.
 	nodesAtOnce = 12
-	// metricsMost bounds the unpacked metrics of one node.
-	metricsMost = 256 << 20
+	// maxMetrics bounds the unpacked metrics of one node.
+	maxMetrics = 256 << 20
 )
 
 var (
@@ -119,7 +119,7 @@ func (b *Bundle) addNodes(ctx context.Context, client *kgo.Client, nodes []*node
 
 // findLocal notes the nodes that the bootstrap servers name by a loopback address. A node without logins gives profiles only there.
 func findLocal(ctx context.Context, client *kgo.Client, nodes []*node) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	seeds, _ := client.OptValue(kgo.SeedBrokers).([]string)
 	for _, seed := range seeds {
@@ -144,7 +144,7 @@ func findLocal(ctx context.Context, client *kgo.Client, nodes []*node) {
 
 // clientAt returns a client like another, whose only seed is an address.
 func clientAt(like *kgo.Client, address string) (*kgo.Client, error) {
-	return transport.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
+	return transport.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.RequestTimeoutOverhead(2*requestTimeout+cpuTime))...)
 }
 
 func eachAtOnce(nodes []*node, do func(int, *node)) {
@@ -201,7 +201,7 @@ func (v visit) path(name string) string { return fmt.Sprintf("nodes/%d/%s", v.no
 
 // greetBroker returns an error if the broker does not answer, and notes its version.
 func (v visit) greetBroker(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	r, err := moves.DescribeCluster(ctx, v.broker, wire.DescribeClusterRequest{Processes: true})
 	for _, p := range r.Processes {
@@ -226,7 +226,7 @@ func (v visit) greetVoter(ctx context.Context) error {
 }
 
 func (v visit) ask(ctx context.Context, kind string, duration time.Duration) (*wire.DescribeClusterResponseInspection, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience+duration)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout+duration)
 	defer cancel()
 	asked := &wire.DescribeClusterRequestInspect{NodeID: v.node.ID, Kind: kind, DurationMs: int32(duration.Milliseconds())}
 	r, err := moves.DescribeCluster(ctx, v.broker, wire.DescribeClusterRequest{Inspect: asked})
@@ -245,7 +245,7 @@ func (v visit) inspect(ctx context.Context, kind string, duration time.Duration)
 }
 
 func (v visit) brokerSettings(ctx context.Context) (configs.Entries, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return configs.Query{Kind: configs.Broker}.Of(ctx, v.broker, strconv.Itoa(int(v.node.ID)))
 }
@@ -289,12 +289,12 @@ func (v visit) addMetrics(ctx context.Context) error {
 	if err != nil {
 		return errBadAnswer
 	}
-	bounded := &io.LimitedReader{R: page, N: metricsMost}
+	bounded := &io.LimitedReader{R: page, N: maxMetrics}
 	var kept bytes.Buffer
 	dropped, err := metrics.Filter(&kept, bounded, func(label string) bool { return allowedLabels[label] })
 	switch {
 	case bounded.N == 0:
-		return fmt.Errorf("they have more than %d MiB", metricsMost>>20)
+		return fmt.Errorf("they have more than %d MiB", maxMetrics>>20)
 	case err != nil: // its text quotes the page
 		return errBadAnswer
 	case dropped > 0:

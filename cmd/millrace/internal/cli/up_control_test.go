@@ -16,7 +16,7 @@ import (
 // Records and the services outlive the stop of the first node, and the node comes back.
 func TestUpStopsAndStartsOneNode(t *testing.T) {
 	testrun.NeedsWhole(t)
-	dir := filepath.Join(t.TempDir(), strings.Repeat("d", up.SocketPathMost)) // too long for the path of a socket
+	dir := filepath.Join(t.TempDir(), strings.Repeat("d", up.MaxSocketPath)) // too long for the path of a socket
 	says := func(code int, want string, args ...string) {
 		t.Helper()
 		if got, out, said := millrace(t, args...); got != code || !strings.Contains(out+said, want) {

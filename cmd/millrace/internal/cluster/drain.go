@@ -151,8 +151,8 @@ func voterWarning(voters []VoterState, id int32) string {
 }
 
 const (
-	drainPoll     = 250 * time.Millisecond
-	drainPatience = 2 * time.Minute // with a cluster that does not answer
+	drainPoll    = 250 * time.Millisecond
+	drainTimeout = 2 * time.Minute // with a cluster that does not answer
 )
 
 // follow waits until the broker is empty. It names each reason for which replicas wait once.
@@ -164,7 +164,7 @@ func (d drainer) follow(ctx context.Context) error {
 		if err == nil && !status.Supported {
 			err = moves.ErrUnsupported
 		}
-		if err != nil && time.Since(answered) > drainPatience {
+		if err != nil && time.Since(answered) > drainTimeout {
 			return errors.Join(faults.Explain(err), errors.New("the drain belongs to the cluster and goes on; the same command follows it again"))
 		}
 		if err == nil {

@@ -20,7 +20,7 @@ type (
 const silence = health.Silence
 
 func DescribeQuorum(ctx context.Context, cl *command.Cluster) (QuorumState, error) {
-	return health.DescribeQuorum(ctx, cl.Client, 2*health.Patience)
+	return health.DescribeQuorum(ctx, cl.Client, 2*health.DefaultTimeout)
 }
 
 // statusOf returns the status of a report, which says in its own words how old stale metadata is.

@@ -18,7 +18,7 @@ import (
 // examining returns the RunE of a command that works with an examiner of the cluster.
 func examining(c *command.Connection, do func(*cobra.Command, *health.Examiner, []string) error) func(*cobra.Command, []string) error {
 	return c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
-		e := health.NewExaminer(cl.Client, health.Patience)
+		e := health.NewExaminer(cl.Client, health.DefaultTimeout)
 		defer e.Close()
 		e.CheckOnly = command.DryRun(cmd)
 		if e.CheckOnly {

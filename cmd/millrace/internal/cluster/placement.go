@@ -152,7 +152,7 @@ func (l *placement) leaveOut(ids []int32) error {
 type Arrivals map[kafka.TopicPartition][]int32
 
 func ReadArrivals(ctx context.Context, cl *command.Cluster) (Arrivals, error) {
-	ctx, cancel := context.WithTimeout(ctx, health.Patience)
+	ctx, cancel := context.WithTimeout(ctx, health.DefaultTimeout)
 	defer cancel()
 	status, err := moves.Read(ctx, cl.Client)
 	if err != nil {

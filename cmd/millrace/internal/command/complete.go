@@ -27,10 +27,10 @@ func Complete(cmd *cobra.Command, c *Connection, word string, list func(context.
 	return slices.DeleteFunc(list(ctx, cl), func(name string) bool { return !strings.HasPrefix(name, word) })
 }
 
-// CompleteFrom completes the first `most` arguments, or all if most is -1, with the names that list gets from a service.
-func CompleteFrom(most int, list func(*cobra.Command) []string) cobra.CompletionFunc {
+// CompleteFrom completes the first `maxArgs` arguments, or all if maxArgs is -1, with the names that list gets from a service.
+func CompleteFrom(maxArgs int, list func(*cobra.Command) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		if most >= 0 && len(args) >= most {
+		if maxArgs >= 0 && len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
@@ -41,28 +41,28 @@ func CompleteFrom(most int, list func(*cobra.Command) []string) cobra.Completion
 	}
 }
 
-// completeArguments completes the first `most` arguments, or all if most is -1. It leaves out names that are already on the
+// completeArguments completes the first `maxArgs` arguments, or all if maxArgs is -1. It leaves out names that are already on the
 // command line.
-func completeArguments(c *Connection, most int, list func(context.Context, *Cluster) []string) cobra.CompletionFunc {
+func completeArguments(c *Connection, maxArgs int, list func(context.Context, *Cluster) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) (names []string, _ cobra.ShellCompDirective) {
-		if most < 0 || len(args) < most {
+		if maxArgs < 0 || len(args) < maxArgs {
 			names = slices.DeleteFunc(Complete(cmd, c, word, list), func(name string) bool { return slices.Contains(args, name) })
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// CompleteTopics completes names of topics, for the first `most` arguments, or all if most is -1.
-func CompleteTopics(c *Connection, most int) cobra.CompletionFunc {
-	return completeArguments(c, most, func(ctx context.Context, cl *Cluster) []string {
+// CompleteTopics completes names of topics, for the first `maxArgs` arguments, or all if maxArgs is -1.
+func CompleteTopics(c *Connection, maxArgs int) cobra.CompletionFunc {
+	return completeArguments(c, maxArgs, func(ctx context.Context, cl *Cluster) []string {
 		topics, _ := cl.Admin.ListTopics(ctx)
 		return topics.Names()
 	})
 }
 
 // CompleteGroups completes names of groups, as CompleteTopics does.
-func CompleteGroups(c *Connection, most int) cobra.CompletionFunc {
-	return completeArguments(c, most, func(ctx context.Context, cl *Cluster) (names []string) {
+func CompleteGroups(c *Connection, maxArgs int) cobra.CompletionFunc {
+	return completeArguments(c, maxArgs, func(ctx context.Context, cl *Cluster) (names []string) {
 		all, _ := cl.Groups(ctx)
 		for _, g := range all {
 			names = append(names, g.Name)

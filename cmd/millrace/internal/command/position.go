@@ -40,7 +40,7 @@ func ParsePosition(flag, text string, now time.Time) (offsets.Position, error) {
 
 // Leaders asks for offsets, and waits for an election. With committed, a log ends at its last stable offset.
 func (c *Cluster) Leaders(committed bool) offsets.Leaders {
-	return offsets.Leaders{Client: c.Client, Committed: committed, Patience: 15 * time.Second}
+	return offsets.Leaders{Client: c.Client, Committed: committed, Timeout: 15 * time.Second}
 }
 
 // ParsePartitions reads what a flag has: a list of partitions and ranges such as 0,2-4. An empty one means all of a topic's.

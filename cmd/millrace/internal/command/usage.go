@@ -56,13 +56,13 @@ func Parent(cmd *cobra.Command, args []string) error {
 }
 
 // Arguments checks the number of positional arguments and says what is missing in words.
-func Arguments(least, most int, what string) cobra.PositionalArgs {
+func Arguments(least, maxArgs int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < least:
 			return Usagef("%s needs %s; `%s --help` shows how", cmd.CommandPath(), what, cmd.CommandPath())
-		case most >= 0 && len(args) > most:
-			return Usagef("%s takes %s and nothing more, but was given %q", cmd.CommandPath(), what, args[most])
+		case maxArgs >= 0 && len(args) > maxArgs:
+			return Usagef("%s takes %s and nothing more, but was given %q", cmd.CommandPath(), what, args[maxArgs])
 		}
 		return nil
 	}

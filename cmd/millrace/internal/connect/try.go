@@ -164,7 +164,7 @@ func (t *trier) run(cmd *cobra.Command, trial *logstash.Trial) error {
 		return command.Usagef("--arrival is a time such as 2026-06-15T12:00:00Z, not %q", t.arrival)
 	}
 	// A connector gets lines as its source gives them, without a byte order mark and without \r. A bare pipeline gets the bytes.
-	lines := &records.Input{In: bufio.NewReaderSize(cmd.InOrStdin(), 1<<16), Delimiter: '\n', Exact: !t.connector, Most: maxTriedLine}
+	lines := &records.Input{In: bufio.NewReaderSize(cmd.InOrStdin(), 1<<16), Delimiter: '\n', Exact: !t.connector, MaxBytes: maxTriedLine}
 	if start, _ := lines.In.Peek(1); t.connector || len(start) == 1 && start[0] >= 0xfe {
 		if err := textfile.Begin(lines.In); err != nil {
 			return fmt.Errorf("cannot read the lines: %w", err)

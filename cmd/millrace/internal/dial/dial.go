@@ -116,8 +116,8 @@ func ping(ctx context.Context, p Properties, client *kgo.Client) error {
 
 // Await is Open, but waits for a cluster that is about to start, as Kafka's clients do. It calls tell once, with the reason for
 // the wait.
-func Await(ctx context.Context, p Properties, patience time.Duration, tell func(error), more ...kgo.Opt) (*kgo.Client, error) {
-	for deadline, told := time.Now().Add(patience), false; ; told = true {
+func Await(ctx context.Context, p Properties, timeout time.Duration, tell func(error), more ...kgo.Opt) (*kgo.Client, error) {
+	for deadline, told := time.Now().Add(timeout), false; ; told = true {
 		client, err := Open(ctx, p, more...)
 		away, ok := errors.AsType[*Unreachable](err)
 		if !ok || !away.mayCome() || time.Now().After(deadline) {

@@ -140,11 +140,11 @@ func (r scenario) run(t *testing.T, do func(*scene)) {
 
 // watchClock ends the test binary if the clock of a bubble stops. Such a bubble would hang without a word until go test gives up.
 func watchClock(name string, seconds *atomic.Int64) (stop func()) {
-	const patience = 40 // ticks, so a machine that is paused uses up only one
+	const timeoutTicks = 40 // ticks, so a machine that is paused uses up only one
 	ended := make(chan struct{})
 	go func() {
 		tick := time.Tick(time.Second)
-		for last, still := int64(0), 0; still < patience; still++ {
+		for last, still := int64(0), 0; still < timeoutTicks; still++ {
 			select {
 			case <-tick:
 			case <-ended:

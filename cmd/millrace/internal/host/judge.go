@@ -113,7 +113,7 @@ func (r *Readings) subject() string {
 }
 
 const (
-	mostSwappiness   = 10
+	maxSwappiness    = 10
 	leastDescriptors = 100_000
 )
 
@@ -124,7 +124,7 @@ func (v *verdict) memory(r *Readings) {
 				amount.Bytes(r.MemoryBudget), r.subject(), amount.Bytes(r.MemoryLimit)),
 			"remove the setting, which makes the budget a quarter of the limit, or raise the limit")
 	}
-	if r.Swap > 0 && r.Swappiness > mostSwappiness {
+	if r.Swap > 0 && r.Swappiness > maxSwappiness {
 		v.add(Risky, delaysWrites, "memory",
 			fmt.Sprintf("swap is on and swappiness is %d: the kernel can swap the node out in favour of the page cache", r.Swappiness),
 			"set vm.swappiness=1, or turn swap off")

@@ -84,8 +84,8 @@ func (m *Machine) readLimits(r *Readings, process string) {
 	r.Swappiness = cgroup.Number(m.root, "proc/sys/vm/swappiness")
 	own := true
 	for _, dir := range cgroup.Dirs(m.root, process, "memory") {
-		if most := cgroup.Number(m.root, dir+"/memory.swap.max"); most >= 0 {
-			r.Swap = min(r.Swap, most)
+		if limit := cgroup.Number(m.root, dir+"/memory.swap.max"); limit >= 0 {
+			r.Swap = min(r.Swap, limit)
 		}
 		if n := cgroup.Number(m.root, dir+"/memory.swappiness"); n >= 0 && own { // version 1 has a value for each group
 			r.Swappiness, own = n, false
@@ -135,15 +135,15 @@ func (m *Machine) clock() Clock {
 	if _, err := m.adjtimex(&t); err != nil {
 		return Clock{Unread: err.Error()}
 	}
-	most, estimated := time.Duration(t.Maxerror)*time.Microsecond, time.Duration(t.Esterror)*time.Microsecond
-	if most >= unknown {
+	maxError, estimated := time.Duration(t.Maxerror)*time.Microsecond, time.Duration(t.Esterror)*time.Microsecond
+	if maxError >= unknown {
 		return Clock{}
 	}
 	off := time.Duration(t.Offset).Abs()
 	if t.Status&nanoseconds == 0 {
 		off *= time.Microsecond
 	}
-	if estimated <= most { // else the service does not set it
+	if estimated <= maxError { // else the service does not set it
 		off = max(off, estimated)
 	}
 	return Clock{Synchronized: true, Off: off}

@@ -73,7 +73,7 @@ func printMismatches(cmd *cobra.Command, all []mirror.Mismatch) {
 			cmd.PrintErrf("unknown: %s\n", m)
 		case m.Blocks:
 			cmd.PrintErrf("differs: %s\n", m)
-		case notes[kind] < listedMost:
+		case notes[kind] < maxListed:
 			notes[kind]++
 			cmd.PrintErrf("note: %s\n", m)
 		default:

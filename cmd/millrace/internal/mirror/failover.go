@@ -199,25 +199,25 @@ func obstacle(region string, t *mirror.Takeover, flags failoverFlags) error {
 	return nil
 }
 
-// listedMost is how many gaps or differences of a flow are printed.
-const listedMost = 10
+// maxListed is how many gaps or differences of a flow are printed.
+const maxListed = 10
 
 func printGaps(cmd *cobra.Command, flows []mirror.Status) {
 	for _, f := range flows {
-		for _, g := range f.Gaps[:min(len(f.Gaps), listedMost)] {
+		for _, g := range f.Gaps[:min(len(f.Gaps), maxListed)] {
 			cmd.PrintErrf("millrace: %s: %s\n", f.Flow, g)
 		}
-		if more := len(f.Gaps) - listedMost; more > 0 {
+		if more := len(f.Gaps) - maxListed; more > 0 {
 			cmd.PrintErrf("millrace: %s: %d more gaps\n", f.Flow, more)
 		}
 	}
 }
 
 func printTransactions(cmd *cobra.Command, flow mirror.Flow, open mirror.OpenTransactions) {
-	for _, t := range open[:min(len(open), listedMost)] {
+	for _, t := range open[:min(len(open), maxListed)] {
 		cmd.PrintErrf("note: %s: %s\n", flow, t)
 	}
-	if more := len(open) - listedMost; more > 0 {
+	if more := len(open) - maxListed; more > 0 {
 		cmd.PrintErrf("note: %s: open transactions in %s\n", flow, amount.Of(int64(more), "more partition"))
 	}
 }
@@ -231,9 +231,9 @@ func printLate(cmd *cobra.Command, all []mirror.LateRecords) {
 			prefix = "millrace"
 		}
 		printed[l.Source]++
-		if n := printed[l.Source]; n <= listedMost {
+		if n := printed[l.Source]; n <= maxListed {
 			cmd.PrintErrf("%s: %s\n", prefix, l)
-		} else if n == listedMost+1 {
+		} else if n == maxListed+1 {
 			cmd.PrintErrf("%s: clients of %s have written to more partitions\n", prefix, l.Source)
 		}
 	}
@@ -295,8 +295,8 @@ transaction precedes them. They do not change the exit status.`,
 						"others wrote them, or the source has deleted them\n", f.Flow, f.Unplaced)
 				}
 				for i, d := range f.Differences {
-					if i == listedMost {
-						errs = append(errs, fmt.Errorf("%s: %d more differences", f.Flow, len(f.Differences)-listedMost))
+					if i == maxListed {
+						errs = append(errs, fmt.Errorf("%s: %d more differences", f.Flow, len(f.Differences)-maxListed))
 						break
 					}
 					errs = append(errs, fmt.Errorf("%s: %s", f.Flow, d))

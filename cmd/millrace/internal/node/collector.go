@@ -15,8 +15,8 @@ const (
 	usualPercent = 100
 	// smallestPercent is for a heap that is nearly all buffers.
 	smallestPercent = 30
-	// garbageMost is how much garbage a small heap may gather instead, to keep collections a second apart.
-	garbageMost = 32 << 20
+	// maxGarbage is how much garbage a small heap may gather instead, to keep collections a second apart.
+	maxGarbage = 32 << 20
 	// smallestHeap is the size from which Go computes its goal for all smaller heaps.
 	smallestHeap = 4 << 20
 )
@@ -24,10 +24,10 @@ const (
 // percentFor returns the GOGC for a heap with so many live bytes, in a process that has just allocated so many within a time. A collection
 // only pays for the scannable bytes, which are those with pointers. So a large heap of record buffers need not double.
 func percentFor(live, scannable, allocated int64, within time.Duration) int {
-	if enough := max(garbageMost, 2*scannable); enough < live {
+	if enough := max(maxGarbage, 2*scannable); enough < live {
 		return max(smallestPercent, int(10*enough/live)*10)
 	}
-	garbage := min(float64(allocated)/max(within, time.Millisecond).Seconds(), garbageMost)
+	garbage := min(float64(allocated)/max(within, time.Millisecond).Seconds(), maxGarbage)
 	return max(usualPercent, int(garbage/float64(max(live, smallestHeap)))*100)
 }
 

@@ -132,7 +132,7 @@ func consume(cmd *cobra.Command, o consumeOptions, topics []string) error {
 		return err
 	}
 	o.Implied = append(o.Implied, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
-	r := &reader{topics: topics, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn,
+	r := &reader{topics: topics, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), maxRecords: o.count, warn: warn,
 		outages: newOutages(cmd.ErrOrStderr())}
 	print := r.text(parts)
 	if o.out.JSON {
@@ -164,7 +164,7 @@ type reader struct {
 	out              *bufio.Writer
 	print            func(*kgo.Record) error
 	isolation        string // isolation.level, or "" for the default
-	most             int64  // records to print; 0 is no limit
+	maxRecords       int64  // records to print; 0 is no limit
 	warn             func(format string, args ...any)
 	outages          *outages
 
@@ -406,7 +406,7 @@ func (r *reader) printBatch(b live.Batch) (enough bool, err error) {
 			return false, fmt.Errorf("cannot write the records: %w", err)
 		}
 		r.printed++
-		if r.printed == r.most {
+		if r.printed == r.maxRecords {
 			return true, nil
 		}
 	}

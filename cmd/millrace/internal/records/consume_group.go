@@ -129,7 +129,7 @@ func (g *groupReader) printAll(batches []live.Batch) (enough bool, err error) {
 				return false, fmt.Errorf("cannot write the records: %w", err)
 			}
 			g.printed++
-			if g.printed == g.most {
+			if g.printed == g.maxRecords {
 				b.Next, enough = live.After(record), true
 				break
 			}

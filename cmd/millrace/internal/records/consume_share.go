@@ -29,9 +29,9 @@ type shareReader struct {
 // shareAcquired is how many records a member takes at once.
 const shareAcquired = 500
 
-// sharePatience is how long a reader without --follow waits for the next record. A new member gets its partitions with its second
+// shareTimeout is how long a reader without --follow waits for the next record. A new member gets its partitions with its second
 // heartbeat, which it sends within 5 seconds of the first one.
-const sharePatience = 15 * time.Second
+const shareTimeout = 15 * time.Second
 
 // checkShare checks that the other flags fit --share.
 func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
@@ -89,12 +89,12 @@ func (s *shareReader) read(ctx context.Context, source *live.Reader) (err error)
 		}
 	}()
 	for last := time.Now(); ; {
-		most := shareAcquired
-		if s.most > 0 {
-			most = int(min(s.most-s.printed, shareAcquired))
+		limit := shareAcquired
+		if s.maxRecords > 0 {
+			limit = int(min(s.maxRecords-s.printed, shareAcquired))
 		}
 		waiting, cancel := context.WithTimeout(ctx, idle)
-		polled := source.Poll(waiting, most)
+		polled := source.Poll(waiting, limit)
 		cancel()
 		if err := cmp.Or(s.tell(polled.Notices, s.follow), ctx.Err()); err != nil {
 			return err
@@ -115,12 +115,12 @@ func (s *shareReader) read(ctx context.Context, source *live.Reader) (err error)
 			return fmt.Errorf("reading %s in share group %s: %w", cmp.Or(e.Topic, s.names()), s.group, faults.Explain(e.Err))
 		}
 		switch {
-		case s.most > 0 && s.printed >= s.most:
+		case s.maxRecords > 0 && s.printed >= s.maxRecords:
 			return nil
 		case fetches.NumRecords() > 0:
 			last = time.Now()
 		case s.follow:
-		case time.Since(last) >= sharePatience:
+		case time.Since(last) >= shareTimeout:
 			s.warnOfWaiting(ctx)
 			return nil
 		default:

@@ -21,7 +21,7 @@ type Input struct {
 	Delimiter byte // ends a line
 	Exact     bool // the delimiter was asked for: no \r before it belongs to it
 	whole     bool // each file is one record
-	Most      int  // bytes of a line or file; more cannot be a record
+	MaxBytes  int  // bytes of a line or file; more cannot be a record
 
 	parse   func(text []byte) (*kgo.Record, error)
 	opener  opener       // nil unless the files are documents
@@ -127,13 +127,13 @@ func (i *Input) openDocument() error {
 		return fmt.Errorf("cannot read %s: %w", i.name, err)
 	}
 	i.open = file
-	values, notes, err := i.opener(file, i.Most)
+	values, notes, err := i.opener(file, i.MaxBytes)
 	for _, note := range notes {
 		i.note(i.name + ": " + note)
 	}
 	if err == nil && i.strict {
 		if err = i.check(values); err == nil {
-			values, _, err = i.opener(file, i.Most)
+			values, _, err = i.opener(file, i.MaxBytes)
 		}
 	}
 	if err != nil {
@@ -159,12 +159,12 @@ func (i *Input) check(values document) error {
 	}
 }
 
-// lineMost returns the length of the longest line that may be a record.
-func (i *Input) lineMost() int {
+// maxLineBytes returns the length of the longest line that may be a record.
+func (i *Input) maxLineBytes() int {
 	if i.escaped {
-		return min(i.Most, math.MaxInt/8)*len(`\u0000`) + 1<<10
+		return min(i.MaxBytes, math.MaxInt/8)*len(`\u0000`) + 1<<10
 	}
-	return i.Most
+	return i.MaxBytes
 }
 
 // Close closes the file that is open.
@@ -179,7 +179,7 @@ func (i *Input) Close() {
 var ErrTooLong = errors.New("it is too long")
 
 func (i *Input) tooLong() error {
-	return fmt.Errorf("%w: a record has at most %d bytes here; --property max.request.size=BYTES allows more, and so must max.message.bytes of the topic", ErrTooLong, i.Most)
+	return fmt.Errorf("%w: a record has at most %d bytes here; --property max.request.size=BYTES allows more, and so must max.message.bytes of the topic", ErrTooLong, i.MaxBytes)
 }
 
 // Text returns the next line without its delimiter, or the whole file. The slice is the caller's.
@@ -190,8 +190,8 @@ func (i *Input) Text() ([]byte, error) {
 		return value, err
 	}
 	if i.whole {
-		text, err := io.ReadAll(io.LimitReader(i.In, int64(i.Most)+1))
-		if err == nil && len(text) > i.Most {
+		text, err := io.ReadAll(io.LimitReader(i.In, int64(i.MaxBytes)+1))
+		if err == nil && len(text) > i.MaxBytes {
 			err = i.tooLong()
 		}
 		return text, err
@@ -205,7 +205,7 @@ func (i *Input) Text() ([]byte, error) {
 			}
 			i.number++
 		}
-		if len(text)+len(part) > i.lineMost()+1 {
+		if len(text)+len(part) > i.maxLineBytes()+1 {
 			return nil, i.tooLong()
 		}
 		text = append(text, part...)

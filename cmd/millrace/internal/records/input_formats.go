@@ -27,8 +27,8 @@ type document interface {
 	Next() (value []byte, line int, err error)
 }
 
-// opener checks a whole file, and returns its document with notes for the user. most is the size limit of a record.
-type opener func(file io.ReadSeeker, most int) (d document, notes []string, err error)
+// opener checks a whole file, and returns its document with notes for the user. maxBytes is the size limit of a record.
+type opener func(file io.ReadSeeker, maxBytes int) (d document, notes []string, err error)
 
 // opener returns how the files of --input are opened, nil for formats that are read as a stream.
 func (o *produceOptions) opener() (opener, error) {
@@ -43,8 +43,8 @@ func (o *produceOptions) opener() (opener, error) {
 	case o.hasSeparator || o.hasDelimiter || o.hasNull:
 		return nil, command.Usagef("--key-separator, --delimiter and --null are for lines; with --input %s, --key-field names the key", o.input)
 	case o.input == "csv":
-		return func(file io.ReadSeeker, most int) (document, []string, error) {
-			options := textfile.CSVOptions{Decimal: decimal, Strings: o.stringColumns, Declared: o.schemas.columns, MaxRow: most}
+		return func(file io.ReadSeeker, maxBytes int) (document, []string, error) {
+			options := textfile.CSVOptions{Decimal: decimal, Strings: o.stringColumns, Declared: o.schemas.columns, MaxRow: maxBytes}
 			table, err := textfile.OpenCSV(file, options)
 			if err != nil {
 				return nil, nil, err
@@ -52,8 +52,8 @@ func (o *produceOptions) opener() (opener, error) {
 			return table, table.Notes, nil
 		}, nil
 	}
-	return func(file io.ReadSeeker, most int) (document, []string, error) {
-		array, err := textfile.OpenArray(file, most)
+	return func(file io.ReadSeeker, maxBytes int) (document, []string, error) {
+		array, err := textfile.OpenArray(file, maxBytes)
 		if errors.Is(err, textfile.ErrNoArray) {
 			err = fmt.Errorf("%w; for one value in each line leave --input out, and for a single record use --input files", err)
 		}

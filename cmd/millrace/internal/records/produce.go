@@ -259,7 +259,7 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 			return nil, err
 		}
 		records.ByKey = byKey
-		w.records, in.Most = records, records.RequestSize
+		w.records, in.MaxBytes = records, records.RequestSize
 		records.MaxBlock = 0 // a pipe waits as long as it takes
 		records.NoCreate = o.noCreate
 		records.Manual = cmd.Flags().Changed("partition") || o.keepPartition
@@ -292,7 +292,7 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 		return w.finish(cmd, w.send(cmd.Context(), in), o)
 	}
 	if !batchGiven { // larger batches than Kafka's, as the lines are there already
-		w.records.BatchSize = min(in.Most, w.messageMost(cmd.Context()))
+		w.records.BatchSize = min(in.MaxBytes, w.maxMessageBytes(cmd.Context()))
 	}
 	w.records.Start(w.Client)
 	defer w.records.Close()
@@ -303,8 +303,8 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	return w.finish(cmd, err, o)
 }
 
-// messageMost is max.message.bytes of the topic, if it can be learned: a batch that is larger would have to be split.
-func (w *writer) messageMost(ctx context.Context) int {
+// maxMessageBytes is max.message.bytes of the topic, if it can be learned: a batch that is larger would have to be split.
+func (w *writer) maxMessageBytes(ctx context.Context) int {
 	entries, err := configs.Query{Kind: configs.Topic}.Of(ctx, w.Client, w.topic)
 	if err != nil {
 		return math.MaxInt32
@@ -464,8 +464,8 @@ type next struct {
 	err    error
 }
 
-// handedMost bounds how many records are handed over at a time, which costs less than one by one.
-const handedMost = 256
+// maxHanded bounds how many records are handed over at a time, which costs less than one by one.
+const maxHanded = 256
 
 func (w *writer) send(ctx context.Context, in *Input) error {
 	// A read of a terminal or a pipe cannot be cancelled, so it runs in its own goroutine. Records that are never
@@ -476,7 +476,7 @@ func (w *writer) send(ctx context.Context, in *Input) error {
 		defer in.Close()
 		for {
 			var some []next
-			for len(some) == 0 || len(some) < handedMost && in.Ready() {
+			for len(some) == 0 || len(some) < maxHanded && in.Ready() {
 				r, at, err := in.next()
 				if some = append(some, next{r, at, err}); err != nil {
 					break

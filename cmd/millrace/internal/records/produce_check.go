@@ -69,7 +69,7 @@ func (w *writer) checker(cmd *cobra.Command, compressed bool) (func(*kgo.Record)
 	if err := policy.CheckWrite(); err != nil {
 		return nil, err
 	}
-	maxBytes := w.messageMost(ctx)
+	maxBytes := w.maxMessageBytes(ctx)
 	if compressed {
 		command.Unchecked(cmd, "max.message.bytes, which counts compressed bytes")
 	}

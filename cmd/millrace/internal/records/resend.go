@@ -130,7 +130,7 @@ If records are missing, the command says so and exits with 3.`,
 			cmd.PrintErrln("millrace:", warning)
 		}
 		writer, closeWriter, err := send.writer(cmd, &o.Connection,
-			fmt.Sprintf("Send up to %s of %s to %s?", command.Plural(s.Most(), "record"), args[0], args[1]))
+			fmt.Sprintf("Send up to %s of %s to %s?", command.Plural(s.MaxRecords(), "record"), args[0], args[1]))
 		if err != nil {
 			return err
 		}

@@ -48,12 +48,12 @@ func (o *selectionFlags) flags(cmd *cobra.Command) {
 
 // readerOptions are those of a client that scans.
 func readerOptions(p dial.Properties) ([]kgo.Opt, error) {
-	most, err := unpack.Limit(p)
-	return []kgo.Opt{unpack.Option(most)}, err
+	limit, err := unpack.Limit(p)
+	return []kgo.Opt{unpack.Option(limit)}, err
 }
 
-// leaderPatience is how long a partition may lack a leader. Kafka notices a lost broker after 9 s.
-const leaderPatience = 15 * time.Second
+// leaderTimeout is how long a partition may lack a leader. Kafka notices a lost broker after 9 s.
+const leaderTimeout = 15 * time.Second
 
 // chosenRecords reads the values of --record. A flag that is given must name a record: an empty variable must not select all.
 func chosenRecords(cmd *cobra.Command, words []string) ([]transfer.Place, error) {
@@ -79,7 +79,7 @@ func (o *selectionFlags) choose(cmd *cobra.Command, cl *command.Cluster, topic s
 	if s.Chosen, err = chosenRecords(cmd, o.records); err != nil {
 		return s, err
 	}
-	s.Topic = &scan.Topic{Client: cl.Client, Patience: leaderPatience}
+	s.Topic = &scan.Topic{Client: cl.Client, Timeout: leaderTimeout}
 	if s.Topic.Committed, err = o.committed(cmd); err != nil {
 		return s, err
 	}

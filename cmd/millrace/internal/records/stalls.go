@@ -12,16 +12,16 @@ import (
 
 // stalls reports why a producer waits while brokers refuse what it sends, once for each reason, and when they take it again.
 type stalls struct {
-	w        io.Writer
-	patience time.Duration
+	w       io.Writer
+	timeout time.Duration
 
 	mu     sync.Mutex
 	reason string // of the last report
 	where  map[string]bool
 }
 
-func newStalls(w io.Writer, patience time.Duration) *stalls {
-	return &stalls{w: w, patience: patience, where: make(map[string]bool)}
+func newStalls(w io.Writer, timeout time.Duration) *stalls {
+	return &stalls{w: w, timeout: timeout, where: make(map[string]bool)}
 }
 
 // report is the producer's Waiting callback.
@@ -43,8 +43,8 @@ func (s *stalls) report(topic string, partition int32, reason error) {
 	}
 	s.reason = text
 	until := "until it takes them"
-	if s.patience > 0 {
-		until = fmt.Sprintf("for up to %v (delivery.timeout.ms)", s.patience)
+	if s.timeout > 0 {
+		until = fmt.Sprintf("for up to %v (delivery.timeout.ms)", s.timeout)
 	}
 	notice(s.w, "%s refuses records: %s; trying again %s", where, text, until)
 }

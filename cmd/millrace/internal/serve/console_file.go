@@ -247,10 +247,10 @@ func readSignOn(p dial.Properties) (*signon.Config, error) {
 		c.Scopes = strings.Fields(strings.ReplaceAll(scopes, ",", " "))
 	}
 	if value := text("oidc.session.ms"); value != "" {
-		const least, most = 60_000, 400 * 24 * 3_600_000 // browsers keep no cookie for longer
+		const least, greatest = 60_000, 400 * 24 * 3_600_000 // browsers keep no cookie for longer
 		ms, err := config.ParseInt64(value)
-		if err != nil || ms < least || ms > most {
-			return nil, fmt.Errorf("oidc.session.ms is %q; it is a number of milliseconds from %d to %d", value, least, int64(most))
+		if err != nil || ms < least || ms > greatest {
+			return nil, fmt.Errorf("oidc.session.ms is %q; it is a number of milliseconds from %d to %d", value, least, int64(greatest))
 		}
 		c.Session = time.Duration(ms) * time.Millisecond
 	}

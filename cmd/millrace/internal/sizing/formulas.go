@@ -25,10 +25,10 @@ const (
 
 	// A batch that comes alone gets a sync of its own. Batches that come during a sync share the next one, so a broker's syncs approach
 	// a bound, and so does their CPU time. They are part of the usage; the limits leave them to their margin.
-	mostSyncs     = 400
-	mostSyncCores = 0.27
-	syncBytes     = 36 * kB // partly filled pages, the durable floor and the file system's journal
-	syncCost      = 750e-6  // CPU seconds, including the requests of followers and readers that the sync releases
+	maxSyncs     = 400
+	maxSyncCores = 0.27
+	syncBytes    = 36 * kB // partly filled pages, the durable floor and the file system's journal
+	syncCost     = 750e-6  // CPU seconds, including the requests of followers and readers that the sync releases
 	// A sync costs more on a broker with more replicas, up to twice as much with busyReplicas. That is not extrapolated.
 	busyReplicas = 100
 
@@ -116,7 +116,7 @@ func (m model) usage(brokers, partitions int) Usage {
 	n, replicas := float64(brokers), float64(partitions*m.Replicas)
 	batches := m.received().value / m.Batch
 	requests, written := m.volumeUse(n)
-	syncCores := approaching(batches*syncCost*(1+min(replicas/n/busyReplicas, 1)), n*mostSyncCores)
+	syncCores := approaching(batches*syncCost*(1+min(replicas/n/busyReplicas, 1)), n*maxSyncCores)
 	return Usage{
 		Stored:     m.stored().value,
 		DiskWrites: written,

@@ -88,9 +88,9 @@ type Year struct {
 
 // The largest inputs.
 const (
-	mostBrokers    = 10_000
-	mostPartitions = 10_000_000
-	mostReplicas   = 9
+	maxBrokers    = 10_000
+	maxPartitions = 10_000_000
+	maxReplicas   = 9
 )
 
 // check refuses a load that makes no sense. Its errors name the flags of `millrace plan`.
@@ -104,14 +104,14 @@ func (l Load) check() error {
 		return fmt.Errorf("--batch is %s; a batch has 70 B to 1 GB", sizeText(min(l.Batch, 1e18)))
 	case l.Readers < 0 || l.Readers > 100_000:
 		return fmt.Errorf("--readers is %d; it is how often each record is read, from 0 to 100,000", l.Readers)
-	case l.Replicas < 1 || l.Replicas > mostReplicas:
-		return fmt.Errorf("--replicas is %d; it is from 1 to %d", l.Replicas, mostReplicas)
+	case l.Replicas < 1 || l.Replicas > maxReplicas:
+		return fmt.Errorf("--replicas is %d; it is from 1 to %d", l.Replicas, maxReplicas)
 	case l.Local > l.Keep:
 		return fmt.Errorf("--local is %s, but records are kept for only %s (--keep)", spanText(l.Local), spanText(l.Keep))
-	case l.Brokers < 0 || l.Brokers > mostBrokers:
-		return fmt.Errorf("--brokers is %d; it is from 1 to %s", l.Brokers, digits(mostBrokers))
-	case l.Partitions < 0 || l.Partitions > mostPartitions:
-		return fmt.Errorf("--partitions is %d; it is from 1 to %s", l.Partitions, digits(mostPartitions))
+	case l.Brokers < 0 || l.Brokers > maxBrokers:
+		return fmt.Errorf("--brokers is %d; it is from 1 to %s", l.Brokers, digits(maxBrokers))
+	case l.Partitions < 0 || l.Partitions > maxPartitions:
+		return fmt.Errorf("--partitions is %d; it is from 1 to %s", l.Partitions, digits(maxPartitions))
 	}
 	return nil
 }
@@ -161,8 +161,8 @@ func Make(load Load, machine Machine, prices Prices) (*Plan, error) {
 	m := model{load, machine}
 	p := &Plan{Machine: machine, load: load}
 	p.count(m)
-	if p.Needed > mostBrokers {
-		return nil, fmt.Errorf("this load needs more than %s brokers, by the limit %q; check the units", digits(mostBrokers), p.Decides)
+	if p.Needed > maxBrokers {
+		return nil, fmt.Errorf("this load needs more than %s brokers, by the limit %q; check the units", digits(maxBrokers), p.Decides)
 	}
 	p.Brokers = cmp.Or(load.Brokers, p.Needed)
 	p.Partitions = cmp.Or(load.Partitions, m.partitionsFor(p.Brokers))
@@ -228,9 +228,9 @@ func (p *Plan) judge(m model) {
 		return
 	}
 	replicas, each := p.Partitions*m.Replicas, m.peak().value/float64(p.Partitions)
-	most := up(float64(replicas) / float64(p.Brokers))
-	if busiest := m.stored().value / float64(replicas) * float64(most); busiest > m.Disk && len(p.Faults) == 0 {
-		fault("The partitions are too large: a broker with %s stores %s.", counted(most, "replica"), sizeText(busiest))
+	maxPerBroker := up(float64(replicas) / float64(p.Brokers))
+	if busiest := m.stored().value / float64(replicas) * float64(maxPerBroker); busiest > m.Disk && len(p.Faults) == 0 {
+		fault("The partitions are too large: a broker with %s stores %s.", counted(maxPerBroker, "replica"), sizeText(busiest))
 	}
 	switch {
 	case replicas < p.Brokers:

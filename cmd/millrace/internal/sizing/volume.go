@@ -4,9 +4,9 @@ import "math"
 
 // What a load costs a volume. BenchmarkVolumes in bench measures these.
 const (
-	// mostCommitWrites bounds the writes per second for group commits on one volume. Below it, each batch takes writesPerCommit.
-	mostCommitWrites = 600
-	writesPerCommit  = 3
+	// maxCommitWrites bounds the writes per second for group commits on one volume. Below it, each batch takes writesPerCommit.
+	maxCommitWrites = 600
+	writesPerCommit = 3
 	// requestBytes is how much of the data one further write carries.
 	requestBytes = 128 << 10
 
@@ -52,7 +52,7 @@ func (m model) dataRequests() term {
 // iopsLimit is the number of brokers whose IOPS the load would use up. Every broker pays for its own commits, so more brokers do not share
 // that cost. A volume with few IOPS commits less often instead, which adds latency but takes no throughput.
 func (m model) iopsLimit() term {
-	commits := min(mostCommitWrites, m.IOPS/4)
+	commits := min(maxCommitWrites, m.IOPS/4)
 	return m.dataRequests().over(term{m.IOPS/2 - commits, "(half of " + digits(m.IOPS) + " IOPS − " + digits(commits) + " for commits)"})
 }
 
@@ -63,8 +63,8 @@ func (m model) volumeUse(brokers float64) (requests, bytes float64) {
 		copies, perSync = 2, journalSyncBytes
 	}
 	// Under a light load, the fixed cost of each fsync exceeds what the amplification allows for.
-	light := copies*m.received().value + approaching(batches, brokers*mostSyncs)*perSync
-	return min(batches*writesPerCommit, brokers*mostCommitWrites) + m.dataRequests().value, max(light, m.diskWrites().value)
+	light := copies*m.received().value + approaching(batches, brokers*maxSyncs)*perSync
+	return min(batches*writesPerCommit, brokers*maxCommitWrites) + m.dataRequests().value, max(light, m.diskWrites().value)
 }
 
 func (m model) volumeFor(brokers int) Volume {
@@ -74,6 +74,6 @@ func (m model) volumeFor(brokers int) Volume {
 	}
 	requests, bytes := m.volumeUse(n)
 	data := m.dataRequests().value / n
-	iops := 2 * max(requests/n, data+min(data, mostCommitWrites)) // at least what iopsLimit asks for
+	iops := 2 * max(requests/n, data+min(data, maxCommitWrites)) // at least what iopsLimit asks for
 	return Volume{IOPS: 100 * math.Ceil(iops/100), Throughput: mB * math.Ceil(2*bytes/n/mB)}
 }

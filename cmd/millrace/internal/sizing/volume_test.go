@@ -31,7 +31,7 @@ func TestTheAdvisedVolumeCarriesTheLoad(t *testing.T) {
 func TestIOPSCanDecide(t *testing.T) {
 	p := planOf(t, func(l *Load, m *Machine) {
 		l.Write, l.Keep = gB, time.Hour
-		m.IOPS, m.DiskSpeed, m.Network, m.Cores = 2*(mostCommitWrites+2000), 10*gB, 100*gB, 64
+		m.IOPS, m.DiskSpeed, m.Network, m.Cores = 2*(maxCommitWrites+2000), 10*gB, 100*gB, 64
 	})
 	if want := 1 + up(9*gB*busyAmplification/requestBytes/2000); p.Decides != "iops" || p.Brokers != want {
 		t.Errorf("want %d brokers by their IOPS:\n%s", want, p)
@@ -40,7 +40,7 @@ func TestIOPSCanDecide(t *testing.T) {
 
 func TestCommitsAreBounded(t *testing.T) {
 	p := planOf(t, func(l *Load, _ *Machine) { l.Write, l.Peak, l.Batch = mB, 1, 100 })
-	if got, want := up(p.Usage.IOPS/3), up(mostCommitWrites+mB*slowAmplification/requestBytes); got != want {
+	if got, want := up(p.Usage.IOPS/3), up(maxCommitWrites+mB*slowAmplification/requestBytes); got != want {
 		t.Errorf("%d IOPS on each volume, want %d", got, want)
 	}
 }

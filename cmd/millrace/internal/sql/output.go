@@ -141,8 +141,8 @@ func (w *answerWriter) begin(columns []string, rows []query.Row) {
 	}
 }
 
-// firstRowsMost is how many rows a table that follows a topic measures at most.
-const firstRowsMost = 20
+// maxFirstRows is how many rows a table that follows a topic measures at most.
+const maxFirstRows = 20
 
 func (w *answerWriter) stream(ctx context.Context, q *query.Query) (*query.Answer, error) {
 	var first []query.Row
@@ -154,7 +154,7 @@ func (w *answerWriter) stream(ctx context.Context, q *query.Query) (*query.Answe
 		}
 	}
 	a, err := q.Stream(ctx, func(row query.Row) error {
-		if !begun && w.table != nil && len(first) < firstRowsMost {
+		if !begun && w.table != nil && len(first) < maxFirstRows {
 			first = append(first, query.Clone(row))
 			return nil
 		}
@@ -197,8 +197,8 @@ type tableFormat struct {
 	left   []bool // columns that have more than numbers
 }
 
-// widthMost is the width to which a column is padded at most. A longer cell is printed whole.
-const widthMost = 120
+// maxWidth is the width to which a column is padded at most. A longer cell is printed whole.
+const maxWidth = 120
 
 func tableCell(v plan.Value) string {
 	if v.Kind == plan.Null {
@@ -212,7 +212,7 @@ func (t *tableFormat) measure(columns []string, rows []query.Row) {
 	for i, name := range columns {
 		t.widths[i], t.left[i] = utf8.RuneCountInString(oneLine(name)), len(rows) == 0
 		for _, row := range rows {
-			t.widths[i] = max(t.widths[i], min(widthMost, utf8.RuneCountInString(tableCell(row[i]))))
+			t.widths[i] = max(t.widths[i], min(maxWidth, utf8.RuneCountInString(tableCell(row[i]))))
 			t.left[i] = t.left[i] || row[i].Kind != plan.Null && !row[i].Kind.Numeric()
 		}
 	}

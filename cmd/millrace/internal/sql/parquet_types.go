@@ -103,7 +103,7 @@ func (c columnType) settle() (*connect.Schema, converter) {
 			return connect.Int64Value(n)
 		}
 	case decimals, decimals | integers:
-		if c.whole+c.scale <= columns.DigitsMost {
+		if c.whole+c.scale <= columns.MaxDigits {
 			return connect.Decimal(c.scale), c.decimal
 		}
 	case floats, floats | integers, floats | decimals, floats | decimals | integers:

@@ -166,8 +166,8 @@ func sqlClientOptions(p dial.Properties) ([]kgo.Opt, error) {
 	if level := p["isolation.level"]; level != "" && level != "read_committed" {
 		return nil, command.Usagef("isolation.level is %s, but a query always reads committed records", level)
 	}
-	most, err := unpack.Limit(p)
-	return []kgo.Opt{unpack.Option(most)}, err
+	limit, err := unpack.Limit(p)
+	return []kgo.Opt{unpack.Option(limit)}, err
 }
 
 // pointAt makes the error of a statement one of the command line, and shows its place. Other errors stay as they are.

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 )
 
-// statementMost is the size limit of a file with a statement.
-const statementMost = 1 << 20
+// maxStatement is the size limit of a file with a statement.
+const maxStatement = 1 << 20
 
 // statement returns the statement of `millrace sql`, from its argument, a file or stdin.
 func (o *sqlOptions) statement(cmd *cobra.Command, args []string) (string, error) {
@@ -41,7 +41,7 @@ func (o *sqlOptions) statement(cmd *cobra.Command, args []string) (string, error
 		defer f.Close()
 		name, in = file, f
 	}
-	text, err := textfile.ReadAll(in, statementMost)
+	text, err := textfile.ReadAll(in, maxStatement)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("cannot read %s: %w", name, err)

@@ -13,10 +13,10 @@ import (
 // Array reads the elements of a JSON array of any length. It accepts comments, and a comma after the last element.
 // It only finds where an element ends; encoding/json checks it.
 type Array struct {
-	in     *bufio.Reader
-	most   int // bytes of an element
-	line   int
-	closed bool
+	in              *bufio.Reader
+	maxElementBytes int // bytes of an element
+	line            int
+	closed          bool
 }
 
 // OpenArray checks a whole array and returns a reader at its first element, so a caller acts on no part of a broken file.
@@ -37,12 +37,12 @@ func OpenArray(file io.ReadSeeker, maxElement int) (*Array, error) {
 // ErrNoArray is the error of a file that does not begin with a JSON array.
 var ErrNoArray = errors.New("it does not begin with [, as a JSON array does")
 
-func startArray(file io.ReadSeeker, most int) (*Array, error) {
+func startArray(file io.ReadSeeker, maxElementBytes int) (*Array, error) {
 	in, err := rewind(file)
 	if err != nil {
 		return nil, err
 	}
-	a := &Array{in: in, most: most, line: 1}
+	a := &Array{in: in, maxElementBytes: maxElementBytes, line: 1}
 	c, err := a.token()
 	if err == io.EOF || err == nil && c != '[' {
 		return nil, ErrNoArray
@@ -122,7 +122,7 @@ func (a *Array) element() (element []byte, line int, err error) {
 			spaced, _ := a.in.Peek(1)
 			space := len(spaced) == 1 && (spaced[0] <= ' ' || spaced[0] == '/')
 			if c, err = a.token(); space && text != nil { // 1 2 must not become 12
-				text = append(append(text, ' '), bytes.Repeat([]byte("\n"), min(a.line-before, a.most))...)
+				text = append(append(text, ' '), bytes.Repeat([]byte("\n"), min(a.line-before, a.maxElementBytes))...)
 			}
 		}
 		if err != nil {
@@ -149,8 +149,8 @@ func (a *Array) element() (element []byte, line int, err error) {
 		case c == '}' || c == ']':
 			depth = max(depth-1, 0)
 		}
-		if text = append(text, c); len(text) > 2*a.most { // white space is part of the text, but not of the record
-			return nil, 0, fmt.Errorf("line %d: the element has more than %d bytes, the limit of a record", line, a.most)
+		if text = append(text, c); len(text) > 2*a.maxElementBytes { // white space is part of the text, but not of the record
+			return nil, 0, fmt.Errorf("line %d: the element has more than %d bytes, the limit of a record", line, a.maxElementBytes)
 		}
 	}
 }

@@ -194,8 +194,8 @@ func isComment(cells []string) bool {
 	return strings.HasPrefix(cells[0], "# ") && !strings.HasPrefix(cells[0], "# of ")
 }
 
-// titlesMost is how many rows may stand above the header. A file with more such rows is a table of one column.
-const titlesMost = 20
+// maxTitles is how many rows may stand above the header. A file with more such rows is a table of one column.
+const maxTitles = 20
 
 // start goes to the row after the header, and returns how many titles stand above that. A file without rows gives io.EOF.
 func (c *CSV) start() (titles int, err error) {
@@ -207,7 +207,7 @@ func (c *CSV) start() (titles int, err error) {
 		c.source = &rowSource{in: in, bareCR: c.bareCR}
 		c.reader = newReader(c.source, c.separator)
 		var title Row // the last one
-		for titles = 0; titles <= titlesMost; {
+		for titles = 0; titles <= maxTitles; {
 			c.header, err = c.row()
 			if err == io.EOF {
 				break

@@ -32,17 +32,17 @@ func Read(file string) (string, error) {
 }
 
 // ReadAll returns a stream of at most so many bytes, without a byte-order mark.
-func ReadAll(stream io.Reader, most int) (string, error) {
+func ReadAll(stream io.Reader, maxBytes int) (string, error) {
 	in := bufio.NewReader(stream)
 	if err := Begin(in); err != nil {
 		return "", err
 	}
-	data, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
+	data, err := io.ReadAll(io.LimitReader(in, int64(maxBytes)+1))
 	switch {
 	case err != nil:
 		return "", err
-	case len(data) > most:
-		return "", fmt.Errorf("it has more than %d bytes", most)
+	case len(data) > maxBytes:
+		return "", fmt.Errorf("it has more than %d bytes", maxBytes)
 	case !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0:
 		return "", ErrNotUTF8
 	}

@@ -152,7 +152,7 @@ func (b *localBackup) start(client []kgo.Opt) {
 	}
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
-	b.options.Client, b.options.StopPatience = client, lastPointTimeout
+	b.options.Client, b.options.StopTimeout = client, lastPointTimeout
 	b.reporter.Start(client)
 	release := node.ReserveMemory(backupBuffers)
 	b.running.Go(func() {

@@ -113,13 +113,13 @@ func askUp(ctx context.Context, dirFlag string, request nodeRequest) (reply node
 	return reply, nil
 }
 
-// SocketPathMost is the longest path of a Unix socket that macOS and Linux both take.
-const SocketPathMost = 103
+// MaxSocketPath is the longest path of a Unix socket that macOS and Linux both take.
+const MaxSocketPath = 103
 
 // atSocket calls open with the path of the socket. If that is too long, the path leads through a temporary link.
 func atSocket[T io.Closer](dir string, open func(path string) (T, error)) (none T, err error) {
 	dir = filepath.Join(dir, ControlDir)
-	if len(filepath.Join(dir, controlSocket)) > SocketPathMost {
+	if len(filepath.Join(dir, controlSocket)) > MaxSocketPath {
 		short, err := os.MkdirTemp("/tmp", "millrace-") // $TMPDIR may be long, too
 		if err != nil {
 			return none, err

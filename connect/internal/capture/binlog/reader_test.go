@@ -94,12 +94,12 @@ func TestMemoryIsReservedBeforeItIsTaken(t *testing.T) {
 		"JSON":   summed(tableMap(JSON, "\x04"), insert(document), commit(0)),
 	} {
 		var err error
-		var text, reserved, most int
+		var text, reserved, limit int
 		read := func(o Options) int {
 			return int(testrun.Allocated(func() {
 				err = each(play(log, "", o), func(e *Event) {
 					if e.Kind == Insert {
-						text, most = len(e.After[0]), reserved
+						text, limit = len(e.After[0]), reserved
 					}
 				})
 			}))
@@ -114,8 +114,8 @@ func TestMemoryIsReservedBeforeItIsTaken(t *testing.T) {
 			reserved = bytes
 			return nil
 		}})
-		if err != nil || text < size || n > most+slack || most > size+slack || reserved != 0 {
-			t.Errorf("%s: read %d, allocated %d, reserved %d and then %d, %v", name, text, n, most, reserved, err)
+		if err != nil || text < size || n > limit+slack || limit > size+slack || reserved != 0 {
+			t.Errorf("%s: read %d, allocated %d, reserved %d and then %d, %v", name, text, n, limit, reserved, err)
 		}
 	}
 }

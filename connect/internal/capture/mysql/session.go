@@ -18,10 +18,10 @@ const batchBytes = 2 << 20
 // session is the time with one server. It is the surroundings of its stream.
 type session struct {
 	*task
-	ctx    context.Context
-	link   *link // for the catalog
-	stream *stream
-	most   int // max.batch.size
+	ctx          context.Context
+	link         *link // for the catalog
+	stream       *stream
+	maxBatchSize int // max.batch.size
 
 	floor     binlog.Position    // see currentWindow
 	estimates map[relation]int64 // of rows
@@ -41,7 +41,7 @@ type session struct {
 
 // Session implements capture.Sessions.
 func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
-	s := &session{task: t, ctx: ctx, most: capture.BatchRecords.Get(t.Config)}
+	s := &session{task: t, ctx: ctx, maxBatchSize: capture.BatchRecords.Get(t.Config)}
 	s.stream = newStream(t.Config, t.format, s, position{})
 	t.format.frame.SharesTopic = s.sharesTopic
 	var from *position // nil: the task begins at the present

@@ -99,7 +99,7 @@ func (s *session) flush() error {
 	case len(p.records) == 0:
 		p.bytes = 0
 		s.Memory.Release()
-	case len(p.records) >= s.most, p.bytes >= batchBytes:
+	case len(p.records) >= s.maxBatchSize, p.bytes >= batchBytes:
 		return s.hand()
 	}
 	return nil

@@ -26,8 +26,8 @@ type session struct {
 	logWire *pgwire.Reader
 
 	output
-	bytes int // that the records came from
-	most  int // max.batch.size
+	bytes        int // that the records came from
+	maxBatchSize int // max.batch.size
 	// waiting keeps the report up to date while the worker takes no batch.
 	waiting func(waited time.Duration)
 	vigil   capture.Vigil
@@ -48,7 +48,7 @@ func (t *task) session(ctx context.Context) (pause time.Duration, err error) {
 		return 0, err
 	}
 	defer k.close()
-	s := &session{task: t, catalog: k, most: capture.BatchRecords.Get(t.Config), waiting: func(time.Duration) {}}
+	s := &session{task: t, catalog: k, maxBatchSize: capture.BatchRecords.Get(t.Config), waiting: func(time.Duration) {}}
 	t.format.catalog = s.catalog
 	if err := s.checkServer(t.mode); err != nil {
 		return 0, err
@@ -301,7 +301,7 @@ func (s *session) read(t *table, cells []envelope.Cell, marker string, from prov
 }
 
 func (s *session) full() bool {
-	return len(s.records) >= s.most || s.bytes >= batchBytes || s.Memory.Bytes() > 0
+	return len(s.records) >= s.maxBatchSize || s.bytes >= batchBytes || s.Memory.Bytes() > 0
 }
 
 // hand waits until Poll has taken the records and the position.

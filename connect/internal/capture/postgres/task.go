@@ -68,9 +68,9 @@ func (t *task) Session(ctx context.Context) (time.Duration, error) {
 
 // Verdict implements capture.Sessions.
 func (t *task) Verdict(err error) capture.Verdict {
-	patience := float64(slotRetries.Get(t.Config)) * slotDelay.Get(t.Config).Seconds()
+	timeout := float64(slotRetries.Get(t.Config)) * slotDelay.Get(t.Config).Seconds()
 	switch {
-	case errors.Is(err, errSlotInUse) && time.Since(t.slotFree).Seconds() <= patience:
+	case errors.Is(err, errSlotInUse) && time.Since(t.slotFree).Seconds() <= timeout:
 		return capture.Insist
 	case temporary(err):
 		return capture.Retry

@@ -73,11 +73,11 @@ func (c *Coordinator) selectReaders(ctx context.Context, since time.Time, limit 
 // Unserved is coordinator.Runtime.Unserved.
 func (c *Coordinator) Unserved() []coordinator.Unserved { return c.runtime.Unserved() }
 
-// readerPatience is how long Readers waits for one answer.
-const readerPatience = 2 * time.Second
+// readerTimeout is how long Readers waits for one answer.
+const readerTimeout = 2 * time.Second
 
 func (c *Coordinator) readersOf(ctx context.Context, partition int32, since time.Time, limit int) Readers {
-	ctx, cancel := context.WithTimeout(ctx, readerPatience)
+	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
 	answer := make(chan Readers, 2) // a panic of the machine is a refusal after the answer
 	runtimeOf(c).Ask(ctx, partition, func(s *Shard, now time.Time) coordinator.Result {
@@ -146,7 +146,7 @@ func (s *Shard) addOffsets(r *Reader) {
 
 // addShareOffsets asks the share coordinators, and reports whether they have answered.
 func (c *Coordinator) addShareOffsets(ctx context.Context, r *Reader) bool {
-	ctx, cancel := context.WithTimeout(ctx, readerPatience)
+	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
 	answer := make(chan wire.DescribeShareGroupOffsetsResponseGroups, 1)
 	request := &wire.DescribeShareGroupOffsetsRequestGroups{GroupID: r.Name}

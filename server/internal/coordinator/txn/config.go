@@ -19,11 +19,11 @@ type Config struct {
 	LoadBufferBytes               int
 	// WriteTimeout is how long an answer waits for its record to be committed.
 	WriteTimeout time.Duration
-	// RetryBackoff and RetryMost apply to a broker that adds partitions for a producer while the producer's last transaction is being
+	// RetryBackoff and MaxRetryBackoff apply to a broker that adds partitions for a producer while the producer's last transaction is being
 	// completed: how long it waits before a retry, and how long in total.
-	RetryBackoff, RetryMost time.Duration
-	// HoldMost is how long a backup may delay commits.
-	HoldMost time.Duration
+	RetryBackoff, MaxRetryBackoff time.Duration
+	// MaxHold is how long a backup may delay commits.
+	MaxHold time.Duration
 }
 
 // ParseConfig reads the settings from the broker's effective values, which get returns by key. A missing value is the default.
@@ -34,8 +34,8 @@ func ParseConfig(get func(key string) string) (Config, error) {
 		AbortInterval:   v.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 		ExpireInterval:  v.Millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
 		LoadBufferBytes: int(v.Int64("transaction.state.log.load.buffer.size")), WriteTimeout: writeTimeout,
-		RetryBackoff: v.Millis("add.partitions.to.txn.retry.backoff.ms"), RetryMost: v.Millis("add.partitions.to.txn.retry.backoff.max.ms"),
-		HoldMost: v.Millis(backupproto.HoldMaxKey),
+		RetryBackoff: v.Millis("add.partitions.to.txn.retry.backoff.ms"), MaxRetryBackoff: v.Millis("add.partitions.to.txn.retry.backoff.max.ms"),
+		MaxHold: v.Millis(backupproto.HoldMaxKey),
 	}
 	return c, v.Err()
 }

@@ -17,7 +17,7 @@ type hold struct {
 
 	mu      sync.Mutex
 	waiting []func()
-	granted [backupproto.HoldsMost]time.Time // the last holds, oldest first
+	granted [backupproto.MaxHolds]time.Time // the last holds, oldest first
 }
 
 // errHeld is the decision about a commit that must wait. No client gets it.
@@ -28,14 +28,14 @@ const drainPoll = time.Millisecond
 
 func (h *hold) inForce() bool { return h.timer.Load() != nil }
 
-func (h *hold) begin(now time.Time, most time.Duration) (granted bool) {
+func (h *hold) begin(now time.Time, limit time.Duration) (granted bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if most == 0 || h.inForce() || now.Sub(h.granted[0]) < backupproto.HoldsWindow {
+	if limit == 0 || h.inForce() || now.Sub(h.granted[0]) < backupproto.HoldsWindow {
 		return false
 	}
 	h.granted[copy(h.granted[:], h.granted[1:])] = now
-	h.timer.Store(time.AfterFunc(most, func() { h.end() }))
+	h.timer.Store(time.AfterFunc(limit, func() { h.end() }))
 	return true
 }
 
@@ -67,10 +67,10 @@ func (h *hold) after(commit func()) {
 	}
 }
 
-// HoldCommits delays new commits until ReleaseCommits, for at most Config.HoldMost. It calls done when all earlier commits have
+// HoldCommits delays new commits until ReleaseCommits, for at most Config.MaxHold. It calls done when all earlier commits have
 // their markers, or when the hold has ended.
 func (c *Coordinator) HoldCommits(done func(backupproto.Outcome)) {
-	if !c.hold.begin(c.o.Now(), c.o.Config.HoldMost) {
+	if !c.hold.begin(c.o.Now(), c.o.Config.MaxHold) {
 		done(backupproto.Limited)
 		return
 	}

@@ -83,7 +83,7 @@ func (c *Coordinator) matching(list []listed, pattern *regexp.Regexp) ([]listed,
 	late := func() bool { return c.o.Now().After(until) }
 	for _, t := range list {
 		id := t.TransactionalID
-		if long := len(id) > work.NameMost; !long && pattern.MatchString(id) || long && pattern.MatchReader(timedID{strings.NewReader(id), late}) {
+		if long := len(id) > work.MaxName; !long && pattern.MatchString(id) || long && pattern.MatchReader(timedID{strings.NewReader(id), late}) {
 			kept = append(kept, t)
 		}
 		if late() {

@@ -16,10 +16,10 @@ type delivery struct {
 	tries    int
 }
 
-// The time between two tries to write markers grows from redeliverFirst to redeliverMost.
+// The time between two tries to write markers grows from redeliverFirst to maxRedeliver.
 const (
 	redeliverFirst = 50 * time.Millisecond
-	redeliverMost  = time.Second
+	maxRedeliver   = time.Second
 )
 
 // deliver begins to write the markers of a transaction that is being decided. What it returns is called when that is committed,
@@ -107,7 +107,7 @@ func (s *Shard) proceed(id string, d *delivery, now time.Time) coordinator.Resul
 	}
 	d.tries++
 	// Also when all are written: the record of that may fail.
-	s.timers.Set(again, now.Add(min(redeliverFirst<<min(d.tries-1, 10), redeliverMost)))
+	s.timers.Set(again, now.Add(min(redeliverFirst<<min(d.tries-1, 10), maxRedeliver)))
 	if len(d.left) > 0 {
 		return coordinator.Result{}
 	}

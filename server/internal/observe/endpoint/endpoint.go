@@ -46,8 +46,8 @@ type Server struct {
 	address net.Addr
 }
 
-// scrapesMost is how many answers to /metrics are made at a time: with many topics each takes much memory.
-const scrapesMost = 4
+// maxScrapes is how many answers to /metrics are made at a time: with many topics each takes much memory.
+const maxScrapes = 4
 
 // Serve begins to serve on a listener.
 func Serve(l net.Listener, o Options) *Server {
@@ -153,9 +153,9 @@ func (s *Server) metrics(all prometheus.Gatherer, users *front.Login) http.Handl
 	})
 }
 
-// scrapes answers up to scrapesMost requests at a time with what gather returns for each.
+// scrapes answers up to maxScrapes requests at a time with what gather returns for each.
 func (s *Server) scrapes(gather func(*http.Request) ([]*dto.MetricFamily, error)) http.Handler {
-	places := make(chan struct{}, scrapesMost)
+	places := make(chan struct{}, maxScrapes)
 	options := promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, // one figure that is wrong takes no other away
 	}
@@ -167,7 +167,7 @@ func (s *Server) scrapes(gather func(*http.Request) ([]*dto.MetricFamily, error)
 			options.ErrorLog = &scrapeLog{log: slog.NewLogLogger(s.Log.Handler(), slog.LevelWarn)}
 			promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return gather(r) }), options).ServeHTTP(w, r)
 		default:
-			say(w, http.StatusServiceUnavailable, fmt.Sprintf("%d scrapes are under way; try again later", scrapesMost))
+			say(w, http.StatusServiceUnavailable, fmt.Sprintf("%d scrapes are under way; try again later", maxScrapes))
 		}
 	})
 }

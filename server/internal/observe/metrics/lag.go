@@ -97,7 +97,7 @@ func (f *Collector) collectLag(groups *group.Coordinator, byPartition bool, gaug
 	f.lagging.Store(&lagging)
 }
 
-// measureLag finds the records and seconds of each lag within lagPatience. This node reads its logs while the other leaders read theirs.
+// measureLag finds the records and seconds of each lag within lagTimeout. This node reads its logs while the other leaders read theirs.
 func (f *Collector) measureLag(lags []partitionLag) {
 	k := f.lags.begin(time.Now())
 	defer k.end()

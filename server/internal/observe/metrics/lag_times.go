@@ -14,8 +14,8 @@ const (
 	maxLagTimes = 100_000
 )
 
-// lagPatience is how long one look waits for reads of the log and for other leaders. When one hangs, the operator needs the other figures.
-const lagPatience = time.Second
+// lagTimeout is how long one look waits for reads of the log and for other leaders. When one hangs, the operator needs the other figures.
+const lagTimeout = time.Second
 
 // lagTimes finds out since when records wait. A committed offset is looked up once, for as long as it stays.
 type lagTimes struct {
@@ -46,7 +46,7 @@ type look struct {
 // begin begins a look. Only one look runs at a time.
 func (l *lagTimes) begin(now time.Time) *look {
 	l.mu.Lock()
-	ctx, cancel := context.WithTimeout(context.Background(), lagPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
 	return &look{times: l, now: now, ctx: ctx, cancel: cancel, seen: map[unread]int64{}}
 }
 

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// controllerPatience is how long a node waits for a controller, whose round of checks may take a second.
-	controllerPatience = 1500 * time.Millisecond
+	// controllerTimeout is how long a node waits for a controller, whose round of checks may take a second.
+	controllerTimeout = 1500 * time.Millisecond
 	// findingsLane keeps that wait away from the requests that replication needs.
 	findingsLane peer.Lane = 61
 )
@@ -72,7 +72,7 @@ func (f *Watcher) shows(caller controller.Caller, op api.ACLOperation, resource 
 // askControllers returns the reports of the voters that a client cannot ask: those without a broker, and those whose broker is fenced.
 // The leader is asked in any case, since it knows which of them have stopped cleanly, and its broker may accept no client.
 func (f *Watcher) askControllers(ctx context.Context) (reports []finding.NodeReport) {
-	ctx, cancel := context.WithTimeout(ctx, controllerPatience)
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	image := f.node.Parts().Loader.Image()
 	hidden := slices.DeleteFunc(f.voters(), func(id int32) bool {

@@ -21,8 +21,8 @@ const (
 	// A group without members counts as running for runningFor after a commit, and is watched for watchedFor.
 	runningFor = 5 * time.Minute
 	watchedFor = 24 * time.Hour
-	// watchedMost bounds the partitions of all watched groups, each of which takes about 500 bytes.
-	watchedMost = 100_000
+	// maxWatched bounds the partitions of all watched groups, each of which takes about 500 bytes.
+	maxWatched = 100_000
 	// minObservationGap keeps the looks that clients ask for from distorting the speed of a group.
 	minObservationGap = time.Second
 	// expiringFor is how long after an expired lock the locks of a share group count as expiring.
@@ -48,7 +48,7 @@ type lockTimeouts struct {
 func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 	n, now := w.n, time.Now()
 	w.lookAtLocks(r, now)
-	readers := n.Groups.Readers(ctx, now.Add(-watchedFor), w.hadMembers, watchedMost)
+	readers := n.Groups.Readers(ctx, now.Add(-watchedFor), w.hadMembers, maxWatched)
 	w.noteMembers(readers.Groups, now)
 	unknown := finding.Subject("check", "the groups") + "/" + finding.NodeSubject(n.NodeID)
 	switch {
@@ -56,7 +56,7 @@ func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 		r.See(finding.CheckUnknown, unknown, fmt.Sprintf("node %d cannot check some of its groups: their coordinators do not answer", n.NodeID))
 	case readers.Omitted > 0:
 		r.See(finding.CheckUnknown, unknown, fmt.Sprintf("node %d checks its groups in up to %s, and leaves out %s",
-			n.NodeID, amount.Of(watchedMost, "partition"), amount.Of(int64(readers.Omitted), "group")))
+			n.NodeID, amount.Of(maxWatched, "partition"), amount.Of(int64(readers.Omitted), "group")))
 	}
 	lags := w.lags.Measure(ctx, n, readers.Groups, now)
 	before := w.paces

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// leaderPatience is how long a look waits for the leaders of partitions.
-	leaderPatience = 2 * time.Second
-	// tailsMost is for how many partitions one look has the end of the log read.
-	tailsMost = 500
+	// leaderTimeout is how long a look waits for the leaders of partitions.
+	leaderTimeout = 2 * time.Second
+	// maxTails is for how many partitions one look has the end of the log read.
+	maxTails = 500
 	// tailsPending is how many of these reads may hang on this node.
 	tailsPending = 4
 )
@@ -203,7 +203,7 @@ func (m *LagMeter) updateTails(ctx context.Context, n *observe.Parts, groups []*
 		if t.stable == old.stable {
 			t.readable, t.read, t.exact = old.readable, old.read, old.exact
 		}
-		if (!known || t.stable == old.stable) && !t.read && lowest[tp] < t.stable && len(searched) < tailsMost {
+		if (!known || t.stable == old.stable) && !t.read && lowest[tp] < t.stable && len(searched) < maxTails {
 			searched[tp] = true
 		}
 		m.tails[tp], answered[tp] = t, true
@@ -227,13 +227,13 @@ func (m *LagMeter) search(ctx context.Context, n *observe.Parts, partitions part
 	}
 }
 
-// addTimestamps reads the timestamps that the paces of a new coordinator are missing, up to tailsMost in one look.
+// addTimestamps reads the timestamps that the paces of a new coordinator are missing, up to maxTails in one look.
 func (m *LagMeter) addTimestamps(ctx context.Context, n *observe.Parts, paces map[string]*pace.Pace) {
 	offsets, askers := map[kafka.TopicPartition][]int64{}, map[kafka.TopicPartition][]*pace.Pace{} // in the same order
 	count := 0
 	for _, p := range paces {
 		for tp, offset := range p.MissingTimestamps() {
-			if count < tailsMost {
+			if count < maxTails {
 				offsets[tp], askers[tp] = append(offsets[tp], offset), append(askers[tp], p)
 				count++
 			}
@@ -242,7 +242,7 @@ func (m *LagMeter) addTimestamps(ctx context.Context, n *observe.Parts, paces ma
 	if count == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	leaders := n.Ends()
 	leaders.Here = n.Replicas.PeekOffset
@@ -268,7 +268,7 @@ func (m *LagMeter) ask(ctx context.Context, n *observe.Parts, partitions partiti
 	if len(partitions) == 0 || ctx.Err() != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	leaders := n.Ends()
 	leaders.Here, leaders.Asks, leaders.Isolation = n.Replicas.PeekOffset, timestamp, isolation

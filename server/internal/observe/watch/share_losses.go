@@ -17,7 +17,7 @@ const shareLossesEvery = time.Minute
 // watchedFor, so it covers all of them. Those that are no longer watched may be abandoned, and get a note.
 func (f *Watcher) lookAtShareLosses(ctx context.Context, r *finding.Round) error {
 	n := f.node.Parts()
-	groups := n.Groups.EmptyShareGroups(ctx, time.Now(), watchedMost).Groups
+	groups := n.Groups.EmptyShareGroups(ctx, time.Now(), maxWatched).Groups
 	behind := partitionSet{}
 	for _, g := range groups {
 		for tp, l := range g.Partitions {

@@ -20,8 +20,8 @@ import (
 const (
 	// submitTimeout is how long a submission waits for an active controller.
 	submitTimeout = 5 * time.Second
-	// stopPatience bounds how long a voter that hangs delays a clean stop.
-	stopPatience = 250 * time.Millisecond
+	// stopTimeout bounds how long a voter that hangs delays a clean stop.
+	stopTimeout = 250 * time.Millisecond
 )
 
 // Submit implements api.Findings.
@@ -164,14 +164,14 @@ func (f *Watcher) take(ctx context.Context, caller controller.Caller, request *w
 }
 
 // notice tells each voter the release, the uptime and the time of this node. A voter that does not take it gets the next one.
-func (f *Watcher) notice(ctx context.Context, notice finding.Notice, patience time.Duration) {
+func (f *Watcher) notice(ctx context.Context, notice finding.Notice, timeout time.Duration) {
 	notice.Node = f.NodeID
 	notice.Version = f.Version
 	notice.Uptime = time.Since(f.node.Parts().Started)
 	notice.ClockMs = time.Now().Add(f.ClockOffset).UnixMilli()
 	notice.ConnectionLimit = connectionLimit(f.node.Parts())
 	request := &wire.DescribeClusterRequest{Submission: finding.Submission{Notice: &notice}.Bytes()}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var telling sync.WaitGroup
 	for _, id := range f.voters() {
@@ -187,7 +187,7 @@ func (f *Watcher) notice(ctx context.Context, notice finding.Notice, patience ti
 // NoticeStop is the first step of a stop. The metadata does not tell a clean stop from a failure, except of a broker that leads partitions.
 func (f *Watcher) NoticeStop(ctx context.Context) error {
 	if ctx.Err() == nil && f.node.Err() == nil {
-		f.notice(ctx, finding.Notice{Stopping: true}, stopPatience)
+		f.notice(ctx, finding.Notice{Stopping: true}, stopTimeout)
 	}
 	return nil
 }

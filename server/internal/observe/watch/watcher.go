@@ -54,7 +54,7 @@ func (f *Watcher) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
-			f.notice(ctx, finding.Notice{}, controllerPatience)
+			f.notice(ctx, finding.Notice{}, controllerTimeout)
 			f.endOutgrownMutes(ctx)
 		case <-ctx.Done():
 			return

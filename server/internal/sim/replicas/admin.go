@@ -11,8 +11,8 @@ import (
 const (
 	// recreated is the topic that the admin client deletes and creates again.
 	recreated = "u"
-	// patience is how long the client waits for a broker before it asks another.
-	patience = 200 * time.Millisecond
+	// requestTimeout is how long the client waits for a broker before it asks another.
+	requestTimeout = 200 * time.Millisecond
 )
 
 // admin is a client that changes a topic through brokers, deletes it, and creates it again.
@@ -45,7 +45,7 @@ func (w *world) recreate() {
 	}
 	created := response.(*wire.CreateTopicsResponse).Topics[0]
 	if created.ErrorCode != kafka.None { // all brokers are fenced
-		w.after(patience, w.recreate)
+		w.after(requestTimeout, w.recreate)
 		return
 	}
 	w.admin.created = created.TopicID
@@ -68,7 +68,7 @@ func (w *world) request(request wire.Message, done func()) {
 	a := &w.admin
 	a.asking++
 	number := a.asking
-	w.after(patience, func() {
+	w.after(requestTimeout, func() {
 		if a.asking == number {
 			w.request(request, done)
 		}
@@ -114,7 +114,7 @@ func (n *node) forward(request wire.Message, pins []controller.TopicPin, decided
 	}
 	delay := w.sideBetween(100*time.Microsecond, 5*time.Millisecond)
 	if w.chaos && w.side.IntN(5) == 0 {
-		delay = w.sideBetween(patience, 4*time.Second)
+		delay = w.sideBetween(requestTimeout, 4*time.Second)
 	}
 	w.after(delay, func() {
 		_, _, err := w.head.decide(ticket, request)

@@ -25,8 +25,8 @@ type forgetting struct {
 	// hold takes the place of the week for which tombstones wait for a replica.
 	hold time.Duration
 	// paces are the pauses of the brokers' cleaners, and pieces the sizes of their fetches.
-	paces  [mostBrokers]time.Duration
-	pieces [mostBrokers]int32
+	paces  [maxBrokers]time.Duration
+	pieces [maxBrokers]int32
 	// producers are those of each partition, by their ids.
 	producers [partitions][]*transactor
 	// tombstones has the number of the last one that was sent for each key.
@@ -42,7 +42,7 @@ type transactor struct {
 
 func (w *world) drawForgetting() *forgetting {
 	f := &forgetting{hold: []time.Duration{200 * time.Millisecond, time.Second, time.Hour}[w.side.IntN(3)]}
-	for i := range mostBrokers {
+	for i := range maxBrokers {
 		f.paces[i] = []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 3 * time.Second}[w.side.IntN(3)]
 		f.pieces[i] = []int32{400, 1 << 20}[w.side.IntN(2)]
 	}

@@ -115,10 +115,10 @@ func (k *moving) story() {
 }
 
 // pass lets some time pass, with faults.
-func (k *moving) pass(least, most time.Duration) {
+func (k *moving) pass(least, greatest time.Duration) {
 	w := k.home
 	w.chaos, k.away.chaos = true, true
-	w.run(w.now + w.between(least, most))
+	w.run(w.now + w.between(least, greatest))
 }
 
 func (k *moving) calm() {

@@ -21,8 +21,8 @@ type operator struct {
 	reassigns, overruled bool
 }
 
-// mostBrokers bounds the growth of a cluster.
-const mostBrokers = 5
+// maxBrokers bounds the growth of a cluster.
+const maxBrokers = 5
 
 const actionKinds = 8
 
@@ -61,7 +61,7 @@ func (w *world) operate() {
 
 // add starts a new broker.
 func (w *world) add(f file) bool {
-	if w.Brokers == mostBrokers {
+	if w.Brokers == maxBrokers {
 		return false
 	}
 	w.Brokers++

@@ -33,7 +33,7 @@ type promises struct {
 	since [partitions]int32
 	// relies is the offset that a replica must reach to have every key; 0 once it has. thinned is the highest such offset of a replica
 	// that was elected uncleanly. Below it, other replicas may keep values that this leader never got.
-	relies  [partitions][mostBrokers]int64
+	relies  [partitions][maxBrokers]int64
 	thinned [partitions]int64
 	// aborted are the numbers of the records whose transactions abort. open counts the transactions without an acknowledged marker.
 	aborted map[int]bool

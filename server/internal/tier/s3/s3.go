@@ -23,8 +23,8 @@ const (
 	// defaultPart is how many bytes are sent at once. Each upload holds that much memory, outside the budget so that no request waits for
 	// it. remote.log.manager.copier.thread.pool.size bounds the uploads of segments.
 	defaultPart = 8 << 20
-	// deletesMost are how many objects are deleted at once. Not all stores can delete several in one request.
-	deletesMost = 8
+	// maxDeletes are how many objects are deleted at once. Not all stores can delete several in one request.
+	maxDeletes = 8
 )
 
 // Store is a bucket.
@@ -176,7 +176,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 		errs error
 	)
 	at := make(chan string)
-	for range min(deletesMost, len(keys)) {
+	for range min(maxDeletes, len(keys)) {
 		all.Go(func() {
 			for key := range at {
 				if err := s.client.RemoveObject(ctx, s.bucket, key, minio.RemoveObjectOptions{}); err != nil && minio.ToErrorResponse(err).Code != "NoSuchKey" {

@@ -38,12 +38,12 @@ func (r *reader) connector(one resource) {
 		spec.get("class").required()
 	}
 	if restart := spec.get("autoRestart").mapping().only("enabled", "maxRestarts"); restart.given() {
-		most, limited := restart.get("maxRestarts").integer(0, math.MaxInt32)
+		limit, limited := restart.get("maxRestarts").integer(0, math.MaxInt32)
 		if !limited {
-			most = math.MaxInt32
+			limit = math.MaxInt32
 		}
 		if restart.get("enabled").flag(true) {
-			c.Restarts = int(most)
+			c.Restarts = int(limit)
 		}
 	}
 	if r.claim(c.Header, "connector "+c.Name) {

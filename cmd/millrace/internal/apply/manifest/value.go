@@ -106,15 +106,15 @@ func (v value) name() string {
 }
 
 // integer returns a number within bounds.
-func (v value) integer(least, most int64) (int64, bool) {
+func (v value) integer(least, greatest int64) (int64, bool) {
 	text, ok := v.setting()
 	if !ok {
 		return 0, false
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	switch {
-	case err != nil || n < least || n > most:
-		v.refuse("is %.60q; it is a whole number from %d to %d", text, least, most)
+	case err != nil || n < least || n > greatest:
+		v.refuse("is %.60q; it is a whole number from %d to %d", text, least, greatest)
 	case len(text) > 1 && text[0] == '0':
 		v.refuse("is %.60q, which Kubernetes reads as an octal number; leave out the zero", text)
 	default:

@@ -159,7 +159,7 @@ type consumerGroups struct {
 // bounded returns the call with the time that one request may take: that of --timeout.
 func (g *consumerGroups) bounded() (*tool.Call, context.CancelFunc) {
 	c := *g.Call
-	ctx, cancel := context.WithTimeout(g.Call, g.Patience)
+	ctx, cancel := context.WithTimeout(g.Call, g.Timeout)
 	c.Context = ctx
 	return &c, cancel
 }

@@ -66,7 +66,7 @@ type actions interface {
 
 // perform does the one action that the command line has.
 func (g *consumerGroups) perform(do actions) (err error) {
-	g.Patience = time.Duration(g.Int("timeout")) * time.Millisecond
+	g.Timeout = time.Duration(g.Int("timeout")) * time.Millisecond
 	if g.admin, err = g.Call.Admin(g.Values); err != nil {
 		return g.failed(err)
 	}

@@ -86,7 +86,7 @@ func resetApplication(c *tool.Call, v *tool.Values) error {
 	}
 	r := &streamsReset{consumerGroups: &consumerGroups{Call: c, Values: v, admin: tool.AdminOf(client)}, application: v.Get("application-id")}
 	defer r.admin.Close()
-	r.Patience = time.Minute
+	r.Timeout = time.Minute
 	if err := r.removeMembers(); err != nil {
 		return err
 	}

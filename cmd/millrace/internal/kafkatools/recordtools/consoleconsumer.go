@@ -263,12 +263,12 @@ func (s *consoleConsumer) chooseStart() (int64, error) {
 
 // consume prints records until there are enough of them, none comes for too long, or it is interrupted.
 func (s *consoleConsumer) consume(open func(live.Opener) (consoleSource, error)) error {
-	patience := time.Duration(math.MaxInt64 / 2) // as long as it would read
+	timeout := time.Duration(math.MaxInt64 / 2) // as long as it would read
 	if s.Has("timeout-ms") && s.Int("timeout-ms") >= 0 {
-		patience = time.Duration(s.Int("timeout-ms")) * time.Millisecond
+		timeout = time.Duration(s.Int("timeout-ms")) * time.Millisecond
 	}
 	source, err := open(func(more ...kgo.Opt) (*kgo.Client, error) {
-		return s.Open(s.props, patience, slices.Concat(s.options, more)...)
+		return s.Open(s.props, timeout, slices.Concat(s.options, more)...)
 	})
 	if err != nil {
 		return err
@@ -290,21 +290,21 @@ func (s *consoleConsumer) consume(open func(live.Opener) (consoleSource, error))
 }
 
 func (s *consoleConsumer) poll(source consoleSource) error {
-	most := math.MaxInt
+	maxRecords := math.MaxInt
 	if s.Has("max-messages") && s.Int("max-messages") != -1 {
-		most = int(s.Int("max-messages"))
+		maxRecords = int(s.Int("max-messages"))
 	}
 	timeout := time.Duration(-1)
 	if s.Has("timeout-ms") && s.Int("timeout-ms") >= 0 {
 		timeout = time.Duration(s.Int("timeout-ms")) * time.Millisecond
 	}
 	last := time.Now()
-	for s.count < most {
+	for s.count < maxRecords {
 		ctx, cancel := context.Context(s), context.CancelFunc(func() {})
 		if timeout >= 0 {
 			ctx, cancel = context.WithDeadline(s, last.Add(timeout))
 		}
-		polled := source.poll(ctx, most-s.count)
+		polled := source.poll(ctx, maxRecords-s.count)
 		cancel()
 		if s.Err() != nil {
 			return s.Err()

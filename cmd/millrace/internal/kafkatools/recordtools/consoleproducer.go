@@ -147,12 +147,12 @@ func consoleProducerOf(c *tool.Call, v *tool.Values, names map[string]string) (*
 }
 
 // openProducer makes a producer and the client that it sends through; the caller closes them in this order.
-func openProducer(c *tool.Call, p dial.Properties, patience time.Duration) (*producer.Producer, *kgo.Client, error) {
+func openProducer(c *tool.Call, p dial.Properties, timeout time.Duration) (*producer.Producer, *kgo.Client, error) {
 	records, options, err := dial.Producer(p)
 	if err != nil {
 		return nil, nil, tool.Terse("org.apache.kafka.common.config.ConfigException: %v", err)
 	}
-	cl, err := c.Open(p, patience, options...)
+	cl, err := c.Open(p, timeout, options...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -225,8 +225,8 @@ type readLine struct {
 	err  error
 }
 
-// linesMost bounds how many lines are handed over at a time, which costs less than one by one.
-const linesMost = 256
+// maxLines bounds how many lines are handed over at a time, which costs less than one by one.
+const maxLines = 256
 
 // readLines reads stdin in a goroutine, because a read of a terminal or a pipe cannot be cancelled. If the goroutine is still
 // blocked when the tool ends, it ends with the process.
@@ -235,7 +235,7 @@ func readLines(c *tool.Call) <-chan []readLine {
 	go func() {
 		for in := newLines(c.Stdin); ; {
 			var some []readLine
-			for len(some) == 0 || len(some) < linesMost && in.ready() {
+			for len(some) == 0 || len(some) < maxLines && in.ready() {
 				text, err := in.next()
 				if some = append(some, readLine{text, err}); err != nil {
 					break

@@ -56,7 +56,7 @@ func consumerPerfOptions() *tool.Options {
 type readingPerf struct {
 	*tool.Call
 	*tool.Values
-	most int64 // records to read
+	maxRecords int64 // records to read
 }
 
 // takeDeprecated reads the number of records, and warns of the options that have newer names.
@@ -69,8 +69,8 @@ func (p *readingPerf) takeDeprecated() error {
 			p.Printf("Warning: --%s is deprecated. Use --%s instead.\n", pair[0], pair[1])
 		}
 	}
-	if p.most = p.Int("num-records"); p.Has("messages") {
-		p.most = p.Int("messages")
+	if p.maxRecords = p.Int("num-records"); p.Has("messages") {
+		p.maxRecords = p.Int("messages")
 	}
 	return nil
 }
@@ -87,10 +87,10 @@ func (p *readingPerf) load(clientID, fetchSize string) (dial.Properties, error) 
 }
 
 // poll waits a moment for records. It leaves out the errors that the client recovers from.
-func (p *readingPerf) poll(cl *kgo.Client, most int) (kgo.Fetches, error) {
+func (p *readingPerf) poll(cl *kgo.Client, maxRecords int) (kgo.Fetches, error) {
 	ctx, cancel := context.WithTimeout(p, 100*time.Millisecond)
 	defer cancel()
-	fetches := cl.PollRecords(ctx, most)
+	fetches := cl.PollRecords(ctx, maxRecords)
 	if p.Err() != nil {
 		return nil, p.Err()
 	}
@@ -246,8 +246,8 @@ func (p *consumerPerf) consume(cl *kgo.Client) (all consumed, err error) {
 	timeout := time.Duration(p.Int("timeout")) * time.Millisecond
 	every := time.Duration(p.Int("reporting-interval")) * time.Millisecond
 	last, reported, before := time.Now(), time.Now(), consumed{}
-	for all.records < p.most && time.Since(last) <= timeout {
-		fetches, err := p.poll(cl, int(min(p.most-all.records, 500))) // max.poll.records
+	for all.records < p.maxRecords && time.Since(last) <= timeout {
+		fetches, err := p.poll(cl, int(min(p.maxRecords-all.records, 500))) // max.poll.records
 		if err != nil {
 			return all, err
 		}
@@ -273,7 +273,7 @@ func (p *consumerPerf) consume(cl *kgo.Client) (all consumed, err error) {
 			reported, before = now, all
 		}
 	}
-	if all.records < p.most {
+	if all.records < p.maxRecords {
 		p.Printf("WARNING: Exiting before consuming the expected number of records: timeout (%d ms) exceeded. You can use the --timeout option to increase the timeout.\n", p.Int("timeout"))
 	}
 	return all, nil

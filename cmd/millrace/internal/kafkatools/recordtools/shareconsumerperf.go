@@ -120,7 +120,7 @@ func (p *shareConsumerPerf) run(properties dial.Properties) error {
 		}
 	}
 	all := consumed{p.all.Load(), p.bytes.Load()}
-	if all.records < p.most {
+	if all.records < p.maxRecords {
 		p.Printf("WARNING: Exiting before consuming the expected number of records: timeout (%d ms) exceeded. You can use the --timeout option to increase the timeout.\n", p.Int("timeout"))
 	}
 	for _, cl := range clients {
@@ -147,7 +147,7 @@ func (p *shareConsumerPerf) consume(cl *kgo.Client, number int) (read consumed, 
 	timeout := time.Duration(p.Int("timeout")) * time.Millisecond
 	every := time.Duration(p.Int("reporting-interval")) * time.Millisecond
 	last, reported, before := time.Now(), time.Now(), consumed{}
-	for p.all.Load() < p.most && time.Since(last) <= timeout {
+	for p.all.Load() < p.maxRecords && time.Since(last) <= timeout {
 		fetches, err := p.poll(cl, 500) // max.poll.records
 		if err != nil {
 			return read, err

@@ -30,8 +30,8 @@ type Call struct {
 	Stdout *bufio.Writer // flushed when the tool ends, and before it waits
 	Stderr io.Writer
 
-	Prompt   bool          // a person types at a terminal
-	Patience time.Duration // with a cluster that does not answer; 0 is what the properties say
+	Prompt  bool          // a person types at a terminal
+	Timeout time.Duration // with a cluster that does not answer; 0 is what the properties say
 }
 
 func (c *Call) Printf(format string, args ...any) { fmt.Fprintf(c.Stdout, format, args...) }
@@ -61,13 +61,13 @@ func (c *Call) Client(bootstrap, file string, more ...kgo.Opt) (*kgo.Client, err
 	if err != nil {
 		return nil, err
 	}
-	return c.Open(p, cmp.Or(c.Patience, p.APITimeout()), more...)
+	return c.Open(p, cmp.Or(c.Timeout, p.APITimeout()), more...)
 }
 
 // Open makes a client, and waits for a cluster that is about to start as Kafka's tools do: scripts call them to wait for it.
-func (c *Call) Open(p dial.Properties, patience time.Duration, more ...kgo.Opt) (*kgo.Client, error) {
+func (c *Call) Open(p dial.Properties, timeout time.Duration, more ...kgo.Opt) (*kgo.Client, error) {
 	more = append(slices.Clip(more), transport.WarnOfTimeouts(func(text string) { fmt.Fprintln(c.Stderr, "WARN", text) }))
-	return dial.Await(c, p, patience, func(why error) {
+	return dial.Await(c, p, timeout, func(why error) {
 		fmt.Fprintf(c.Stderr, "WARN %s; trying again\n", why)
 	}, more...)
 }
@@ -131,5 +131,5 @@ func Join[T any](items []T, separator string) string {
 
 // Leaders asks for offsets, and waits as long as default.api.timeout.ms of Kafka's clients.
 func (a *Admin) Leaders() offsets.Leaders {
-	return offsets.Leaders{Client: a.Raw, Patience: time.Minute}
+	return offsets.Leaders{Client: a.Raw, Timeout: time.Minute}
 }

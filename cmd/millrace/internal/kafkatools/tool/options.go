@@ -253,7 +253,7 @@ func KeyValues(words []string) map[string]string {
 
 // PrintUsage writes the options in two columns of 80 together.
 func (o *Options) PrintUsage(w io.Writer) {
-	const width, most = 80, 40
+	const width, limit = 80, 40
 	heads := make([]string, len(o.all))
 	left := len("Option")
 	for i, opt := range o.all {
@@ -270,7 +270,7 @@ func (o *Options) PrintUsage(w io.Writer) {
 			}
 		}
 		heads[i] = head
-		left = min(max(left, len(head)), most)
+		left = min(max(left, len(head)), limit)
 	}
 	row := func(head, help string) {
 		heads, helps := wrap(head, left, "  "), wrap(help, width-left-1, "  ")

@@ -53,10 +53,10 @@ func (f *flow) reach(source, sink int) bool {
 	return f.level[sink] >= 0
 }
 
-// push sends up to most from a node to the sink, along one shortest path, and returns how much it sent.
-func (f *flow) push(node, sink, most int) int {
+// push sends up to maxFlow from a node to the sink, along one shortest path, and returns how much it sent.
+func (f *flow) push(node, sink, maxFlow int) int {
 	if node == sink {
-		return most
+		return maxFlow
 	}
 	for ; f.next[node] < len(f.from[node]); f.next[node]++ {
 		n := f.from[node][f.next[node]]
@@ -64,7 +64,7 @@ func (f *flow) push(node, sink, most int) int {
 		if p.room == 0 || f.level[p.to] != f.level[node]+1 {
 			continue
 		}
-		if pushed := f.push(p.to, sink, min(most, p.room)); pushed > 0 {
+		if pushed := f.push(p.to, sink, min(maxFlow, p.room)); pushed > 0 {
 			f.pipes[n].room -= pushed
 			f.pipes[n^1].room += pushed
 			return pushed

@@ -149,7 +149,7 @@ func TestANewGroupIsAsNearAsCanBe(t *testing.T) {
 func nearest(s *Spec) int {
 	topic := s.Topics[0]
 	n := int(topic.Partitions)
-	most := (n + len(s.Members) - 1) / len(s.Members)
+	limit := (n + len(s.Members) - 1) / len(s.Members)
 	least := n / len(s.Members)
 	count := make([]int, len(s.Members))
 	var try func(p int) int
@@ -162,7 +162,7 @@ func nearest(s *Spec) int {
 		}
 		best := -1
 		for i, m := range s.Members {
-			if count[i] == most {
+			if count[i] == limit {
 				continue
 			}
 			count[i]++

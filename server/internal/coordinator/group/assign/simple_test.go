@@ -47,13 +47,13 @@ func checkEven(got map[string]Partitions, readers []Member, partitions Partition
 		return nil
 	}
 	want := (len(readers) + partitions.Len() - 1) / partitions.Len()
-	least, most := partitions.Len(), 0
+	least, greatest := partitions.Len(), 0
 	for _, m := range readers {
 		n := got[m.ID].Intersect(partitions).Len()
-		least, most = min(least, n), max(most, n)
+		least, greatest = min(least, n), max(greatest, n)
 	}
-	if most-least > 1 || least == 0 {
-		return fmt.Errorf("readers have from %d to %d of %d partitions", least, most, partitions.Len())
+	if greatest-least > 1 || least == 0 {
+		return fmt.Errorf("readers have from %d to %d of %d partitions", least, greatest, partitions.Len())
 	}
 	for _, t := range partitions {
 		for _, p := range t.Partitions {

@@ -101,10 +101,10 @@ func (g *Group) assignor(members []*Member) assign.Assignor {
 		}
 	}
 	best := g.env.Config.Assignors[0]
-	most := 0
+	greatest := 0
 	for _, a := range g.env.Config.Assignors {
-		if votes[a.Name()] > most {
-			best, most = a, votes[a.Name()]
+		if votes[a.Name()] > greatest {
+			best, greatest = a, votes[a.Name()]
 		}
 	}
 	return best

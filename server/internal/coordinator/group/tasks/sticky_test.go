@@ -43,10 +43,10 @@ func randomSpec(r *rand.Rand) *Spec {
 // check reports what is wrong with an assignment.
 func check(s *Spec, got map[string]Assignment) error {
 	runs, copies := map[ID]string{}, map[ID]map[string]bool{}
-	least, most := 1<<30, 0
+	least, greatest := 1<<30, 0
 	for _, m := range s.Members {
 		a := got[m.ID]
-		least, most = min(least, len(a.Active)), max(most, len(a.Active))
+		least, greatest = min(least, len(a.Active)), max(greatest, len(a.Active))
 		for _, t := range a.Active {
 			if other, twice := runs[t]; twice {
 				return fmt.Errorf("%v runs in %s and in %s", t, other, m.Process)
@@ -54,8 +54,8 @@ func check(s *Spec, got map[string]Assignment) error {
 			runs[t] = m.Process
 		}
 	}
-	if most-least > 1 {
-		return fmt.Errorf("members run from %d to %d tasks", least, most)
+	if greatest-least > 1 {
+		return fmt.Errorf("members run from %d to %d tasks", least, greatest)
 	}
 	processes := map[string]bool{}
 	for _, m := range s.Members {

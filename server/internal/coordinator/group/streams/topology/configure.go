@@ -324,11 +324,11 @@ func (c *configuration) internal() []wire.CreateTopicsRequestTopics {
 
 // some names the first three topics of a list, and says how many more there are.
 func some(topics []string) string {
-	const most = 3
+	const limit = 3
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
-	if len(topics) <= most {
+	if len(topics) <= limit {
 		return strings.Join(topics, ", ")
 	}
-	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:most], ", "), len(topics)-most)
+	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:limit], ", "), len(topics)-limit)
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// patientPauses are the times between the tries of a request.
-var patientPauses = []time.Duration{100 * time.Millisecond, time.Second}
+// retryPauses are the times between the tries of a request.
+var retryPauses = []time.Duration{100 * time.Millisecond, time.Second}
 
-// patient repeats requests. The client of S3 does so only until an answer begins, and a directory never does.
-type patient struct{ Store }
+// retrying repeats requests. The client of S3 does so only until an answer begins, and a directory never does.
+type retrying struct{ Store }
 
-// Patient returns a store that repeats a request whose error may be temporary. Its Put may return ErrExists for its own first try.
-func Patient(s Store) Store {
-	if _, is := s.(patient); is {
+// WithRetries returns a store that repeats a request whose error may be temporary. Its Put may return ErrExists for its own first try.
+func WithRetries(s Store) Store {
+	if _, is := s.(retrying); is {
 		return s
 	}
-	return patient{s}
+	return retrying{s}
 }
 
 // Temporary reports whether a request that failed with err may succeed when it is repeated.
@@ -29,7 +29,7 @@ func Temporary(err error) bool {
 
 func repeat[T any](ctx context.Context, request func() (T, error)) (T, error) {
 	result, err := request()
-	for _, pause := range patientPauses {
+	for _, pause := range retryPauses {
 		if err == nil || !Temporary(err) || retry.Sleep(ctx, pause) != nil {
 			break
 		}
@@ -38,23 +38,23 @@ func repeat[T any](ctx context.Context, request func() (T, error)) (T, error) {
 	return result, err
 }
 
-func (p patient) Put(ctx context.Context, key string, content []byte) (Ref, error) {
+func (p retrying) Put(ctx context.Context, key string, content []byte) (Ref, error) {
 	return repeat(ctx, func() (Ref, error) { return p.Store.Put(ctx, key, content) })
 }
 
-func (p patient) Get(ctx context.Context, ref Ref, position, length int64) ([]byte, error) {
+func (p retrying) Get(ctx context.Context, ref Ref, position, length int64) ([]byte, error) {
 	return repeat(ctx, func() ([]byte, error) { return p.Store.Get(ctx, ref, position, length) })
 }
 
-func (p patient) List(ctx context.Context, prefix string) ([]Object, error) {
+func (p retrying) List(ctx context.Context, prefix string) ([]Object, error) {
 	return repeat(ctx, func() ([]Object, error) { return p.Store.List(ctx, prefix) })
 }
 
-func (p patient) Delete(ctx context.Context, ref Ref) error {
+func (p retrying) Delete(ctx context.Context, ref Ref) error {
 	_, err := repeat(ctx, func() (struct{}, error) { return struct{}{}, p.Store.Delete(ctx, ref) })
 	return err
 }
 
-func (p patient) Retention(ctx context.Context) (time.Duration, error) {
+func (p retrying) Retention(ctx context.Context) (time.Duration, error) {
 	return repeat(ctx, func() (time.Duration, error) { return p.Store.Retention(ctx) })
 }
