@@ -1,6 +1,9 @@
 package commitlog
 
-// Activity is what the holder of a log's lock does. Appends wait for it, and so do the readers of a cold log.
+// This file has the queries that report the state of a log without waiting for Log.mu or the disk, so they work while a write hangs.
+
+// Activity says what the goroutine that holds Log.mu is doing. Appends wait for that goroutine, and so do the readers of a cold log,
+// whose state must first be loaded from the disk (Waking).
 type Activity uint32
 
 // The activities.
@@ -12,7 +15,8 @@ const (
 	Maintaining // any other change of the files or of the producers
 )
 
-// Activity returns what the log does now, and a position that changes with each write. It never waits, and wakes no log.
+// Activity returns what the log is doing now, and a counter that changes with each write, so that a watchdog can tell progress from a
+// hang. It never waits, and does not load a cold log.
 func (l *Log) Activity() (a Activity, position int64) {
 	if l.mu.TryLock() {
 		l.mu.Unlock()
@@ -28,13 +32,13 @@ func (l *Log) Activity() (a Activity, position int64) {
 	return a, int64(writes)
 }
 
-// setActivity names a slow step for Activity. mu is held until end is called.
+// setActivity makes Activity report a, a slow operation, until end is called. The caller holds mu until then.
 func (l *Log) setActivity(a Activity) (end func()) {
 	before := l.slowActivity.Swap(uint32(a))
 	return func() { l.slowActivity.Store(before) }
 }
 
-// FirstDamage returns the first part of the log whose reads are refused, or nil. It reads memory only.
+// FirstDamage returns the first range of offsets that is known to be corrupt or missing, or nil. It does no I/O.
 func (l *Log) FirstDamage() *Damage {
 	known, start := l.damages.Load(), l.start.Load()
 	if known == nil {
@@ -48,11 +52,11 @@ func (l *Log) FirstDamage() *Damage {
 	return nil
 }
 
-// deletedBy reports whether no reader of a log with that start meets the damage.
+// deletedBy reports whether the damaged records lie below the log start offset start, so that no reader can meet them.
 func (d *Damage) deletedBy(start int64) bool { return start >= d.To || d.endUnknown && start > d.From }
 
-// ClosedAt describes the closed segment that an offset belongs to: where it ends, and the bytes in newer segments. It returns false
-// for the active segment and for a cold log. It reads memory only.
+// ClosedAt returns the end offset of the closed segment that contains offset, and the total size of all newer segments. ok is false
+// if the offset is in the active segment, or if the log is cold. It does no I/O.
 func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
 	l.viewMu.Lock()
 	h := l.hot
@@ -71,7 +75,7 @@ func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
 	return newer[0].Base, newerBytes, true
 }
 
-// HasOpenTxnBelow reports whether a transaction is open below an offset, as far as that is known without a look at the disk.
+// HasOpenTxnBelow reports whether an open transaction began below offset. It does no I/O, so it does not load a cold log to find out.
 func (l *Log) HasOpenTxnBelow(offset int64) bool {
 	first := l.firstOpenTxn.Load()
 	return 0 <= first && first < offset

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Origin is the source of the records that are appended; clients are trusted least.
+// Origin is the source of the records that are appended. The records of clients are validated most strictly.
 type Origin int8
 
 // The origins.
@@ -25,53 +25,55 @@ const (
 type AppendOptions struct {
 	LeaderEpoch    int32
 	Origin         Origin
-	ProduceVersion int16 // of the Produce request, when a client's
-	// Hold says that the records may wait in memory until the log is flushed or, once they are in a journal, until its files are
-	// synced. If the process is killed they are missing from the file, as after a power loss.
+	ProduceVersion int16 // the version of the Produce request, if Origin is Client
+	// Hold allows the records to be buffered in memory instead of written at once. They are written at the latest when the log is
+	// flushed or, if the journal (the directory's write-ahead log) has made them durable, when the log's files are fsynced. If the
+	// process is killed before that, they are missing from the file, as after a power loss.
 	Hold bool
-	// Verified says that a client's batch of a transaction is appended only where the transaction is under way, or with
-	// the Guard of BeginVerification.
+	// Verified enables transaction verification (KIP-890): a client's transactional batch is appended only if its transaction is
+	// already open in this partition, or if Guard is the value that BeginVerification returned.
 	Verified bool
 	Guard    Guard
 	// RefuseGap makes a batch that skips sequences fail with ErrOvertakes, also if the log does not know its producer.
 	RefuseGap bool
-	// TransactionVersion is, for a marker, the transaction.version that its producer works by.
+	// TransactionVersion is set for a transaction marker. It is the transaction.version that the marker's producer uses.
 	TransactionVersion int8
 }
 
 // RecordError says what is wrong with one record of a refused batch (KIP-467).
 type RecordError = record.RecordError
 
-// AppendInfo is what an append did.
+// AppendInfo is the result of an append.
 type AppendInfo struct {
 	FirstOffset int64 // -1 when nothing was appended
 	LastOffset  int64
-	// LogAppendTime is what the records got as timestamp (ms), -1 when they keep their own. For a duplicate it is
-	// the max timestamp of the batch it repeats, as Kafka has it.
+	// LogAppendTime is the timestamp (ms) that the records were given, or -1 if they keep their own. For a duplicate it is the max
+	// timestamp of the original batch, as in Kafka.
 	LogAppendTime int64
-	StartOffset   int64 // of the log
+	StartOffset   int64 // the log start offset
 	MaxTimestamp  int64
-	// Duplicate says that the batch was in the log already; the offsets are its old ones.
+	// Duplicate says that the batch was in the log already. The offsets are then those of the original batch.
 	Duplicate bool
 	Records   int
 	Bytes     int           // appended to the log
-	Errors    []RecordError // of single records, with an error
-	// Position is what must be flushed, or committed, before the append can be acknowledged: the offset behind its
-	// last record.
+	Errors    []RecordError // the invalid records, if the append was refused because of them
+	// Position is the offset after the last record. The log must be flushed, or committed, up to it before the append is
+	// acknowledged.
 	Position int64
 }
 
-// ErrOvertakes says that an earlier batch of the producer must come first. All producers retry after this code, at the same leader.
+// ErrOvertakes refuses a batch that would overtake an earlier batch of its producer. Its code is NOT_ENOUGH_REPLICAS, because all
+// producers retry that error at the same leader.
 var ErrOvertakes = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
 
 // ErrUnexpectedOffset says that batches from a leader do not continue the log.
 var ErrUnexpectedOffset = errors.New("unexpected offset")
 
-// Append appends as leader. The records, one batch when they come from a client, are validated as Kafka validates them, get their
-// offsets and the leader epoch in place, and are written with one write. The bytes are not kept.
+// Append appends records as the leader. They are validated as Kafka validates them, get their offsets and the leader epoch in place,
+// and are written with one write. A client may send only one batch. The log keeps no reference to records.
 //
-// Errors carry the protocol's code; AppendInfo.Errors has those of single records. KAFKA_STORAGE_ERROR wraps ErrIO,
-// unless the disk is merely full. Nothing was appended where the error passes (a full disk, no descriptor).
+// Errors carry the protocol's error code; AppendInfo.Errors lists the errors of single records. KAFKA_STORAGE_ERROR wraps ErrIO,
+// unless the disk is merely full. After a transient error (a full disk, or no free file descriptor) nothing was appended.
 func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo, error) {
 	c := l.Config()
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: record.NoTimestamp, StartOffset: l.StartOffset(), MaxTimestamp: record.NoTimestamp}
@@ -145,9 +147,9 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 	return info, nil
 }
 
-// AppendFollower appends what the leader sent, with its offsets and epochs. A torn batch at the end is left out.
-// Messages of magic 0 and 1, which an imported log may have, are copied as they are.
-// Offsets must not go back; ErrUnexpectedOffset says so.
+// AppendFollower appends batches that were fetched from the leader, with their offsets and leader epochs. An incomplete batch at the
+// end is ignored. Messages of magic 0 and 1, which an imported log may have, are copied as they are. If the offsets go backwards, the
+// error is ErrUnexpectedOffset.
 func (l *Log) AppendFollower(records []byte, now time.Time) (AppendInfo, error) {
 	return l.appendFollower(records, anyWriter, false, now)
 }
@@ -175,7 +177,7 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 		}
 		gaps = gaps || b.Magic == 2 && (next >= 0 && b.BaseOffset > next || b.Thinned())
 		next = b.NextOffset()
-		if b.Magic < 2 { // its header has no count
+		if b.Magic < 2 { // the header of a legacy message has no record count
 			b.Count = 1
 		}
 		info.Records += int(b.Count)
@@ -207,7 +209,7 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 			return info, err
 		}
 	}
-	// As much at once as fits in a segment, by bytes and by offsets.
+	// Each write takes as many batches as fit in one segment, both by size and by the range of offsets.
 	for len(whole) > 0 {
 		run, last, greatest := 0, int64(-1), record.NoTimestamp
 		for rest := whole; len(rest) > 0; {
@@ -234,7 +236,8 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 	return info, nil
 }
 
-// write appends batches that have their offsets to the active segment, or to a new one, and takes them in. mu is held.
+// write appends batches that already have their offsets to the active segment, after a roll if one is due. It then updates the
+// producer state and publishes the new log end offset. producer says that some batch affects the producer state. The caller holds mu.
 func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
 	l.assertEpochs(h, batches)
 	l.writes.Add(1)
@@ -258,7 +261,8 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 			return l.fail("write a producer snapshot", err)
 		}
 	}
-	if producer && h.producers.spilled() { // so that updateProducers needs no descriptor after the batches are written
+	// Pin the file of the spilled producers now, so that updateProducers needs no new file descriptor after the batches are written.
+	if producer && h.producers.spilled() {
 		file := h.producers.spill.h
 		if _, err := file.Acquire(); err != nil {
 			return l.fail("note a producer", err)
@@ -267,7 +271,8 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 	}
 	at, rollbacks := seg.Size(), seg.Rollbacks()
 	if err := seg.Append(batches, c.IndexIntervalBytes, hold, now); err != nil {
-		if seg.Rollbacks() != rollbacks { // the cut needs a sync, also if the log rolls, cools or closes next
+		// A failed write was truncated away. That truncation needs an fsync, also if the log rolls, becomes cold or closes next.
+		if seg.Rollbacks() != rollbacks {
 			l.viewMu.Lock()
 			h.noteDirty(seg)
 			l.viewMu.Unlock()
@@ -300,8 +305,8 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 	return nil
 }
 
-// failPermanently is fail for a change that left the files in a state that only recovery can repair. It fails the log even if the disk was
-// only full, since free space would not repair the files.
+// failPermanently is like fail, for an error that has left the files in a state that only recovery can repair. Unlike fail, it stops
+// all further writes even if the disk was only full, since free space would not repair the files.
 func (l *Log) failPermanently(doing string, err error) error {
 	if err = fmt.Errorf("%s: %s: %w", l.tp, doing, err); IsFull(err) {
 		err = errors.New(err.Error())
@@ -315,7 +320,7 @@ func (l *Log) failPermanently(doing string, err error) error {
 	return err
 }
 
-// updateProducers notes the producers of batches that were written.
+// updateProducers applies batches that were just written to the producer state.
 func (l *Log) updateProducers(h *hotState, seg *segment.Segment, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
@@ -334,11 +339,12 @@ func (l *Log) updateProducers(h *hotState, seg *segment.Segment, batches []byte)
 	return nil
 }
 
-// affectsProducers reports whether a batch may change the table of producers: it has a producer, or may be an opened record.
+// affectsProducers reports whether a batch may change the producer state: it has a producer id, or it is a control batch, which may
+// be the opened record that clears that state (linked.go).
 func affectsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Control() }
 
-// applyProducerBatch notes the producer of a batch; bytes are needed of control batches alone. A transaction that it aborts
-// goes to the segment's index when its marker lies at or above the offset unindexed.
+// applyProducerBatch applies one batch to the producer state. bytes is needed only for a control batch. If the batch aborts a
+// transaction, and its offset is at or above unindexed, the transaction is added to the transaction index of seg.
 func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
 	if header.ProducerID < 0 {
 		if record.Batch(bytes).IsOpened() {
@@ -360,7 +366,7 @@ func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *reco
 	return seg.Txns.Append(AbortedTxn{ProducerID: e.producerID, FirstOffset: e.first, LastOffset: e.last, LastStableOffset: e.stable})
 }
 
-// assignEpoch notes that an epoch begins. mu is held.
+// assignEpoch records that a leader epoch begins at the offset start. The caller holds mu.
 func (l *Log) assignEpoch(h *hotState, epoch int32, start int64) {
 	l.viewMu.Lock()
 	h.epochs.assign(epoch, start)

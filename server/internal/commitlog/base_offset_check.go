@@ -6,21 +6,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// No checksum covers the base offset of a batch. Where compaction may have left gaps, a flipped bit in it shows only as a batch that is out
-// of order, and the true offsets are unknown. Reads are then refused for all offsets between its neighbours, and at its position in the file.
+// No checksum covers the base offset of a batch. Where compaction may have left gaps, a flipped bit in a base offset shows only as a
+// batch that is out of order, and the batch's true offsets are unknown. Reads are then refused for all offsets between its
+// neighbours, and also at its position in the file.
 
-// offsetOrderCheck finds such batches during the scrub of one segment.
+// offsetOrderCheck finds batches with a corrupt base offset during the scrub of one segment.
 type offsetOrderCheck struct {
 	log   *Log
 	seg   *segment.Segment
-	start int64 // of the log
-	// jump is the previous batch if a gap precedes it, and has a nil segment otherwise. Only such a batch can have been raised.
+	start int64 // the log start offset
+	// jump describes the previous batch if a gap precedes that batch; otherwise its seg is nil. Only a batch after a gap can have a
+	// base offset that corruption has increased.
 	jump offsetJump
-	// open is the last damage, until the next batch shows where it ends.
+	// open is the damage that the previous batch has revealed. The next batch shows at which offset that damage ends.
 	open *Damage
 }
 
-// step takes the next batch before the chain does. If it returns damage, the chain must skip the batch.
+// step checks the order of the next batch, before ch sees it. If it returns damage, the caller must not pass the batch to ch.
 func (o *offsetOrderCheck) step(b *segment.Batch, ch *batchChain) *Damage {
 	previous, open := o.jump, o.open
 	o.jump, o.open = offsetJump{}, nil
@@ -36,7 +38,7 @@ func (o *offsetOrderCheck) step(b *segment.Batch, ch *batchChain) *Damage {
 		}
 		return nil
 	}
-	if ch.next < o.start && b.LastOffset() < o.start { // no read of the remaining records finds it
+	if ch.next < o.start && b.LastOffset() < o.start { // it lies below the log start offset, so no read meets it
 		return nil
 	}
 	o.open = &Damage{Partition: o.log.tp, From: ch.next, To: -1, File: o.seg.Log.Path(), Position: b.Position, badBaseOffset: true,
@@ -47,7 +49,7 @@ func (o *offsetOrderCheck) step(b *segment.Batch, ch *batchChain) *Damage {
 	return o.open
 }
 
-// badBaseOffsetIn returns the first damage of that kind between two positions of a segment, or nil.
+// badBaseOffsetIn returns the first known batch with a corrupt base offset between the positions from and to of a segment, or nil.
 func (l *Log) badBaseOffsetIn(seg *segment.Segment, from, to int64) (first *Damage) {
 	known := l.damages.Load()
 	if known == nil {

@@ -17,33 +17,35 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Severity says what a finding means.
+// This file is the offline check of a log's directory (`millrace log check`). It reads the files directly, and changes nothing.
+
+// Severity says how serious a Finding is.
 type Severity int8
 
 // The severities.
 const (
-	// Rebuilt marks a file that the next start rebuilds from the batches, if the last stop was not clean.
+	// Rebuilt marks a problem in a file that the next startup rebuilds from the batches, if the last shutdown was not clean.
 	Rebuilt Severity = iota
-	// Torn is about the end of the log: what a write leaves that did not complete, or damage of the last batch. A
-	// start cuts it off above the durable floor.
+	// Torn marks a problem at the end of the log: an incomplete write, or a corrupt last batch. The next startup truncates it if it
+	// lies above the durable floor (CheckOptions.Floor).
 	Torn
-	// Damaged is about records.
+	// Damaged marks corrupt or missing records, or a wrong partition.metadata.
 	Damaged
 )
 
-// String is the severity in a word.
+// String returns the name of the severity.
 func (s Severity) String() string { return [...]string{"rebuilt", "torn", "damaged"}[s] }
 
-// Finding is one thing that is wrong.
+// Finding is one problem that Check has found.
 type Finding struct {
 	Severity Severity
 	File     string // within the directory
 	Position int64  // in the file; -1: the whole file
-	Offset   int64  // of the batch, -1 when it is about none
+	Offset   int64  // the offset of the affected batch; -1 if the finding concerns no batch
 	Problem  string
 }
 
-// String is the finding in a line.
+// String formats the finding as one line.
 func (f Finding) String() string {
 	s := fmt.Sprintf("%s: %s", f.Severity, f.File)
 	if f.Position >= 0 {
@@ -66,10 +68,10 @@ type Report struct {
 	Records     int64
 	Bytes       int64
 	StartOffset int64 // of the first segment
-	EndOffset   int64 // behind the last good batch
+	EndOffset   int64 // the offset after the last good batch
 	Findings    []Finding
-	Lost        []Offsets // that are missing between segments, or lie in bad batches
-	Err         error     // why not everything could be looked at
+	Lost        []Offsets // the offsets that are missing between segments, or lie in bad batches
+	Err         error     // why the check is incomplete; nil if it is complete
 }
 
 // OK reports whether the check was complete and found nothing.
@@ -77,19 +79,21 @@ func (r *Report) OK() bool { return r.Err == nil && len(r.Findings) == 0 }
 
 // CheckOptions say how a log is verified.
 type CheckOptions struct {
-	Compacted bool // gaps between offsets are what compaction leaves
-	// CompactedTo is the offset below which they are in any case: the log was a compacted one once.
+	Compacted bool // the topic is compacted, so gaps between offsets are normal
+	// CompactedTo is the offset up to which the log was once compacted. Gaps below it are normal even if Compacted is false.
 	CompactedTo int64
 	CopiedGaps  int64         // as in Options
 	Deep        bool          // decompress and parse every record, too
-	TopicID     kafka.TopicID // that partition.metadata must have; zero: any
-	// Floor is the offset below which everything was once on the disk, so bad or missing batches there are damage. 0 means unknown.
+	TopicID     kafka.TopicID // the id that partition.metadata must have; zero accepts any
+	// Floor is the durable floor: all records below it were once fsynced, so bad or missing batches there are damage. 0 means
+	// unknown.
 	Floor int64
-	// Size is the bytes that the log had at a clean stop, or 0. If it has fewer, compaction explains no gap between segments.
+	// Size is the size in bytes that the log had at a clean shutdown, or 0. If the log is smaller now, a gap between segments counts
+	// as a lost segment even in a compacted log.
 	Size int64
 	// MayBeNew says that the log may never have been flushed. If it is empty, it then needs no segment and no readable topic id.
 	MayBeNew bool
-	// Progress hears how many bytes of how many were read. May be nil.
+	// Progress is called with the bytes read so far and the total. It may be nil.
 	Progress func(read, total int64)
 }
 
@@ -107,6 +111,7 @@ func Check(fsys vfs.FS, dir string, o CheckOptions) Report {
 	return c.r
 }
 
+// checker is the state of one Check. PlanSalvage uses it too.
 type checker struct {
 	fs            vfs.FS
 	dir           string
@@ -115,8 +120,8 @@ type checker struct {
 	handles       *segment.Handles
 	chain         batchChain
 	txns          openTxns
-	txnsComplete  bool               // txns has those that began before the log does
-	epochsInBatch map[int64]struct{} // offsets inside a batch where the epoch file has an epoch begin
+	txnsComplete  bool               // txns includes the transactions that began before the first segment
+	epochsInBatch map[int64]struct{} // the start offsets in the epoch file that lie inside a batch
 	total         int64
 	d             record.Decompressor
 }
@@ -219,7 +224,8 @@ func (c *checker) run() error {
 	return nil
 }
 
-// voteOnEpochs finds out whether the epoch file is wrong, and not the batch that contradicts it.
+// voteOnEpochs is called when a batch contradicts the epoch file. It uses epochsByVote to decide whether the file is wrong rather
+// than the batch. If so, it reports a finding, and returns the epochs of the batches and true.
 func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
 	var segs []*segment.Segment
 	for _, base := range logs {
@@ -240,7 +246,7 @@ func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
 	return right, outvoted
 }
 
-// epochText shows epochs, each with the offset at which it began.
+// epochText formats the first epochs for a message, each with its start offset.
 func epochText(entries []EpochEntry) string {
 	const maxShown = 8
 	var parts []string
@@ -253,7 +259,7 @@ func epochText(entries []EpochEntry) string {
 	return strings.Join(parts, ", ")
 }
 
-// loadOpenTxns loads the transactions that began before the log's start.
+// loadOpenTxns loads the transactions that were open at the log start offset, from the newest producer snapshot at or below it.
 func (c *checker) loadOpenTxns(snapshots []int64, start int64) error {
 	newest := int64(-1)
 	for _, offset := range snapshots {
@@ -273,6 +279,7 @@ func (c *checker) loadOpenTxns(snapshots []int64, start int64) error {
 	return err
 }
 
+// checkSmallFiles checks the leader epoch checkpoint and partition.metadata, and keeps the epochs for the check of the batches.
 func (c *checker) checkSmallFiles() error {
 	known, err := ReadEpochs(c.fs, path.Join(c.dir, EpochFile))
 	if errors.Is(err, ErrIO) {
@@ -297,10 +304,11 @@ func (c *checker) checkSmallFiles() error {
 	return nil
 }
 
-// trimDir leaves the directory out of a message whose finding names the file.
+// trimDir removes the directory from an error message, since the finding names the file already.
 func trimDir(err error, dir string) string { return strings.ReplaceAll(err.Error(), dir+"/", "") }
 
-// checkSegment verifies one segment with its indexes. next is the base of the next one, or the greatest offset.
+// checkSegment verifies one segment with its indexes. next is the base offset of the following segment, or math.MaxInt64 for the last
+// one. indexFiles has the names of the index files in the directory.
 func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) error {
 	last := next == math.MaxInt64
 	c.r.Segments++
@@ -391,8 +399,8 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	return c.checkTxnIndex(seg, base, aborted, indexFiles)
 }
 
-// noteEpochsInBatch notes the entries of the epoch file that begin inside a batch. The first may, since the log's start may lie
-// there.
+// noteEpochsInBatch records an entry of the epoch file whose start offset lies inside batch b, which is wrong. The first entry is
+// exempt, because it begins at the log start offset, and that may lie inside a batch.
 func (c *checker) noteEpochsInBatch(b *segment.Batch) {
 	known := c.chain.epochs
 	i := sort.Search(len(known), func(i int) bool { return known[i].Start > b.BaseOffset })
@@ -401,8 +409,8 @@ func (c *checker) noteEpochsInBatch(b *segment.Batch) {
 	}
 }
 
-// recordAt reports whether the record that a time entry names has its timestamp: older versions of Kafka named the
-// record, not the last of its batch.
+// recordAt reports whether the record at the offset of a time index entry has the entry's timestamp. Older versions of Kafka stored
+// the offset of that record in the index, and not the last offset of its batch.
 func (c *checker) recordAt(batch []byte, e segment.TimeEntry) bool {
 	if len(batch) > 16 && batch[16] < 2 {
 		return true
@@ -465,7 +473,8 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, indexFiles map[s
 	return offsets, times, nil
 }
 
-// checkRecords looks into a batch.
+// checkRecords parses the records of a batch, and checks their offsets and timestamps. It does nothing unless CheckOptions.Deep is
+// set.
 func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	if !c.o.Deep {
 		return
@@ -498,6 +507,7 @@ func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	}
 }
 
+// checkTxnIndex compares the transaction index of a segment with want, the aborted transactions that its batches show.
 func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []AbortedTxn, indexFiles map[string]bool) error {
 	name := segment.FileName(base, segment.TxnIndexSuffix)
 	var have []AbortedTxn
@@ -526,7 +536,7 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 		h := have[0]
 		have = have[1:]
 		wrong := h.ProducerID != w.ProducerID || h.LastStableOffset > w.LastStableOffset
-		if c.o.Compacted || w.LastOffset < c.o.CompactedTo { // the batches that transactions began with may be gone
+		if c.o.Compacted || w.LastOffset < c.o.CompactedTo { // compaction may have removed the first batches of a transaction
 			wrong = wrong || w.FirstOffset >= 0 && h.FirstOffset > w.FirstOffset
 		} else {
 			wrong = wrong || c.txnsComplete && h.LastStableOffset != w.LastStableOffset || w.FirstOffset >= 0 && h.FirstOffset != w.FirstOffset

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Names of Kafka's small files.
+// The names of Kafka's metadata files. The first two lie in a partition's directory, and the last one in the log directory.
 const (
 	PartitionMetadataFile = "partition.metadata"
 	EpochFile             = "leader-epoch-checkpoint"
@@ -88,10 +88,11 @@ func FormatCheckpoint(entries []CheckpointEntry) []byte {
 	return b
 }
 
-// parseTextCheckpoint reads the frame that all of Kafka's text checkpoints share.
+// parseTextCheckpoint parses the layout that all of Kafka's text checkpoints share: the version, the number of entries, and one line
+// for each entry, which it passes to entry.
 func parseTextCheckpoint(name string, text []byte, entry func(line string) error) error {
 	if len(text) == 0 {
-		return nil // as Kafka makes the file before it has anything to write
+		return nil // Kafka creates the file before it has anything to write
 	}
 	number, left := 0, 0
 	torn := len(text) > 0 && text[len(text)-1] != '\n'
@@ -250,8 +251,8 @@ type cleanShutdown struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// ReadCleanShutdown looks for the marker that a clean stop leaves in a log directory. brokerEpoch is -1 if the marker is missing, or
-// if an old Kafka left it empty.
+// ReadCleanShutdown reads the marker file that a clean shutdown leaves in a log directory. brokerEpoch is -1 if the marker is
+// missing, or if an old Kafka left it empty.
 func ReadCleanShutdown(fsys vfs.FS, logDir string) (brokerEpoch int64, clean bool, err error) {
 	name := path.Join(logDir, CleanShutdownFile)
 	text, err := vfs.ReadFile(fsys, name)
@@ -264,15 +265,15 @@ func ReadCleanShutdown(fsys vfs.FS, logDir string) (brokerEpoch int64, clean boo
 	c := cleanShutdown{BrokerEpoch: -1}
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &c); err != nil || c.Version != 0 {
-			// The marker exists, so the stop was clean, but its broker epoch is unknown.
+			// The marker exists, so the shutdown was clean, but its broker epoch is unknown.
 			return -1, true, nil
 		}
 	}
 	return c.BrokerEpoch, true, nil
 }
 
-// WriteCleanShutdown leaves the marker; it returns when it is durable. Everything that it vouches for must be
-// durable before.
+// WriteCleanShutdown writes the marker of a clean shutdown, and returns when it is durable. The caller must first have made the logs
+// of the directory durable.
 func WriteCleanShutdown(fsys vfs.FS, logDir string, brokerEpoch int64) error {
 	text, err := json.Marshal(cleanShutdown{BrokerEpoch: brokerEpoch})
 	if err != nil {
@@ -281,7 +282,7 @@ func WriteCleanShutdown(fsys vfs.FS, logDir string, brokerEpoch int64) error {
 	return ioError(vfs.WriteFileAtomic(fsys, path.Join(logDir, CleanShutdownFile), text))
 }
 
-// RemoveCleanShutdown takes the marker away, durably: from now on a stop is unclean until it is written again.
+// RemoveCleanShutdown durably removes the marker. Until it is written again, any shutdown counts as unclean.
 func RemoveCleanShutdown(fsys vfs.FS, logDir string) error {
 	err := fsys.Remove(path.Join(logDir, CleanShutdownFile))
 	if errors.Is(err, fs.ErrNotExist) {

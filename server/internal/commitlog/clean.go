@@ -13,8 +13,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Compaction keeps the last record of each key. A log has a clean part, in which no key occurs twice, and a dirty one
-// behind it:
+// Compaction keeps the last record of each key. A log has a clean part, in which no key occurs twice, followed by a dirty part:
 //
 //	start ............ first dirty ............ bound ............ end
 //	  |   clean            |   dirty              |   not yet        |
@@ -23,68 +22,72 @@ import (
 // records younger than min.compaction.lag.ms. A pass (Clean) reads as much of the dirty part into a KeyMap as fits. It then rewrites
 // every segment up to there without the records that a later one with the same key replaces.
 //
-// What stays is as Apache Kafka leaves it: offsets do not change; aborted data goes; a tombstone goes when the delete
-// horizon has passed that the first pass wrote into its batch (KIP-534), and so does the marker of a transaction of which
-// nothing is left; the last batch of a producer keeps its header, which has its last sequence. Old message formats become
-// batches.
+// The result is the same as with Apache Kafka's log cleaner. Offsets do not change, and aborted records are removed. The first pass
+// that keeps a tombstone writes a delete horizon into its batch (KIP-534), and a later pass removes the tombstone once that time has
+// passed. The marker of a transaction with no records left is removed in the same way. The last batch of a producer keeps its header,
+// because that has the producer's last sequence. Messages of the legacy formats are converted to batches.
 
-// CleanOptions say what a pass may do.
+// CleanOptions are the parameters of one compaction pass.
 type CleanOptions struct {
-	// FirstDirty is where the dirty part begins: what the last pass returned.
+	// FirstDirty is the offset at which the dirty part begins, as the previous pass returned it.
 	FirstDirty int64
-	// Limit is an offset below which everything is committed and every transaction is decided.
+	// Limit is the last stable offset: below it every record is committed, and every transaction has ended.
 	Limit int64
 	Now   time.Time
-	// Keys makes a map for up to maxKeys keys. May be nil.
+	// Keys returns a map for at most the given number of keys. If it is nil, the pass allocates a map that is large enough for all.
 	Keys func(maxKeys int64) *KeyMap
 	// BufferBytes is how much is read, and written, at a time.
 	BufferBytes int
-	// Limiter bounds how fast it reads and writes. May be nil.
+	// Limiter throttles the reads and writes of the pass. It may be nil.
 	Limiter Limiter
-	// CheckSpace checks for disk space before that many bytes are written. May be nil.
+	// CheckSpace is called before an output segment of about that many bytes is written, and fails if the disk lacks the space. It
+	// may be nil.
 	CheckSpace func(bytes int64) error
-	// PrepareRewrite is called before segments are replaced: from then until release nothing may be written into the log's files by
-	// their names after a crash. May be nil.
+	// PrepareRewrite is called before segments are replaced. Until release is called, the owner must make sure that recovery from a
+	// crash replays nothing from the journal (its write-ahead log) into the log's files, because their names will belong to other
+	// files. It may be nil.
 	PrepareRewrite func() (release func(), err error)
-	// MayPurge reports whether the tombstones or the marker of a batch may go, given its last offset and its delete horizon, which has
-	// passed. nil means that all may.
+	// MayPurge reports whether the tombstones or the marker of a batch may be removed. It gets the batch's last offset and its delete
+	// horizon, which has passed. If it is nil, all of them may be removed.
 	MayPurge func(lastOffset, horizon int64) bool
-	// BeforeReplace is called before segments are replaced. May be nil.
+	// BeforeReplace is called before segments are replaced, so that the owner can first save what the log is about to lose. An error
+	// cancels the replacement. It may be nil.
 	BeforeReplace func(Removals) error
-	// Progress hears how many bytes were gone through. May be nil.
+	// Progress is called with the size of each batch that was read. It may be nil.
 	Progress func(bytes int64)
 }
 
-// Removals is what segments are about to lose.
+// Removals describes the records that a compaction pass is about to remove, by the later records that justify their removal.
 type Removals struct {
-	// Covered bounds the records in whose favour others go.
+	// Covered is the offset up to which the pass has collected keys. Each record that supersedes a removed one lies below it.
 	Covered int64
-	// Decided is Covered, or more if a transaction is open there: it also bounds the markers on which the loss depends.
+	// Decided equals Covered, unless transactions are open at Covered: then it is the offset after the last of their markers. A
+	// record supersedes another only if its transaction commits, so the removal depends on the log up to Decided.
 	Decided int64
-	// Purged says that a tombstone or a marker has gone with its horizon in this pass.
+	// Purged says that this pass has removed a tombstone or a marker because its delete horizon has passed.
 	Purged bool
 }
 
-// CleanResult is what a pass did.
+// CleanResult is the result of one compaction pass.
 type CleanResult struct {
-	FirstDirty    int64 // where the dirty part begins now
-	Bound         int64 // how far passes can get for now
-	Read, Written int64 // bytes
-	Before, After int64 // size of the segments that were replaced, and of what replaced them
-	Dropped       int64 // records
-	KeysUsed      float64
+	FirstDirty    int64   // where the dirty part begins now
+	Bound         int64   // the offset up to which further passes can compact the log for now
+	Read, Written int64   // bytes
+	Before, After int64   // size of the segments that were replaced, and of what replaced them
+	Dropped       int64   // the number of removed records
+	KeysUsed      float64 // the fraction of the KeyMap's capacity that was used
 }
 
-// Cleanable is how much of a log there is to compact.
+// Cleanable describes how much of a log is compacted, and how much can be compacted now.
 type Cleanable struct {
 	FirstDirty, Bound int64
 	Clean, Dirty      int64 // bytes of whole segments; Dirty ends at the bound
-	Rest              int64 // bytes behind the bound
+	Rest              int64 // bytes from the bound on, which cannot be compacted yet
 	// Since is the timestamp of the first record that is not compacted; -1 without such a record.
 	Since int64
 }
 
-// Ratio is how much of what could be compacted is dirty.
+// Ratio returns the dirty ratio, to be compared with min.cleanable.dirty.ratio.
 func (c *Cleanable) Ratio() float64 {
 	if c.Dirty == 0 {
 		return 0
@@ -92,10 +95,10 @@ func (c *Cleanable) Ratio() float64 {
 	return float64(c.Dirty) / float64(c.Clean+c.Dirty)
 }
 
-// ErrReplaced says that the segments which a pass has read are no longer those of the log. The next pass starts over.
+// ErrReplaced says that the segments which an operation has read are no longer those of the log. The caller may start over.
 var ErrReplaced = errors.New("the log's segments have changed meanwhile")
 
-// Cleanable measures what there is to compact.
+// Cleanable measures the clean and the dirty part of the log. firstDirty and limit are as in CleanOptions.
 func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, error) {
 	c := Cleanable{Since: -1}
 	segs, config, _, err := l.segmentsToClean()
@@ -134,7 +137,8 @@ func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, erro
 	return c, nil
 }
 
-// CompactedBelow is where the dirty part begins if it was said to begin at an offset: one outside of the log is of another time.
+// CompactedBelow returns the first dirty offset, given the one that the caller has saved. A saved offset outside of the log is stale,
+// and the result is then the log start offset.
 func (l *Log) CompactedBelow(known int64) int64 {
 	if start := l.start.Load(); known < start || known > l.end.Load() {
 		return start
@@ -142,8 +146,8 @@ func (l *Log) CompactedBelow(known int64) int64 {
 	return known
 }
 
-// segmentsToClean returns the segments that are not wholly below the log's start, the configuration, and the generation that the
-// segments are of.
+// segmentsToClean returns the segments that do not lie wholly below the log start offset, the configuration, and the truncation
+// generation at which the segments were listed.
 func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 	c := l.Config()
 	h, err := l.wake()
@@ -155,17 +159,19 @@ func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 	return h.segs[h.segmentsBelow(l.start.Load()):], c, l.generation, nil
 }
 
-// TruncationGeneration counts truncations: while it stays the same, every record of the log is where it was.
+// TruncationGeneration returns a counter that each truncation increments. While it stays the same, no offset is reassigned to another
+// record.
 func (l *Log) TruncationGeneration() uint32 {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.generation
 }
 
-// truncatedSince reports whether the log was truncated since a generation.
+// truncatedSince reports whether the log was truncated since TruncationGeneration returned generation.
 func (l *Log) truncatedSince(generation uint32) bool { return l.TruncationGeneration() != generation }
 
-// countCleanable counts the segments that may be compacted: the last one never is.
+// countCleanable returns how many of the first segments may be compacted: those that end at or below limit, and are older than
+// min.compaction.lag.ms. The active segment is never among them.
 func (l *Log) countCleanable(segs []*segment.Segment, c *Config, limit int64, now time.Time) (n int, err error) {
 	for ; n+1 < len(segs) && segs[n+1].Base <= limit; n++ {
 		if c.MinCompactionLagMs <= 0 {
@@ -195,13 +201,13 @@ func (l *Log) Roll(now time.Time) error {
 	})
 }
 
-// Clean makes one pass. The log can be used meanwhile. An ErrDamaged names what cannot be read. After any error the segments that were
-// already replaced stay replaced, and FirstDirty is unchanged.
+// Clean runs one compaction pass. The log can be used meanwhile. An ErrDamaged names the records that cannot be read. After any error
+// the segments that were already replaced stay replaced, and FirstDirty is unchanged.
 func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	l.activeScans.Add(1)
 	defer l.activeScans.Add(-1)
 	done := CleanResult{FirstDirty: l.CompactedBelow(o.FirstDirty)}
-	// What is replaced must be on the disk with its indexes, and the producers behind it.
+	// Only segments below the recovery point are replaced: they are durable with their indexes and the producer state. So advance it.
 	if _, err := l.PrepareCheckpoint(); err != nil {
 		return done, err
 	}
@@ -210,7 +216,7 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	if err != nil {
 		return done, err
 	}
-	if gaps := l.deletedSegments(); len(gaps) > 0 { // merging the segments around one would hide the loss
+	if gaps := l.deletedSegments(); len(gaps) > 0 { // merging the segments around a deleted one would hide the loss
 		return done, gaps[0]
 	}
 	n, err := l.countCleanable(segs, &config, min(o.Limit, l.recovery.Load()), o.Now)
@@ -223,39 +229,41 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	defer p.close()
 	if err := p.run(); err != nil {
 		err = ioError(fmt.Errorf("compact %s: %w", l.tp, err))
-		l.mu.Lock() // a truncation removes files before it counts
+		l.mu.Lock() // wait for a running truncation, which removes files before it increments the generation
 		defer l.mu.Unlock()
 		if errors.Is(err, ErrDamaged) && l.truncatedSince(generation) || isMissing(err) && l.start.Load() != start {
 			return done, ErrReplaced
 		}
 		return done, err
 	}
-	if l.truncatedSince(generation) { // what has come in the place of what was cut is not compacted
+	if l.truncatedSince(generation) { // the records that were appended after the truncation are not compacted
 		return done, ErrReplaced
 	}
 	done.FirstDirty, done.KeysUsed = p.covered, p.keys.utilization()
 	return done, nil
 }
 
-// cleanerPass is one pass over a log.
+// cleanerPass is the state of one compaction pass over a log.
 type cleanerPass struct {
 	CleanOptions
 	log    *Log
 	ctx    context.Context
 	config Config
-	// generation is the log's when the pass began: a segment that was cut and appended to since is the same one with other
-	// records.
+	// generation is the log's truncation generation when the pass began. Comparing the segments would not reveal a truncation: a
+	// segment that was truncated and appended to is the same object with other records.
 	generation uint32
-	segs       []*segment.Segment // that may be compacted
-	bound      int64              // where they end
+	segs       []*segment.Segment // the segments that may be compacted
+	bound      int64              // the offset at which segs end
 	keys       *KeyMap
-	// covered is the offset up to which the map has every key of the dirty part: a record from there on stays.
+	// covered is the offset up to which keys has every key of the dirty part. All records from that offset on are retained.
 	covered int64
-	// openAtCovered are the transactions that are open at covered, and decided bounds their markers.
+	// openAtCovered has the transactions that are open at covered, by producer id. decided is the offset after the last of their
+	// markers, or covered if there are none.
 	openAtCovered map[int64]openTxn
 	decided       int64
-	// all is segs and those behind them, up to end. The pass lists, audits and rewrites by this one view, so that no entry of an
-	// index escapes the audit when the log's start moves.
+	// all is segs followed by the newer segments, up to the log end offset end. The pass lists the aborted transactions, audits the
+	// transaction indexes and rewrites segments from this one list, so that no index entry escapes the audit when the log start
+	// offset moves.
 	all     []*segment.Segment
 	end     int64
 	version logVersion
@@ -274,7 +282,7 @@ type cleanerPass struct {
 	keep         []bool
 }
 
-// Passes have their own codecs, so that no request waits for compaction. log.cleaner.threads bounds them.
+// Compaction has its own pools of codecs, so that no request waits for it. log.cleaner.threads bounds their size.
 var (
 	decompressors record.Pool
 	compressors   = sync.Pool{New: func() any { return record.NewCompressor() }}
@@ -311,7 +319,9 @@ func (p *cleanerPass) run() error {
 	if err := p.verifyAborts(); err != nil {
 		return err
 	}
-	if p.decided > p.log.Flushed() { // a power loss must not drop a marker for whose transaction other values go
+	// The pass removes values because later transactions have committed. A power loss must not lose their markers, so fsync those
+	// first.
+	if p.decided > p.log.Flushed() {
 		if err := p.log.syncFiles(); err != nil {
 			return err
 		}
@@ -337,7 +347,8 @@ func (p *cleanerPass) run() error {
 	return nil
 }
 
-// eachBatch iterates over the batches of a segment and checks their bytes: a damaged batch must not be rewritten with a valid CRC.
+// eachBatch calls do for the batches of a segment, beginning at or shortly before the offset from. It verifies their CRCs, because a
+// damaged batch must not be rewritten with a valid CRC.
 func (p *cleanerPass) eachBatch(seg *segment.Segment, from int64, do func(b *segment.Batch, bytes []byte) (more bool, err error)) error {
 	f, err := seg.Log.Acquire()
 	if err != nil {
@@ -383,7 +394,7 @@ func (p *cleanerPass) eachBatch(seg *segment.Segment, from int64, do func(b *seg
 	}
 }
 
-// throttle keeps to the rate.
+// throttle waits until the limiter allows that many more bytes of I/O. It fails if the pass was canceled.
 func (p *cleanerPass) throttle(bytes int) error {
 	if p.Limiter != nil {
 		return p.Limiter.Wait(p.ctx, bytes)
@@ -391,7 +402,8 @@ func (p *cleanerPass) throttle(bytes int) error {
 	return p.ctx.Err()
 }
 
-// readKeys notes the keys of the dirty part, from an offset on, as far as there is room for them.
+// readKeys puts the keys of the dirty part into the KeyMap, from the offset from on, until the map is full. It sets covered and
+// openAtCovered.
 func (p *cleanerPass) readKeys(from int64) error {
 	txns := newCleanTxns(p.aborts)
 	full := false
@@ -430,7 +442,7 @@ func (p *cleanerPass) readKeys(from int64) error {
 	return nil
 }
 
-// findMarkers reads on from covered until the transactions that are open there have ended.
+// findMarkers reads on from covered until the transactions that are open there have ended, and sets decided.
 func (p *cleanerPass) findMarkers() error {
 	p.decided = p.covered
 	segs, end := p.all, p.end
@@ -461,14 +473,14 @@ func (p *cleanerPass) findMarkers() error {
 	return err
 }
 
-// noteMarker returns the marker of a control batch, and keeps sawAbort.
+// noteMarker returns the transaction marker in a control batch, and sets sawAbort if it is an abort marker.
 func (p *cleanerPass) noteMarker(b *segment.Batch, bytes []byte) endMarker {
 	m := markerOf(bytes, &b.Header)
 	p.sawAbort = p.sawAbort || m.found && !m.commit
 	return m
 }
 
-// withIndexRebuild runs f, and runs it again if an index was corrupt and could be rebuilt.
+// withIndexRebuild runs f. If f fails on a corrupt index that can be rebuilt, it rebuilds the index and retries, at most three times.
 func (l *Log) withIndexRebuild(f func() error) error {
 	for attempt := 0; ; attempt++ {
 		if err := f(); attempt == 3 || !l.rebuildCorruptIndex(err) {
@@ -477,7 +489,7 @@ func (l *Log) withIndexRebuild(f func() error) error {
 	}
 }
 
-// records goes over the records of a batch, or of an old message.
+// records calls do for each record of a batch or of a legacy message, until do returns false.
 func (p *cleanerPass) records(b *segment.Batch, bytes []byte, do func(*record.Record) (more bool)) error {
 	all := record.Batch(bytes).Records(p.decompressor)
 	if b.Magic < 2 {
@@ -494,7 +506,8 @@ func (p *cleanerPass) records(b *segment.Batch, bytes []byte, do func(*record.Re
 	return nil
 }
 
-// groupLength counts the segments from the first on that can become one.
+// groupLength returns how many of the first segments can be merged into one, within segment.bytes, segment.index.bytes and the offset
+// range of an index.
 func (p *cleanerPass) groupLength(segs []*segment.Segment) (n int, err error) {
 	size, entries := int64(0), 0
 	for ; n < len(segs); n++ {
@@ -515,7 +528,8 @@ func (p *cleanerPass) groupLength(segs []*segment.Segment) (n int, err error) {
 	return n, nil
 }
 
-// lastBatch is where the last data of a producer lies; offset is -1 when its last batch is a marker.
+// lastBatch has the last offset of a producer's last data batch, and the producer's epoch. offset is -1 if the producer has written
+// only markers in that epoch.
 type lastBatch struct {
 	offset int64
 	epoch  int16

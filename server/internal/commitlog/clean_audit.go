@@ -9,7 +9,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// listAborts reads the transaction indexes, once for the whole pass. It reads all of them, so that no last stable offset hides an entry.
+// Compaction removes the records that the transaction indexes list as aborted. Those indexes have no checksum, and a wrong one would
+// make a pass destroy committed records or keep aborted ones. So a pass first audits them against the markers in the log
+// (txn_audit.go).
+
+// listAborts reads the aborted transactions from the transaction indexes, once for the whole pass. It reads every index instead of
+// stopping by an entry's last stable offset, so that a wrong value there cannot hide later entries.
 func (p *cleanerPass) listAborts() error {
 	for _, seg := range p.all {
 		entries, err := seg.Txns.Checked()
@@ -25,9 +30,9 @@ func (p *cleanerPass) listAborts() error {
 	return nil
 }
 
-// verifyAborts compares the transaction indexes with the markers before the pass destroys records by them. It covers every transaction
-// with a batch in a segment that the pass rewrites, also below the log's start. That takes one more read of those segments, unless
-// neither the indexes nor the markers show an abort.
+// verifyAborts compares the transaction indexes with the markers before the pass relies on them to remove records. It covers every
+// transaction with a batch in a segment that the pass rewrites, also below the log start offset. That takes one more read of those
+// segments, unless neither the indexes nor the markers show an abort.
 func (p *cleanerPass) verifyAborts() error {
 	if len(p.aborts) == 0 && !p.sawAbort {
 		return nil
@@ -39,11 +44,13 @@ func (p *cleanerPass) verifyAborts() error {
 	return p.audit(to)
 }
 
-// audit checks the transaction indexes up to an offset. After a rebuild the error is ErrReplaced, since the pass has the wrong list.
+// audit checks the transaction indexes up to the offset to. If it has rebuilt one, it returns ErrReplaced, since the pass has listed
+// its aborted transactions from the wrong index.
 func (p *cleanerPass) audit(to int64) error {
 	rebuilt, err := p.auditOnce(to)
 	if err == nil && rebuilt {
-		rebuilt, err = p.auditOnce(to) // on a disk that drops writes, passes would otherwise repeat without an error
+		// Check the rebuilt index. On a disk that drops writes, every pass would otherwise rebuild it again and report no error.
+		rebuilt, err = p.auditOnce(to)
 	}
 	switch {
 	case p.log.truncatedSince(p.generation):
@@ -58,7 +65,8 @@ func (p *cleanerPass) audit(to int64) error {
 	return nil
 }
 
-// auditOnce walks up to an offset, and at least until the transactions of the segments to rewrite have ended.
+// auditOnce audits the batches up to the offset to, and at least until all transactions of the segments to be rewritten have ended.
+// It reports whether it has rebuilt an index.
 func (p *cleanerPass) auditOnce(to int64) (rebuilt bool, err error) {
 	version, segs := p.log.version(), p.all
 	rewritten := nextBase(segs, find(segs, p.covered-1), p.end)

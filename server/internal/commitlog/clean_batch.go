@@ -5,33 +5,36 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// batchDecision is what becomes of a batch.
+// batchDecision says what compaction does with a batch.
 type batchDecision int8
 
 const (
-	batchKept      batchDecision = iota // it stays as it is
-	batchRewritten                      // it was written anew
-	batchDropped
+	batchKept      batchDecision = iota // the batch is copied unchanged
+	batchRewritten                      // the batch is replaced by a re-encoded one
+	batchDropped                        // the batch is removed
 )
 
 const (
-	// longestTombstoneRetention bounds delete.retention.ms, which users set to the largest long to mean "for ever". It is over 100,000 years.
+	// longestTombstoneRetention caps delete.retention.ms, so that the delete horizon does not overflow when users set the largest
+	// long to mean "forever". The cap is over 100,000 years.
 	longestTombstoneRetention = 1 << 52
-	// overflowedHorizon is what earlier releases stored for such a setting. A batch with it gets a new horizon.
+	// overflowedHorizon is the delete horizon that earlier releases stored after such an overflow. A batch with it gets a new
+	// horizon.
 	overflowedHorizon = 1
 )
 
-// horizon returns the time from which tombstones and markers may go that this pass is the first to keep (KIP-534).
+// horizon returns the delete horizon (KIP-534) for the tombstones and markers that this pass is the first to keep: the time in ms
+// from which a later pass may remove them.
 func (p *cleanerPass) horizon() int64 {
 	return max(p.Now.UnixMilli()+min(p.config.TombstoneRetention, longestTombstoneRetention), overflowedHorizon+1)
 }
 
-// filterBatch decides about a batch, and appends what replaces it to dst when it changes.
+// filterBatch decides whether a batch is kept, rewritten or dropped. If it is rewritten, the new batch is appended to dst.
 func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([]byte, batchDecision, error) {
 	if b.Magic < 2 {
 		return p.filterLegacy(dst, b, bytes)
 	}
-	horizon := int64(0) // the one that it has
+	horizon := int64(0) // the batch's delete horizon; 0 if it has none
 	if b.HasDeleteHorizon() && b.BaseTimestamp != overflowedHorizon {
 		horizon = b.BaseTimestamp
 	}
@@ -42,7 +45,9 @@ func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([
 	}
 	discard := p.txns.batch(b, m)
 	orphanMarker := discard && b.Control()
-	if orphanMarker { // readers that are behind may still need it to see where the transaction ended
+	// No record of the marker's transaction is left. Lagging consumers may still need the marker to see where the transaction ended,
+	// so it stays until its delete horizon.
+	if orphanMarker {
 		discard = b.Count == 0 || expired
 		p.purged = p.purged || b.Count > 0 && expired
 	}
@@ -93,12 +98,12 @@ func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([
 	return dst, batchRewritten, err
 }
 
-// shouldRetain decides about a record. gone says that the tombstones of its batch have been there for long enough.
+// shouldRetain reports whether compaction keeps a record. expired says that the tombstones of its batch may be removed.
 func (p *cleanerPass) shouldRetain(r *record.Record, expired bool) bool {
 	switch {
 	case r.Offset >= p.covered:
 		return true
-	case r.Key == nil: // the topic was not a compacted one when it came
+	case r.Key == nil: // it was written before the topic became compacted
 		return false
 	case r.Offset < p.keys.last(r.Key):
 		return false
@@ -108,7 +113,8 @@ func (p *cleanerPass) shouldRetain(r *record.Record, expired bool) bool {
 	return !purges
 }
 
-// isLastOfProducer reports whether a batch holds the last sequence of a producer that the log knows, or its epoch.
+// isLastOfProducer reports whether a batch has the last sequence of a known producer or, for a producer without a data batch, its
+// epoch. The header of such a batch must stay, so that the producer state can be rebuilt from the log.
 func (p *cleanerPass) isLastOfProducer(b *segment.Batch) bool {
 	last, known := p.producers[b.ProducerID]
 	switch {
@@ -120,7 +126,8 @@ func (p *cleanerPass) isLastOfProducer(b *segment.Batch) bool {
 	return b.Control() && b.ProducerEpoch == last.epoch
 }
 
-// filterLegacy is judge for a message of an old format. It becomes a batch, so that its tombstones get a horizon, too.
+// filterLegacy is filterBatch for a message of magic 0 or 1. It converts the message to a batch, so that its tombstones get a delete
+// horizon too.
 func (p *cleanerPass) filterLegacy(dst []byte, b *segment.Batch, bytes []byte) ([]byte, batchDecision, error) {
 	p.keep = p.keep[:0]
 	staying, tombstones := 0, false

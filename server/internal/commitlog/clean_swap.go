@@ -14,31 +14,32 @@ import (
 // The output of compaction replaces its input segments in several steps, and a crash may happen between any two. The file names and
 // their meaning are Apache Kafka's, so that Kafka can continue where Millrace was stopped:
 //
-//	1. 0.log.cleaned    being written; a start removes it
-//	2. 0.log.swap       complete and durable; a start ends what follows
-//	3. 0.log.deleted …  the old segments, renamed durably
-//	4. 0.log            in its place
+//	1. 0.log.cleaned    the output is being written; the next startup removes it
+//	2. 0.log.swap       the output is complete and durable; the next startup finishes the remaining steps
+//	3. 0.log.deleted …  the old segments are renamed, durably
+//	4. 0.log            the output has its final name
 //
-// A start takes a .swap for what its batches cover. So the last one reaches to the end of the last old segment, and if
-// nothing of that is left it is an empty batch.
+// At startup, a .swap file replaces the segments whose offsets its batches cover. So its last batch must reach the end of the last
+// old segment. If compaction has removed the records there, the file ends with an empty batch.
 
-// cleanOutput is the segment that a group of others is written to.
+// cleanOutput is the new segment into which a group of old segments is compacted.
 type cleanOutput struct {
 	pass  *cleanerPass
 	seg   *segment.Segment
 	buf   []byte
-	next  int64 // behind the last batch
-	epoch int32
+	next  int64 // the offset after the last batch that was added
+	epoch int32 // the highest leader epoch in the input so far
 
 	unsynced BulkBytes
 }
 
-// cleanGroup rewrites a group of segments as one, which replaces them. end is where the group ends. A single segment with nothing to remove
-// is left as it is, and nothing is written.
+// cleanGroup rewrites a group of segments as one, which replaces them. end is the offset at which the group ends. A single segment
+// with nothing to remove is left as it is, and nothing is written.
 func (p *cleanerPass) cleanGroup(group []*segment.Segment, end int64) error {
 	out := &cleanOutput{pass: p, next: group[0].Base, epoch: record.NoLeaderEpoch}
 	p.txns.ended = p.txns.ended[:0]
-	// Only a single segment can be further from the next one than it can span. Its output replaces it by name.
+	// reach is the offset that the output must extend to. It is below end only if the next segment is more than segment.MaxSpan away.
+	// The group is then a single segment, which the output replaces because it has the same name.
 	reach := group[0].Base + min(end-group[0].Base, segment.MaxSpan+1)
 	written := false
 	err := func() error {
@@ -49,13 +50,13 @@ func (p *cleanerPass) cleanGroup(group []*segment.Segment, end int64) error {
 		}
 		var rebuilt []byte
 		for _, seg := range group {
-			unchanged := int64(0) // how many bytes of a single segment stay what they are
+			unchanged := int64(0) // the length of the unchanged prefix of a single segment
 			err := p.eachBatch(seg, 0, func(b *segment.Batch, bytes []byte) (bool, error) {
 				out.epoch = max(out.epoch, b.LeaderEpoch)
 				var what batchDecision
 				var err error
 				if b.Magic == 2 && b.Count == 0 && b.ProducerID < 0 && b.LastOffset()+1 == reach {
-					what = batchKept // it says how far the segment reaches
+					what = batchKept // this empty batch marks how far the segment reaches
 				} else if rebuilt, what, err = p.filterBatch(rebuilt[:0], b, bytes); err != nil {
 					return false, err
 				}
@@ -112,7 +113,7 @@ func (o *cleanOutput) create(group []*segment.Segment) (err error) {
 	return err
 }
 
-// copy takes over the first bytes of a segment.
+// copy adds the first size bytes of seg to the output, unchanged.
 func (o *cleanOutput) copy(seg *segment.Segment, size int64) error {
 	f, err := seg.Log.Acquire()
 	if err != nil {
@@ -137,7 +138,7 @@ func (o *cleanOutput) copy(seg *segment.Segment, size int64) error {
 	return nil
 }
 
-// add appends batches that end before an offset.
+// add appends batches to the output. next is the offset after the last of them.
 func (o *cleanOutput) add(batches []byte, next int64) error {
 	if len(o.buf)+len(batches) > o.pass.BufferBytes {
 		if err := o.flush(); err != nil {
@@ -179,10 +180,10 @@ func (o *cleanOutput) write(batches []byte) error {
 	return nil
 }
 
-// finish makes the segment whole and durable.
+// finish extends the output to the offset end, writes its transaction index, and makes it durable.
 func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	if o.next < end {
-		epoch := max(o.epoch, o.pass.log.EpochAt(end-1)) // a later one may have begun in a gap before the next segment
+		epoch := max(o.epoch, o.pass.log.EpochAt(end-1)) // a later epoch may have begun in a gap before the next segment
 		if err := o.add(emptyBatch(end-1, epoch), end); err != nil {
 			return err
 		}
@@ -204,14 +205,14 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	return o.seg.Finish(modified)
 }
 
-// replaceSegments replaces segments by the complete one that was made from them. If that fails before the log has taken the new segment over,
-// its files are removed.
+// replaceSegments replaces the segments old by with, the finished output of their compaction. If that fails before the new segment is
+// in the log's segment list, its files are removed.
 func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
 		l.discardOutput(with)
 		l.viewMu.Lock()
 		if l.hot != nil {
-			l.hot.dirSeq++ // if the sync fails, the next flush repeats it
+			l.hot.dirSeq++ // if the fsync below fails, the next flush repeats it
 		}
 		l.viewMu.Unlock()
 		return errors.Join(err, l.syncDirIfChanged())
@@ -243,8 +244,9 @@ func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segm
 	if err != nil {
 		return err
 	}
-	// None of the old segments may come back beside what covers it. Nor may the new one keep the name that the next pass gives
-	// to its own, so an error stops the log until the next start.
+	// Make the renames durable first, so that no old segment can reappear next to the new one after a crash. The new segment must not
+	// keep its .swap name either, because the next pass gives that name to its own output. So an error fails the log until the next
+	// startup.
 	if err := l.handles.RetryOnFDLimit(l.syncDirIfChanged); err != nil {
 		return l.failPermanently("name a compacted segment", err)
 	}
@@ -254,15 +256,17 @@ func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segm
 	return l.syncDirIfChanged()
 }
 
-// discardOutput removes the output of a pass that was given up. If it stays, the log takes no more changes: a start would put a .swap in the
-// place of newer records, and take a .cleaned as the sign that a later .swap is incomplete.
+// discardOutput removes the output of an abandoned pass. If that fails, the log takes no more writes. The next startup would
+// otherwise let a leftover .swap file replace newer records, or take a leftover .cleaned file as the sign that a later .swap file is
+// incomplete.
 func (l *Log) discardOutput(output *segment.Segment) {
 	if err := output.Remove(); err != nil {
 		l.failPermanently("remove the output of compaction", err)
 	}
 }
 
-// swapSegments has readers see the new segment, and renames the old ones. taken is false when nothing has changed.
+// swapSegments puts the new segment into the log's segment list in place of the old ones, and renames those to .deleted. before and
+// after are their sizes. taken is false if the list is unchanged.
 func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) (before, after int64, taken bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -302,8 +306,8 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment
 	if err := l.scheduleDelete(h, old, seq, at); err != nil {
 		return before, after, true, err
 	}
-	// A snapshot from within the range does not match the remaining batches: a transaction that was open there may have lost its
-	// marker.
+	// A producer snapshot from within the compacted range does not match the remaining batches: a transaction that was open there may
+	// have lost its marker. Such snapshots are removed if a durable later one exists.
 	if slices.ContainsFunc(h.snapshots, func(o int64) bool { return o >= end && !slices.Contains(h.unsyncedSnapshots, o) }) {
 		if err := l.dropSnapshots(h, func(o int64) bool { return o < end }); err != nil {
 			return before, after, true, l.failPermanently("remove a producer snapshot", err)
@@ -312,11 +316,11 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment
 	return before, after, true, nil
 }
 
-// finishSwap gives the new segment its name.
+// finishSwap removes the .swap suffix from the files of the new segment.
 func (l *Log) finishSwap(seg *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClosed() || !l.holds(seg) { // the next start does it, or the segment is deleted already
+	if l.isClosed() || !l.holds(seg) { // the next startup renames it, or the segment is deleted already
 		return nil
 	}
 	if err := seg.ChangeSuffix(segment.SwapSuffix, ""); err != nil {

@@ -5,18 +5,18 @@ import "github.com/millrace-io/millrace/server/internal/commitlog/segment"
 // cleanTxns determines, batch by batch in the order of the log, which transactional data was aborted and which markers end a
 // transaction with no data left.
 type cleanTxns struct {
-	// aborted are transactions that the indexes know of and whose first batch has not come by yet, by their first offset.
+	// aborted has the aborted transactions from the indexes that the scan has not reached yet, sorted by first offset.
 	aborted []AbortedTxn
-	// open are the transactions that are being gone through, by producer: whether one was aborted, and whether a batch of it
-	// was seen.
+	// open has the transactions that are open at the current batch, by producer id.
 	open map[int64]openTxn
 	// ended are the transactions whose abort marker was read and of which a batch was seen. The transaction index of the new segments
 	// must still list them.
 	ended []AbortedTxn
 }
 
+// openTxn is what a compaction pass knows of an open transaction. seen says that the pass has met one of its data batches.
 type openTxn struct {
-	txn           AbortedTxn // when it was aborted
+	txn           AbortedTxn // the entry of the transaction index, if aborted is true
 	aborted, seen bool
 }
 
@@ -24,8 +24,8 @@ func newCleanTxns(aborted []AbortedTxn) cleanTxns {
 	return cleanTxns{aborted: aborted, open: map[int64]openTxn{}}
 }
 
-// batch goes over a batch; m is its marker when it is a control batch. idle says that its records count for nothing: they
-// were aborted, or they are a marker whose transaction has left nothing.
+// batch advances over batch b; m is its marker if it is a control batch. discard is true if the batch's records are not needed: they
+// were aborted, or the batch is the marker of a transaction of which no records are left.
 func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
 	for len(t.aborted) > 0 && t.aborted[0].FirstOffset <= b.LastOffset() {
 		a := t.aborted[0]
@@ -44,7 +44,7 @@ func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
 		o.seen = true
 		t.open[b.ProducerID] = o
 		return o.aborted
-	case b.Count == 0 && o.aborted && b.BaseOffset < o.txn.LastOffset: // an emptied marker ends nothing for readers either
+	case b.Count == 0 && o.aborted && b.BaseOffset < o.txn.LastOffset: // consumers ignore an emptied marker too
 		return true
 	}
 	delete(t.open, b.ProducerID)

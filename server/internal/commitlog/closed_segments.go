@@ -8,14 +8,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// What tiered storage needs of a log: the segments that are not appended to any more, as files.
+// This file gives tiered storage access to the closed segments of a log, so that it can copy them to object storage.
 
 // ClosedSegment is a segment that is not appended to any more.
 type ClosedSegment struct {
-	Base, End  int64 // End is the base of the next one
+	Base, End  int64 // End is the base offset of the next segment
 	Size       int64 // bytes
-	NewerBytes int64 // bytes of the log in newer segments
-	// Newest is the greatest timestamp in ms, or when the segment was last written to where its records have none.
+	NewerBytes int64 // the total size of all newer segments
+	// Newest is the greatest record timestamp in ms. If the records have no timestamps, it is the time of the last write.
 	Newest int64
 
 	seg         *segment.Segment
@@ -23,7 +23,7 @@ type ClosedSegment struct {
 	listed      fileLayout
 }
 
-// ClosedFrom lists the closed segments in order, from the one that an offset belongs to on.
+// ClosedFrom lists the closed segments in order, beginning with the one that contains offset.
 func (l *Log) ClosedFrom(offset int64) (closed []ClosedSegment, err error) {
 	err = l.readConsistently(offset, func() (err error) {
 		closed, err = l.closedFrom(offset)
@@ -52,8 +52,9 @@ func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
 	return closed, nil
 }
 
-// OpenClosed returns the bytes of a closed segment, to be released, and its aborted transactions. The bytes stay readable when retention
-// deletes the segment; after a truncation inside the log reads of them fail. After ErrReplaced the caller lists the segments again.
+// OpenClosed returns the bytes of a closed segment, which the caller must release, and its aborted transactions. The bytes stay
+// readable when retention deletes the segment, but reads fail after a truncation inside any segment of the log. After ErrReplaced the
+// caller must list the segments again.
 func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	var s Slice
 	var aborted []AbortedTxn
@@ -74,7 +75,7 @@ func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	return nil, nil, err
 }
 
-// SizeFrom is how many bytes of the log lie in the segment that an offset belongs to, and in newer ones.
+// SizeFrom returns the total size of the segment that contains offset and of all newer segments.
 func (l *Log) SizeFrom(offset int64) (int64, error) {
 	segs, err := l.segmentsFrom(offset)
 	if err != nil {
@@ -83,8 +84,8 @@ func (l *Log) SizeFrom(offset int64) (int64, error) {
 	return sizeOf(segs), nil
 }
 
-// CloseOlder closes the active segment when its youngest record is older than a time in ms, and committed. A log that nothing is
-// appended to would otherwise keep its last segment for ever, since only closed segments are copied and deleted.
+// CloseOlder rolls the active segment if all its records are below the high watermark, and its newest record is older than the time
+// than, in ms. An idle log would otherwise keep its last segment forever, since only closed segments are copied and deleted.
 func (l *Log) CloseOlder(than, highWatermark int64, now time.Time) error {
 	l.viewMu.Lock()
 	idle := l.size == 0 || l.hot == nil && l.maxTime >= than && l.maxTime <= now.UnixMilli()

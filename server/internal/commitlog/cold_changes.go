@@ -7,10 +7,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// The files of a cold log may have been deleted or replaced since it was last in use.
+// A cold log has only a Summary in memory, and has no open files. Its files may have been deleted or replaced from outside since it
+// was last in use. The functions here detect that by comparing the number, total size and end offset of the segments with the
+// summary.
 
-// OpenIfChanged opens a cold log whose segments differ in number or size from its summary, so that it finds out what it lacks. For any
-// other log it opens no file.
+// OpenIfChanged loads a cold log whose segment files differ in number or total size from its summary, so that the log finds out which
+// records are missing. For any other log it opens no file.
 func (l *Log) OpenIfChanged() error {
 	if l.end.Load() == 0 || !l.isColdAndUsable() || l.filesMatchSummary() {
 		return nil
@@ -39,13 +41,14 @@ func (l *Log) filesMatchSummary() bool {
 	return segments == l.NumSegments() && size == l.Size()
 }
 
-// segmentsMatchSummary reports whether the summary of a cold log has the number and the size of these segments.
+// segmentsMatchSummary reports whether segs has the number of segments and the total size that the summary of the cold log records.
 func (l *Log) segmentsMatchSummary(segs []*segment.Segment) bool {
 	return len(segs) == l.NumSegments() && sizeOf(segs) == l.Size()
 }
 
-// reopenSegments opens the segments of a cold log, which must reach its end. An older copy becomes read-only: it serves the records that
-// it has, and gives out no offset a second time. mu is held.
+// reopenSegments opens the segments of a cold log, and checks that they end at the log end offset in its summary. If they end
+// earlier, as after the restore of an older copy, the log becomes read-only: it serves the records that it has, and assigns no offset
+// a second time. If they end later, or not above the log start offset, the error is a *Damage. The caller holds mu.
 func (l *Log) reopenSegments(h *hotState, dir *dirContents, s recoveryScope) error {
 	end := l.end.Load()
 	found, err := l.openSegments(h, dir, s, nil, time.Time{})
@@ -71,8 +74,9 @@ func (l *Log) EndsEarly() bool {
 	return l.hot != nil && l.hot.missingEnd != nil
 }
 
-// deletedSegments returns the gaps between the segments of a compacted log that has shrunk while it was cold. Only Apache Kafka leaves such
-// gaps when it compacts, but the files do not say who wrote them. So the size is the only proof, and scrubs and the summary preserve it.
+// deletedSegments returns the gaps between the segments of a compacted log that has shrunk while it was cold. Millrace's compaction
+// leaves no gap between segments. Apache Kafka's does, and the files do not say which of the two wrote them. So the loss of size is
+// the only evidence that a segment was deleted, and scrubs and the summary must preserve that evidence.
 func (l *Log) deletedSegments() (gaps []*Damage) {
 	known := l.damages.Load()
 	if known == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 )
 
-// Config is what a topic's configuration says to its logs. It is comparable: logs of equal configuration share one.
+// Config has the topic settings that affect a log. It is comparable, so that logs with equal settings can share one copy.
 type Config struct {
 	SegmentBytes       int64
 	SegmentMs          int64
@@ -32,17 +32,17 @@ type Config struct {
 
 	LogAppendTime      bool
 	TimestampBeforeMax int64 // ms that a timestamp may lie in the past
-	TimestampAfterMax  int64 // ms that it may lie in the future
-	FlushMessages      int64 // flush when so many records are not flushed
-	FlushMs            int64 // and after so many milliseconds
-	Delete, Compact    bool  // cleanup.policy; both may hold, or neither: keep everything
+	TimestampAfterMax  int64 // ms that a timestamp may lie in the future
+	FlushMessages      int64 // flush.messages
+	FlushMs            int64 // flush.ms
+	Delete, Compact    bool  // cleanup.policy; with neither, everything is kept
 	MaxCompactionLagMs int64 // shortens SegmentMs when Compact
 	MinCompactionLagMs int64
 	MinCleanableRatio  float64
 	TombstoneRetention int64 // delete.retention.ms
-	// CompactionRequested is any number but 0; each new one has the log compacted at once.
+	// CompactionRequested is compaction.requested.ms. Each new value other than 0 triggers an immediate compaction.
 	CompactionRequested int64
-	// Tiered says that object storage has the records below the log's start, so the log keeps their leader epochs.
+	// Tiered says that object storage has the records below the log start offset, so the log keeps their leader epochs.
 	Tiered bool
 }
 
@@ -58,7 +58,7 @@ func DefaultConfig() Config {
 	return c
 }
 
-// topicTable holds the keys and never changes.
+// topicTable is the lookup table of TopicKeys. It never changes.
 var topicTable = config.NewTable(TopicKeys()...)
 
 // ParseConfig makes a Config of the effective values of a topic, which get returns by key. For a key that is null or unknown get
@@ -163,7 +163,7 @@ func ParseConfig(get func(topicKey string) string) (Config, error) {
 	return c, errors.Join(wrong...)
 }
 
-// maxSegmentAge is how long a segment may take records, in ms of event time.
+// maxSegmentAge returns the age in ms at which the active segment is rolled, measured by record timestamps.
 func (c *Config) maxSegmentAge() int64 {
 	if c.Compact && c.MaxCompactionLagMs > 0 {
 		return min(c.MaxCompactionLagMs, c.SegmentMs)
@@ -171,7 +171,7 @@ func (c *Config) maxSegmentAge() int64 {
 	return c.SegmentMs
 }
 
-// TopicKeys returns the topic settings that act in a log.
+// TopicKeys returns the topic settings that this package implements.
 func TopicKeys() []config.Key {
 	syn := func(names ...string) []config.Synonym {
 		var s []config.Synonym
@@ -247,7 +247,7 @@ func TopicKeys() []config.Key {
 	}
 }
 
-// BrokerKeys returns the broker settings that give the topic settings of this room their defaults.
+// BrokerKeys returns the broker settings that provide the defaults of TopicKeys.
 func BrokerKeys() []config.Key {
 	var keys []config.Key
 	high := map[string]bool{
@@ -256,7 +256,8 @@ func BrokerKeys() []config.Key {
 		"log.roll.hours": true, "log.roll.jitter.hours": true, "log.roll.jitter.ms": true, "log.roll.ms": true,
 		"log.segment.bytes": true, "log.segment.delete.delay.ms": true, "message.max.bytes": true,
 	}
-	// Of a family, the member in hours holds the default, and only the first can be changed while running.
+	// Some settings form a family of synonyms in several units. The member in hours has the default value, and only the first member
+	// can be changed at run time.
 	own := map[string]struct {
 		typ   config.Type
 		value *string
@@ -274,7 +275,7 @@ func BrokerKeys() []config.Key {
 	for _, topic := range TopicKeys() {
 		for i, s := range topic.Synonyms {
 			if s.Name == "log.flush.scheduler.interval.ms" {
-				continue // it acts in the room of the replicas, which declares it
+				continue // package replica declares and implements this setting
 			}
 			key := topic
 			key.Name = s.Name
@@ -306,7 +307,7 @@ func BrokerKeys() []config.Key {
 	return keys
 }
 
-// relative expresses the unit of one member of a family in that of another.
+// relative returns the synonym of with its factor converted to the unit of the synonym to, such as hours to minutes.
 func relative(of, to config.Synonym) config.Synonym {
 	if to.Factor > 1 && of.Factor > 1 {
 		of.Factor /= to.Factor

@@ -2,11 +2,12 @@ package commitlog
 
 import "github.com/millrace-io/millrace/server/internal/commitlog/segment"
 
-// Readers hold no lock during I/O, so retention, compaction or a truncation may remove files between two steps of one answer. That need
-// not cause an error: a transaction index that was removed looks like that of a segment without aborts. So a reader notes the log's layout
-// first, and reads again if the part that it has used was changed meanwhile. An error of such a read is no sign of damage either.
+// Readers hold no lock during I/O, so retention, compaction or a truncation may remove files between two steps of one read. That need
+// not cause an error: a transaction index that was removed looks like that of a segment without aborted transactions. So a reader
+// records the log's fileLayout first, and reads again if the part of the log that it has used has changed meanwhile. An error from
+// such a read is no sign of corruption either.
 
-// fileLayout identifies the files of a log at one moment. Appends and rolls do not change it.
+// fileLayout identifies the set of files that a log has at one moment. Appends and rolls do not change it.
 type fileLayout struct {
 	logVersion
 	start int64
@@ -14,7 +15,8 @@ type fileLayout struct {
 
 func (l *Log) layout() fileLayout { return fileLayout{l.version(), l.start.Load()} }
 
-// changedSince reports whether records from an offset on may have been removed or replaced. It waits for a removal that is in progress.
+// changedSince reports whether records at or above the offset from may have been removed or replaced since the log had the layout
+// was. It waits for a removal that is in progress.
 func (l *Log) changedSince(was fileLayout, from int64) bool {
 	if l.removals.Load() > 0 {
 		l.mu.Lock()
@@ -26,13 +28,15 @@ func (l *Log) changedSince(was fileLayout, from int64) bool {
 		now.start != was.start && from < now.start
 }
 
-// beginRemoval marks a change that removes or cuts files before it counts a generation. The caller holds mu until it has called done.
+// beginRemoval announces a change that removes or truncates files before it increments the generation. Until done is called,
+// changedSince waits for mu, which the caller must hold for that long.
 func (l *Log) beginRemoval() (done func()) {
 	l.removals.Add(1)
 	return func() { l.removals.Add(-1) }
 }
 
-// readConsistently repeats a read of the offsets from one on, until it has seen a single layout. The caller does not hold mu.
+// readConsistently runs read, which uses the offsets at or above from, and repeats it until that part of the log has not changed
+// during a run. It also retries the errors that shouldRetryRead accepts. The caller must not hold mu.
 func (l *Log) readConsistently(from int64, read func() error) error {
 	for attempt := 0; ; {
 		was := l.layout()
@@ -47,7 +51,7 @@ func (l *Log) readConsistently(from int64, read func() error) error {
 	}
 }
 
-// segmentsFrom returns the segments from the one that an offset belongs to on.
+// segmentsFrom returns the segment that contains offset, and all later ones.
 func (l *Log) segmentsFrom(offset int64) ([]*segment.Segment, error) {
 	h, err := l.wake()
 	if err != nil {

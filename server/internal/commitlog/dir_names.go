@@ -16,18 +16,18 @@ const (
 	StrayDirSuffix  = "-stray"  // not placed on this node by the cluster
 )
 
-// maxDirName is the longest name a file system takes.
+// maxDirName is the maximum length in bytes of a file name.
 const maxDirName = 255
 
-// DeleteDirName is a fresh name for the directory of a log that is being deleted:
-// <topic>-<partition>.<32 hex digits>-delete, the topic cut so that it fits in 255 bytes.
+// DeleteDirName returns a unique name for the directory of a log that is being deleted: <topic>-<partition>.<32 hex digits>-delete.
+// The topic is shortened if the name would exceed 255 bytes.
 func DeleteDirName(tp kafka.TopicPartition) string { return suffixedName(tp, DeleteDirSuffix) }
 
-// StrayDirName is a fresh name for the directory of a log that the cluster does not place here.
+// StrayDirName returns a unique name for the directory of a log that the cluster does not assign to this node.
 func StrayDirName(tp kafka.TopicPartition) string { return suffixedName(tp, StrayDirSuffix) }
 
-// FutureDirName is a fresh name for the copy of a log that is to move here from another directory; "" when the topic's name leaves no
-// room for it, since ParseFutureDirName must find the topic again.
+// FutureDirName returns a unique name for the copy of a log that is being moved here from another log directory. It returns "" if the
+// topic's name would have to be shortened, since ParseFutureDirName must be able to recover it.
 func FutureDirName(tp kafka.TopicPartition) string {
 	name := suffixedName(tp, FutureDirSuffix)
 	if !strings.HasPrefix(name, tp.String()+".") {
@@ -36,7 +36,7 @@ func FutureDirName(tp kafka.TopicPartition) string {
 	return name
 }
 
-// ParseFutureDirName reads such a name.
+// ParseFutureDirName returns the partition of a name that FutureDirName has made.
 func ParseFutureDirName(name string) (tp kafka.TopicPartition, ok bool) {
 	base, found := strings.CutSuffix(name, FutureDirSuffix)
 	if !found || !isSuffixed(base) {
@@ -52,8 +52,8 @@ func suffixedName(tp kafka.TopicPartition, suffix string) string {
 	return tp.Topic[:min(len(tp.Topic), maxDirName-len(end))] + end
 }
 
-// ParseDirName reads the name of a log's directory. ok is false for any other name, also for those with one of the
-// suffixes above.
+// ParseDirName parses the name of a log's directory, <topic>-<partition>. ok is false for any other name, including those with the
+// suffix -delete, -future or -stray.
 func ParseDirName(name string) (tp kafka.TopicPartition, ok bool) {
 	for _, suffix := range []string{DeleteDirSuffix, FutureDirSuffix, StrayDirSuffix} {
 		if base, found := strings.CutSuffix(name, suffix); found && isSuffixed(base) {
@@ -82,7 +82,8 @@ func isSuffixed(name string) bool {
 	return err == nil
 }
 
-// IsSuffixedDirOf reports whether a name with one of the suffixes above may be that of a log of the topic.
+// IsSuffixedDirOf reports whether a directory name with the suffix -delete, -future or -stray may belong to a log of the topic. The
+// name may contain a shortened topic name.
 func IsSuffixedDirOf(name, topic string) bool {
 	for _, suffix := range []string{DeleteDirSuffix, FutureDirSuffix, StrayDirSuffix} {
 		if base, found := strings.CutSuffix(name, suffix); found && isSuffixed(base) {

@@ -11,18 +11,18 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// dirContents is what a partition's directory holds.
+// dirContents lists the files in a partition's directory, by the offsets in their names.
 type dirContents struct {
-	logs            []int64 // base offsets, ascending
-	indexes         map[int64]bool
-	snapshots       []int64 // ascending
-	retired         []int64 // base offsets of segments that were being deleted
-	copiedGapsBelow int64   // the highest offset in the name of a gaps file
-	unflushed       []int64 // the offsets in the names of unflushed files
+	logs            []int64        // base offsets, ascending
+	indexes         map[int64]bool // whether the segment with that base offset has an offset index
+	snapshots       []int64        // ascending
+	retired         []int64        // base offsets of segments that were being deleted
+	copiedGapsBelow int64          // the highest offset in the name of a .gaps file (gaps.go)
+	unflushed       []int64        // the offsets in the names of .unflushed files (unflushed.go)
 }
 
-// listAndCleanDir reads the directory and finishes what a stop interrupted: it removes files that were being deleted and
-// compaction output that is not complete, and puts complete output in the place of what it covers.
+// listAndCleanDir lists the directory, and finishes the work that a shutdown or a crash has interrupted. It removes temporary files,
+// files that were being deleted and incomplete compaction output. Complete compaction output replaces the segments that it covers.
 func (l *Log) listAndCleanDir() (dirContents, error) {
 	c := dirContents{indexes: map[int64]bool{}}
 	entries, err := l.fs().ReadDir(l.Dir())
@@ -54,7 +54,7 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 		case state == segment.SwapSuffix && kind == segment.LogSuffix:
 			swaps = append(swaps, offset)
 		case state == segment.SwapSuffix:
-			drop = append(drop, name) // an index is rebuilt
+			drop = append(drop, name) // the index is rebuilt from its segment
 		case kind == segment.LogSuffix:
 			c.logs = append(c.logs, offset)
 		case kind == segment.SnapshotSuffix:
@@ -64,8 +64,9 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 			indexFiles = append(indexFiles, name)
 		}
 	}
-	// Where one segment was being split into several and not all of them are complete, the original is still there. What is
-	// complete goes first, and durably: without the rest beside it, it would be taken for a split that is.
+	// A segment may have been in the middle of a split into several. If some parts are incomplete (.cleaned), the original still
+	// exists. The complete parts (.swap) are removed first, and durably: without the .cleaned files they would look like a finished
+	// split.
 	var partial []string
 	swaps = slices.DeleteFunc(swaps, func(base int64) bool {
 		if base >= minCleaned {
@@ -88,14 +89,15 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 	}
 	slices.Sort(c.logs)
 	slices.Sort(c.snapshots)
-	return c, l.remove(slices.DeleteFunc(indexFiles, func(name string) bool { // indexes whose segment is gone, as a crash leaves them
+	return c, l.remove(slices.DeleteFunc(indexFiles, func(name string) bool { // orphaned indexes, which a crash can leave
 		offset, _, _, _ := segment.ParseFileName(name)
 		_, found := slices.BinarySearch(c.logs, offset)
 		return found
 	})...)
 }
 
-// swapIn puts a segment that compaction has written in the place of those that it covers.
+// swapIn completes an interrupted compaction: it deletes the segments whose offsets the .swap file at base covers, and renames that
+// file.
 func (l *Log) swapIn(c *dirContents, base int64) error {
 	name := segment.FileName(base, segment.LogSuffix)
 	next, err := endOfFile(l.fs(), l.path(name+segment.SwapSuffix), base)
@@ -116,14 +118,14 @@ func (l *Log) swapIn(c *dirContents, base int64) error {
 		delete(c.indexes, old)
 	}
 	c.logs = append(kept, base)
-	// The old segment of that name may be gone already, and its indexes not.
+	// The old segment with the same base offset may be deleted already, while its indexes still exist.
 	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix} {
 		if err := l.remove(segment.FileName(base, suffix)); err != nil {
 			return err
 		}
 	}
 	delete(c.indexes, base)
-	// None of them may come back beside what covers it.
+	// Make the removals durable first, so that no old segment can reappear next to the new one after a crash.
 	if err := l.fs().SyncDir(l.Dir()); err != nil {
 		return err
 	}
@@ -134,7 +136,7 @@ func (l *Log) swapIn(c *dirContents, base int64) error {
 	return nil
 }
 
-// remove removes files of the directory, of which some may be gone.
+// remove removes files from the log's directory. A missing file is not an error.
 func (l *Log) remove(names ...string) error {
 	for _, name := range names {
 		if err := l.fs().Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -144,7 +146,7 @@ func (l *Log) remove(names ...string) error {
 	return nil
 }
 
-// endOfFile returns the offset behind the last whole batch of a file.
+// endOfFile returns the offset after the last complete batch of a file, or base if the file has none.
 func endOfFile(fsys vfs.FS, name string, base int64) (int64, error) {
 	next := base
 	err := ScanFile(fsys, name, func(b segment.Batch, _ []byte) error {

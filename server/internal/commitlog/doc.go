@@ -1,5 +1,5 @@
-// Package commitlog is the log of one partition: a directory of segments with its leader epochs and its producers,
-// appended to, read, flushed, cut, recovered and verified. It starts no goroutine and owns no timer.
+// Package commitlog is the log of one partition: a directory of segments with its leader epochs and its producer state. It appends,
+// reads, flushes, truncates, recovers and verifies. It starts no goroutine and owns no timer.
 //
 // A log is a sequence of segments (package segment). Appends go to the last one, the active segment. Four offsets describe its state:
 //
@@ -9,8 +9,12 @@
 //	  that can be read    with indexes, epochs  durable
 //	                      and snapshots
 //
-// Invariant: recovery point <= flushed <= end, start <= end. Records between flushed and end may be gone after a
-// power loss; how far they may be shown or acknowledged is decided above (package replica).
+// Invariant: recovery point <= flushed <= end, start <= end. Records between flushed and end may be lost in a power loss. Package
+// replica decides whether they may be shown to consumers or acknowledged.
+//
+// Three terms come from package logdir, which owns the logs. The journal is the write-ahead log of a log directory: it makes the
+// appends of many logs durable with one fsync. The durable floor is the offset up to which a log is known to have been fsynced.
+// Damage is the corruption or loss of records that were once durable (errors.go).
 //
 // A partition's directory is byte-compatible with Kafka's:
 //
@@ -27,51 +31,55 @@
 //
 // # Hot and cold
 //
-// What a log needs to work (segment list, epochs, producers) hangs on one pointer. A log that is not used gives it
-// up (Cool) and keeps a few numbers; the first touch reads it back. After a clean stop a log begins cold
-// (OpenCold), so a node with many partitions starts without touching their files.
+// A log that is in use is hot: its segment list, leader epochs and producer state are in memory (hotState). A log that is not in use
+// frees that memory (Cool) and keeps only a few numbers; it is then cold. Its next use wakes it, which reads the state back from the
+// files. After a clean shutdown a log begins cold (OpenCold), so a node with many partitions starts without touching their files.
 //
-// Opening a clean log lists its files, and reads only the epochs, the newest producer snapshot, and the index ends of the first and the
-// active segment. The indexes of the other segments are checked at their first use, which may be by retention or a truncation. So the
-// timestamps of a segment are read only through timesOf and timesOfLocked, which rebuild a corrupt index and continue (index_rebuild.go).
+// Opening a cleanly closed log lists its files, and reads only the epochs, the newest producer snapshot, and the last index entries
+// of the first and the active segment. The indexes of the other segments are checked at their first use, which may be by retention or
+// a truncation. So the timestamps of a segment are read only through timesOf and timesOfLocked, which rebuild a corrupt index and
+// continue (index_rebuild.go).
 //
 // # After a crash
 //
 // Everything below the recovery point is trusted, with its indexes. Everything above is read batch by batch (recover.go). Recovery
-// checks the CRCs, and also the chain (scrub.go), since the first 17 bytes of a batch lie outside of its CRC: offsets continue, also
-// from segment to segment, lengths land on the next batch, and epochs agree with the epoch file, which is made durable with the
-// batches. A bad batch above the durable floor is a write that the crash tore, and the log ends there. Below the floor it is damage:
-// nothing is cut, and the log does not open. Before it truncates a log, the owner lowers the floor and the recovery point of the
-// checkpoint.
+// checks the CRCs. Since the first 17 bytes of a batch lie outside of its CRC, it also checks that each batch continues the previous
+// one (batchChain in scrub.go): offsets are consecutive, also from segment to segment, lengths lead to the next batch, and epochs
+// agree with the epoch file, which is made durable together with the batches. A bad batch above the durable floor is a torn write,
+// and the log is truncated there. Below the durable floor it is damage: nothing is truncated, and the log does not open. Before the
+// owner truncates a log, it lowers the durable floor and the recovery point in the checkpoint.
 //
-// Both compaction and a crash can leave gaps between offsets; the topic's policy decides which it was. A caller that opens a log
-// without knowing the policy sets Options.PolicyUnknown, and calls ResolveGap later. The policy may have changed: gaps below the offset up
-// to which the log was once compacted (Options.Compacted) are never damage. A gap between segments that a power cut has left is
-// cut under any policy (unflushed.go).
+// Both compaction and a crash can leave gaps between offsets; the topic's cleanup.policy decides which it was. A caller that opens a
+// log without knowing the policy sets Options.PolicyUnknown, and calls ResolveGap later. The policy may have changed, so gaps below
+// the offset up to which the log was once compacted (Options.Compacted) are never damage. If a power loss has left a gap between
+// segments, the log is truncated there under any policy (unflushed.go).
 //
-// Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and an
-// index that contradicts its segment is rebuilt then (index_rebuild.go). What a killed process wrote and did not sync is synced before a new
-// process relies on it. Producers and transaction indexes are replayed from the newest snapshot that can be trusted (replay.go).
-// A scrub compares the transaction indexes with the markers, and rebuilds a wrong one (txn_audit.go). So does compaction before it
-// relies on them (clean_audit.go).
+// Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and
+// an index that contradicts its segment is rebuilt then (index_rebuild.go). What a killed process wrote and did not fsync is fsynced
+// before a new process relies on it. Producer state and transaction indexes are replayed from the newest snapshot that can be trusted
+// (replay.go). A scrub, which is a background read of the whole log, compares the transaction indexes with the markers and rebuilds a
+// wrong index (txn_audit.go). Compaction does the same before it relies on them (clean_audit.go).
 //
 // # Compaction
 //
 // Clean keeps the last record of each key (clean.go), in passes that need no more memory than a KeyMap has (keymap.go).
-// clean_batch.go decides what becomes of a batch, clean_txns.go which transactions count, and clean_swap.go puts the new
-// segments in the place of the old ones. Log.compactedBelow is the offset below which gaps are no damage from then on.
+// clean_batch.go filters each batch, clean_txns.go tracks the aborted transactions, and clean_swap.go replaces the old segments with
+// the new ones. From then on, gaps below Log.compactedBelow are not damage.
 //
 // # Copies of other clusters
 //
-// The leader of a linked partition appends as a follower does, with the offsets and epochs of the source (linked.go). An opened record
-// ends the copy, and with it all that the log knows of producers: on the leader, on followers and in every replay.
+// The leader of a linked partition copies a partition of another cluster. It appends as a follower does, with the offsets and epochs
+// of the source (linked.go). At promotion it appends a control record, the opened record. That record ends the copy and clears the
+// producer state: on the leader, on followers and in every replay.
 //
 // # Locks
 //
-// Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
-// durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a truncation,
-// and in the rebuild of a transaction index.
-// Log.viewMu guards what readers see, and is held for a few instructions. A reader takes only view, and checks afterwards that its
-// files are still those of the log (consistent_read.go). It waits for mu while a truncation removes files.
-// Log.epochFileMu is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
+// Log.mu serializes changes of the log. It is held across writes to files. It is held across an fsync only when retention makes the
+// snapshots durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a
+// truncation, and in the rebuild of a transaction index. Activity shows a watchdog what the holder of mu is doing.
+//
+// Log.viewMu guards what readers see, and is held for a few instructions. A reader takes only viewMu, and checks afterwards that the
+// files which it has read are still those of the log (consistent_read.go). It waits for mu while a truncation removes files.
+//
+// Log.epochFileMu is held while the epoch file is written, and is taken before viewMu.
 package commitlog

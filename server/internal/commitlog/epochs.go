@@ -9,12 +9,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// epochCache remembers at which offset each leader epoch began. Invariant: epochs and offsets both ascend strictly.
-// Entries are changed under Log.mu and Log.viewMu and read under either; the others belong to Log.viewMu.
+// epochCache has the start offset of each leader epoch, like Kafka's LeaderEpochFileCache. It is saved in the epoch file,
+// leader-epoch-checkpoint. Invariant: epochs and offsets both ascend strictly. entries is changed under both Log.mu and Log.viewMu,
+// and may be read under either. Log.viewMu guards the other fields.
 type epochCache struct {
 	entries []EpochEntry
-	// past are the epochs of the records below the log's start. After an unclean election, only they tell which segments in object storage
-	// lead up to this log. The file has them before the entries, as that of a tiered log of Apache Kafka does.
+	// past has the epochs of the records below the log start offset, for a tiered log. After an unclean election, only they tell
+	// which segments in object storage belong to this log's history. The file lists them before entries, as Apache Kafka's does for a
+	// tiered log.
 	past []EpochEntry
 	// changed says that the file is out of date; saved is the latest epoch in the file.
 	changed bool
@@ -31,7 +33,7 @@ func (e *epochCache) latest() int32 {
 	return -1
 }
 
-// unsaved is where the first epoch began that the file does not have.
+// unsaved returns the start offset of the first epoch that is not in the file yet, or math.MaxInt64 if there is none.
 func (e *epochCache) unsaved() int64 {
 	for _, entry := range e.entries {
 		if entry.Epoch > e.saved {
@@ -41,8 +43,8 @@ func (e *epochCache) unsaved() int64 {
 	return math.MaxInt64
 }
 
-// assign notes that an epoch begins at an offset. Entries that contradict it go: they were of a leader whose
-// records did not last.
+// assign records that an epoch begins at the offset start, and reports whether that changed anything. It removes the entries that
+// conflict with the new one: they belong to a leader whose records did not survive.
 func (e *epochCache) assign(epoch int32, start int64) bool {
 	n := len(e.entries)
 	if n > 0 && e.entries[n-1].Epoch == epoch && e.entries[n-1].Start <= start {
@@ -52,15 +54,16 @@ func (e *epochCache) assign(epoch int32, start int64) bool {
 		n--
 	}
 	if n < len(e.entries) {
-		e.entries = e.entries[:n:n] // readers may hold the entries that go
+		e.entries = e.entries[:n:n] // force a copy, since readers may still use the removed entries
 	}
 	e.entries = append(e.entries, EpochEntry{epoch, start})
 	e.changed = true
 	return true
 }
 
-// assignInGap takes those entries of a file that begin in a gap before a batch of an epoch. Compaction has removed their first records.
-// Without them the epoch before would seem to last longer, and a follower that diverged there would keep its records.
+// assignInGap adds those entries of the epoch file that begin in the gap [from, to) before a batch with the given epoch. Compaction
+// has removed their first records, so the batches do not show them. Without them the preceding epoch would seem to last longer, and a
+// follower that diverged there would keep its records.
 func (e *epochCache) assignInGap(file []EpochEntry, from, to int64, epoch int32) {
 	for _, entry := range file[sort.Search(len(file), func(i int) bool { return file[i].Start >= from }):] {
 		if entry.Start >= to {
@@ -72,8 +75,8 @@ func (e *epochCache) assignInGap(file []EpochEntry, from, to int64, epoch int32)
 	}
 }
 
-// endOf answers OffsetForLeaderEpoch: the largest epoch not above the one asked for, and where it ended; -1 and -1
-// when that is not known.
+// endOf computes the response to OffsetForLeaderEpoch: the largest known epoch that is not above the requested one, and its end
+// offset. It returns -1 and -1 if that is not known.
 func (e *epochCache) endOf(epoch int32, logEnd int64) (int32, int64) {
 	if epoch == -1 {
 		return -1, -1
@@ -84,14 +87,14 @@ func (e *epochCache) endOf(epoch int32, logEnd int64) (int32, int64) {
 	i := sort.Search(len(e.entries), func(i int) bool { return e.entries[i].Epoch > epoch })
 	switch {
 	case i == len(e.entries):
-		return -1, -1 // an epoch we have not heard of
+		return -1, -1 // the epoch is newer than all known ones
 	case i == 0:
-		return epoch, e.entries[0].Start // older than all we know
+		return epoch, e.entries[0].Start // the epoch is older than all known ones
 	}
 	return e.entries[i-1].Epoch, e.entries[i].Start
 }
 
-// epochAt returns the epoch of the record at an offset, -1 when it is older than all that the entries know.
+// epochAt returns the leader epoch of the record at offset, or -1 if the offset precedes the first entry.
 func epochAt(entries []EpochEntry, offset int64) int32 {
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].Start > offset })
 	if i == 0 {
@@ -100,7 +103,7 @@ func epochAt(entries []EpochEntry, offset int64) int32 {
 	return entries[i-1].Epoch
 }
 
-// truncateEnd forgets epochs that began at or behind the end of the log.
+// truncateEnd removes the epochs that begin at or after end, the new log end offset.
 func (e *epochCache) truncateEnd(end int64) {
 	n := len(e.entries)
 	for n > 0 && e.entries[n-1].Start >= end {
@@ -109,7 +112,7 @@ func (e *epochCache) truncateEnd(end int64) {
 	if n < len(e.entries) {
 		e.entries, e.changed = e.entries[:n:n], true
 	}
-	if n == 0 { // no epoch is left by which a leader could see that the past is of another branch
+	if n == 0 { // with no epoch left, a leader could not detect that the past epochs diverge from its own
 		e.forgetPast()
 	}
 }
@@ -117,7 +120,8 @@ func (e *epochCache) truncateEnd(end int64) {
 // maxPastEpochs bounds the epoch file of a tiered log.
 const maxPastEpochs = 1000
 
-// truncateStart moves what began before the log's start to the past; the epoch that the start lies in begins there now.
+// truncateStart moves the entries that begin below start, the new log start offset, to past. The epoch that contains start then
+// begins there.
 func (e *epochCache) truncateStart(start int64) {
 	i := sort.Search(len(e.entries), func(i int) bool { return e.entries[i].Start > start })
 	if i == 0 || i == 1 && e.entries[0].Start == start {
@@ -134,7 +138,7 @@ func (e *epochCache) forgetPast() {
 	}
 }
 
-// history returns the past and the entries as one new list.
+// history returns past followed by entries, as one new list.
 func (e *epochCache) history() []EpochEntry {
 	all := slices.Clone(e.past)
 	for _, entry := range e.entries {
@@ -149,7 +153,7 @@ func (e *epochCache) history() []EpochEntry {
 	return all
 }
 
-// moveStart moves the log's start up. mu and view are held.
+// moveStart raises the log start offset. The caller holds mu and viewMu.
 func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	l.start.Store(start)
 	h.epochs.truncateStart(start)
@@ -158,8 +162,9 @@ func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	}
 }
 
-// DropUntieredPast follows Open once the topic's settings are known. A log that is not tiered keeps no past, but an epoch file that was
-// behind its start has given it one.
+// DropUntieredPast drops the epochs below the log start offset, unless the log is tiered. The owner calls it after Open, once the
+// topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch file is older than the
+// log start offset.
 func (l *Log) DropUntieredPast() {
 	tiered := l.Config().Tiered
 	l.viewMu.Lock()
@@ -173,7 +178,8 @@ func (l *Log) DropUntieredPast() {
 	}
 }
 
-// History returns where the leader epochs began. That of a tiered log reaches below its start, as far as this replica had the records.
+// History returns the start offset of each leader epoch. For a tiered log the list reaches below the log start offset, as far as this
+// replica once had the records.
 func (l *Log) History() ([]EpochEntry, error) {
 	h, err := l.wakeWithRetry()
 	if err != nil {
@@ -184,10 +190,10 @@ func (l *Log) History() ([]EpochEntry, error) {
 	return h.epochs.history(), nil
 }
 
-// epochsByVote returns the epochs that the batches from one offset to another have, and whether the epoch file is wrong. The
-// file has no checksum, and the epoch of a batch lies outside of its CRC, so that either can have changed on the disk. Where
-// one batch contradicts the file, the batch is as likely to be damaged; where several do, and all batches are in order, it is
-// the file.
+// epochsByVote decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and the epoch of
+// a batch lies outside of its CRC, so either may have changed on the disk. If only one batch contradicts the file, the batch is as
+// likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and outvoted is true. right has
+// the epochs according to the batches in [from, to).
 func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (right []EpochEntry, outvoted bool) {
 	var found epochCache
 	against := 0
@@ -196,7 +202,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 			break
 		}
 		err := eachHeaderIn(seg, max(from, seg.Base), to, func(b *segment.Batch, _ func() ([]byte, error)) error {
-			if b.Magic < 2 { // it has none
+			if b.Magic < 2 { // a legacy message has no leader epoch
 				return nil
 			}
 			if b.LeaderEpoch < found.latest() {
@@ -206,7 +212,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 			if at != b.LeaderEpoch {
 				against++
 			}
-			if at != epochAt(file, b.LastOffset()) { // none begins inside a batch, whatever has changed in that
+			if at != epochAt(file, b.LastOffset()) { // no epoch begins inside a batch, so this alone outvotes the file
 				against += 2
 			}
 			found.assign(b.LeaderEpoch, b.BaseOffset)
@@ -221,7 +227,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
-// epochVote returns the vote of a chain that reads this log: epochsByVote, which also corrects the log's epochs where they are wrong.
+// epochVote returns the function for batchChain.vote. It runs epochsByVote, and corrects the log's epochs if the file is outvoted.
 func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
 		right, outvoted := epochsByVote(segs, known, start, flushed)
@@ -232,8 +238,8 @@ func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment,
 	}
 }
 
-// correctEpochs replaces the epochs below an offset by those of the batches, after the epoch file was found to be wrong. They are
-// saved with the next flush.
+// correctEpochs replaces the epochs below the offset below by right, those of the batches, after the epoch file was found to be
+// wrong. The next flush saves them. It does nothing if the log was truncated or has become cold meanwhile.
 func (l *Log) correctEpochs(h *hotState, generation uint32, right []EpochEntry, below int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

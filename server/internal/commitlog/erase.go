@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Erase is Delete for a disk that has no space for another name: it closes the log, and removes its directory in place.
+// Erase closes the log and removes its directory in place. It replaces Delete on a disk that is too full even for a rename.
 func (l *Log) Erase() error {
 	l.mu.Lock()
 	l.viewMu.Lock()
@@ -22,8 +22,8 @@ func (l *Log) Erase() error {
 	return EraseDir(l.handles, l.Dir())
 }
 
-// EraseDir removes the directory of a log that is not open, and needs no space for that. The snapshots go first. The segments follow
-// from the highest down, each durably, so a crash leaves a log that is shorter and has no hole.
+// EraseDir removes the directory of a log that is not open, and needs no free space for that. It removes the producer snapshots
+// first, and then the segments from the newest to the oldest, each durably. So a crash leaves a shorter log without a hole.
 func EraseDir(handles *segment.Handles, dir string) error {
 	fsys := handles.FS()
 	err := handles.RetryOnFDLimit(func() error {
@@ -34,7 +34,7 @@ func EraseDir(handles *segment.Handles, dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := fsys.SyncDir(dir); err != nil { // an earlier attempt may have ended after a removal
+		if err := fsys.SyncDir(dir); err != nil { // an earlier attempt may have stopped between a removal and its fsync
 			return err
 		}
 		for _, suffix := range []string{segment.SnapshotSuffix, segment.LogSuffix} {
@@ -52,7 +52,7 @@ func EraseDir(handles *segment.Handles, dir string) error {
 		}
 		return fsys.RemoveAll(dir)
 	})
-	if err == nil { // a directory that came back without its segments would count as damaged
+	if err == nil { // if a crash brought the directory back without its segments, it would count as damaged
 		err = handles.RetryOnFDLimit(func() error { return fsys.SyncDir(path.Dir(dir)) })
 	}
 	return ioError(err)

@@ -12,26 +12,30 @@ import (
 )
 
 var (
-	// ErrIO classes errors of the disk: a failed read, write or sync. The log directory is not to be trusted, but where
-	// vfs.IsOutOfFiles: then the file was not opened, and nothing is known of it. A full disk is not among them.
+	// ErrIO is wrapped by errors of the disk: a failed read, write or fsync. The log directory must not be trusted afterwards. The
+	// exception is an error for which vfs.IsOutOfFiles is true: the file was then never opened. A full disk is not an ErrIO.
 	ErrIO = errors.New("log directory error")
 
-	// ErrDamaged is the class of errors for records that were acknowledged as durable and have changed since. See Damage.
+	// ErrDamaged is wrapped by errors for records that were acknowledged as durable, and are now corrupt or missing. See Damage.
 	ErrDamaged = errors.New("log damaged")
 )
 
-// Damage says which part of a log is damaged. Nothing was cut. It is an ErrDamaged.
+// Damage is an error that says which records of a log are corrupt or missing although they were once durable. The log was not
+// truncated because of it. It wraps ErrDamaged.
 type Damage struct {
 	Partition kafka.TopicPartition
-	From, To  int64  // offsets [From, To) are bad or missing; To is the durable floor, or -1 when not known
-	File      string // where
-	Position  int64  // where in it
-	Cause     error
+	// The offsets [From, To) are corrupt or missing, and To is -1 if the end is not known. For a bad batch that recovery finds, To is
+	// the durable floor, the offset up to which the log is known to have been fsynced.
+	From, To int64
+	File     string // the file or directory in which the damage was found
+	Position int64  // the byte position in File
+	Cause    error
 
-	endUnknown bool // where the next batch begins is not known: To is a guess
-	// badBaseOffset says that the batch at Position may have a false base offset, so reads are refused by position too.
+	endUnknown bool // the start of the next batch is not known, so To is a guess
+	// badBaseOffset says that the batch at Position may have a corrupt base offset. Reads are then refused by file position too.
 	badBaseOffset bool
-	// lostBytes is by how much the log had shrunk, if only that tells this gap from one that compaction has left (cold_changes.go).
+	// lostBytes is the number of bytes by which the log has shrunk. It is set only if nothing else distinguishes this gap from one
+	// that compaction has left (cold_changes.go).
 	lostBytes int64
 }
 
@@ -49,22 +53,23 @@ func (d *Damage) Error() string {
 		d.Partition, d.From, to, d.File, d.Position, d.Cause)
 }
 
-// Unwrap makes it an ErrDamaged with a protocol code, and the cause.
+// Unwrap returns ErrDamaged, the protocol's error code and the cause.
 func (d *Damage) Unwrap() []error { return []error{ErrDamaged, kafka.KafkaStorageError, d.Cause} }
 
-// IsFull reports whether an error says that the disk is full: that refuses the write, no more.
+// IsFull reports whether an error says that the disk is full. Such an error refuses one write, and is not a failure of the disk.
 func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// isTransient reports whether an error of a write is temporary: the disk is full, or no file descriptor is free. Neither the disk nor the
-// log has failed, and the same call may succeed later. A failed sync is different: its bytes must be written again (syncSnapshot),
-// because a second sync succeeds whether or not they are on the disk.
+// isTransient reports whether an error of a write is temporary: the disk is full, or no file descriptor is free. Neither the disk nor
+// the log has failed, and the same call may succeed later. A failed fsync is different: its bytes must be written again
+// (syncSnapshot), because a second fsync succeeds whether or not they are on the disk.
 func isTransient(err error) bool { return IsFull(err) || vfs.IsOutOfFiles(err) }
 
 // IsHeld reports whether an error says that the disk had no space for appends that are held in memory (AppendOptions.Hold). Nothing is
 // lost: they can be written once there is space.
 func IsHeld(err error) bool { return errors.Is(err, segment.ErrHeld) }
 
-// classifiedError gives an error of the file system its class and its code.
+// classifiedError wraps an error of the file system so that it also matches KAFKA_STORAGE_ERROR and, unless the disk is full,
+// ErrDamaged or ErrIO.
 type classifiedError struct {
 	cause error
 }
@@ -80,7 +85,7 @@ func (e *classifiedError) Unwrap() []error {
 	return []error{ErrIO, kafka.KafkaStorageError, e.cause}
 }
 
-// DamageOf returns err as an ErrDamaged when it says that files of a log were taken away, nil when it says anything else.
+// DamageOf returns err as an ErrDamaged if it says that a file of a log is missing. For any other error it returns nil.
 func DamageOf(err error) error {
 	if !isMissing(err) {
 		return nil
@@ -94,8 +99,8 @@ func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// ioError classes an error of reading or writing files: bytes that are wrong and files that are missing are damage, a
-// full disk is neither that nor a failure, all else is ErrIO. nil stays nil.
+// ioError classifies an error of reading or writing files. Corrupt bytes and missing files become ErrDamaged, a full disk gets no
+// class, and everything else becomes ErrIO. It returns nil for nil.
 func ioError(err error) error {
 	if err == nil || errors.Is(err, ErrIO) || errors.Is(err, ErrDamaged) {
 		return err

@@ -13,28 +13,35 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Flush is one flush of a log. BeginFlush records what must become durable, Sync syncs it without any lock, and EndFlush publishes the
-// result. Meanwhile the log can be appended to, and even truncated; after a truncation the flush has no effect.
+// A flush makes appended batches durable in one of two ways. Either it fsyncs the segment files (Flush.Sync), or the owner copies the
+// new bytes into the journal, the write-ahead log of the log directory, and fsyncs only that (Flush.JournalRuns,
+// Flush.MarkJournaled). In the second case SyncFiles fsyncs the segment files later. A checkpoint also makes the indexes and the
+// producer snapshots durable, and then advances the recovery point.
+
+// Flush is one flush of a log. BeginFlush records what must become durable, Sync fsyncs it without holding a lock, and EndFlush
+// publishes the result. Meanwhile the log can be appended to, and even truncated; after a truncation the flush has no effect.
 type Flush struct {
 	// Progress, if the caller sets it, is called after each segment that Sync or WriteBack has finished.
 	Progress func()
 
-	log        *Log
-	hot        *hotState
-	end        int64         // durable below, when it succeeds
-	at         batchBoundary // where the end is, if that is known: a file may be longer already, by an append under way
+	log *Log
+	hot *hotState
+	end int64 // the log is durable below this offset if the flush succeeds
+	// at is the file position of end, if it is known. The file may already be longer, because of an append in progress.
+	at         batchBoundary
 	generation uint32
-	n          int
+	n          int // the number of parts; first has the first two, which saves an allocation
 	first      [2]flushPart
 	more       []flushPart
 	dirSeq     uint32
 	syncDir    bool
 	created    bool
-	epochs     bool // the epoch file is behind
+	epochs     bool // the epoch file is out of date
 	journaled  bool
 }
 
-// flushPart is a file to sync: how long it was when the flush began, and from where on its bytes are durable nowhere.
+// flushPart is one segment file that a flush must make durable. size is its length when the flush began. The bytes from the position
+// from on are durable neither in the file nor in the journal. See Segment.SyncState and Segment.Rollbacks for the other fields.
 type flushPart struct {
 	seg         *segment.Segment
 	size, from  int64
@@ -49,8 +56,8 @@ func (f *Flush) part(i int) *flushPart {
 	return &f.more[i-len(f.first)]
 }
 
-// BeginFlush begins a flush; false when all is durable already. mu is not needed: an append shows its offset after its
-// bytes.
+// BeginFlush begins a flush. It returns false if everything is durable already, or if the log has failed. It does not need mu,
+// because an append publishes its end offset only after it has written its bytes.
 func (l *Log) BeginFlush() (Flush, bool) {
 	if l.Err() != nil {
 		return Flush{}, false
@@ -81,13 +88,13 @@ func (l *Log) beginFlush() (Flush, bool) {
 	return f, true
 }
 
-// Sync makes everything durable that the flush covers: the files, the epoch file when an epoch began or was cut, and
-// the directory when it has new files.
+// Sync makes everything durable that the flush covers: the segment files, the epoch file if the epochs have changed, and the
+// directory if its entries have changed.
 func (f *Flush) Sync() error {
 	l := f.log
 	for i := range f.n {
 		seg := f.part(i).seg
-		if err := seg.Log.Sync(); err != nil && (!isMissing(err) || l.holds(seg)) { // else retention has unlinked it meanwhile
+		if err := seg.Log.Sync(); err != nil && (!isMissing(err) || l.holds(seg)) { // retention may have deleted the segment
 			return err
 		}
 		f.progress()
@@ -102,7 +109,7 @@ func (f *Flush) Sync() error {
 		if err != nil && !IsFull(err) {
 			return err
 		}
-		// Without its epoch a batch does not count as durable: recovery would take it for damaged.
+		// A batch does not count as durable until its epoch is in the file: recovery would take the mismatch for damage.
 		f.end = min(f.end, saved)
 	}
 	if !f.syncDir {
@@ -111,7 +118,8 @@ func (f *Flush) Sync() error {
 	return l.fs().SyncDir(l.Dir())
 }
 
-// WriteBack begins what Sync does, without waiting for the disk: with many logs it is begun for all of them first.
+// WriteBack starts writing the files to the disk, and does not wait. A caller that flushes many logs calls it for all of them before
+// the first Sync.
 func (f *Flush) WriteBack() {
 	for i := range f.n {
 		f.part(i).seg.Log.WriteBack()
@@ -125,14 +133,14 @@ func (f *Flush) progress() {
 	}
 }
 
-// Run is a run of bytes in the file of a segment.
+// Run is a range of bytes in the file of the segment with the base offset Base.
 type Run struct {
 	Base, Position int64
 	Length         int
 }
 
-// JournalBytes returns how many bytes a journal must store to make the flush durable without Sync. ok is false if only Sync can do that:
-// there are new files, the log was truncated, or an epoch began.
+// JournalBytes returns how many bytes the journal must store to make the flush durable without Sync. ok is false if only Sync can do
+// that: there are new files, the log was truncated, or an epoch began.
 func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	if f.syncDir || f.created || f.epochs || f.n == 0 {
 		return 0, false
@@ -147,7 +155,7 @@ func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	return bytes, true
 }
 
-// JournalRuns yields those bytes, as runs to be passed to ReadRun.
+// JournalRuns yields the byte ranges that JournalBytes counts. Pass both values to ReadRun to get the bytes.
 func (f *Flush) JournalRuns(yield func(i int, r Run) bool) {
 	for i := range f.n {
 		p := f.part(i)
@@ -162,15 +170,15 @@ func (f *Flush) ReadRun(i int, r Run, into []byte) error {
 	return f.part(i).seg.Log.ReadAt(into[:r.Length], r.Position)
 }
 
-// MarkJournaled says that the loose bytes of the flush are durable in a journal, which keeps them until a flush that begins
-// later has made the files durable. EndFlush comes next, without Sync.
+// MarkJournaled records that the bytes of JournalRuns are durable in the journal. The journal must keep them until a flush that
+// begins later has fsynced the files. The caller calls EndFlush next, without Sync.
 func (f *Flush) MarkJournaled() { f.journaled = true }
 
 // End is the offset below which the log is durable once the flush has succeeded.
 func (f *Flush) End() int64 { return f.end }
 
-// saveEpochs brings the epoch file up to date; it is durable, with its directory, on return. The offset is how far the
-// file is right, as it was and as it is, whether or not it could be written.
+// saveEpochs writes the epoch file if it is out of date, and fsyncs it and its directory. right is the offset below which the file is
+// correct, whether or not the write has succeeded; it is math.MaxInt64 if no epoch is missing.
 func (l *Log) saveEpochs() (right int64, err error) {
 	l.epochFileMu.Lock()
 	defer l.epochFileMu.Unlock()
@@ -211,9 +219,9 @@ func syncFile(fsys vfs.FS, name string) error {
 	return f.Sync()
 }
 
-// EndFlush takes the result of Sync, and returns how far the log is durable. The flush has no effect if the log was truncated since. A
-// failed flush is final, and the log takes no more writes. The exceptions, which may be retried, are a lack of space for held appends
-// (IsHeld) and a lack of file descriptors.
+// EndFlush takes the result of Sync, and returns the offset up to which the log is durable. The flush has no effect if the log was
+// truncated since it began. A failed flush is final, and the log takes no more writes. Two errors are exempt, and may be retried: a
+// lack of space for appends that are held in memory (IsHeld), and a lack of file descriptors.
 func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.log != l {
 		return l.flushed.Load()
@@ -241,13 +249,13 @@ func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.end > l.flushed.Load() {
 		l.flushed.Store(f.end)
 		if f.at.seg != nil && f.at.offset == f.end {
-			h.boundaries.add(f.at) // up to here consumers may read now
+			h.boundaries.add(f.at) // consumers may now read up to this boundary
 		}
 	}
 	return l.flushed.Load()
 }
 
-// filesSynced notes what Sync made durable. view is held.
+// filesSynced records which segments and directory changes Sync has made durable. The caller holds viewMu.
 func (f *Flush) filesSynced(h *hotState) {
 	clean := 0
 	for i := range f.n {
@@ -280,8 +288,8 @@ func (l *Log) needsJournal() bool {
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
-// HeldEnd returns the offset after the last append that may have been held in memory. Until Flushed reaches it, a kill of the process may
-// lose the unflushed records.
+// HeldEnd returns the offset after the last append that may have been held in memory (AppendOptions.Hold). Until Flushed reaches that
+// offset, a kill of the process may lose the unflushed records.
 func (l *Log) HeldEnd() int64 { return l.heldEnd.Load() }
 
 // WriteHeld writes the appends that are held in memory into their file. They stay in memory if that fails.
@@ -296,7 +304,7 @@ func (l *Log) WriteHeld() error {
 	return active.Log.WriteHeld()
 }
 
-// WriteBack begins what SyncFiles does, as Flush.WriteBack does for Sync.
+// WriteBack starts writing the files that SyncFiles would fsync, and does not wait for the disk.
 func (l *Log) WriteBack() {
 	if !l.needsJournal() {
 		return
@@ -306,8 +314,8 @@ func (l *Log) WriteBack() {
 	}
 }
 
-// SyncFiles makes those files of a log durable whose bytes are in a journal. When it returns, the earlier journal entries of the log
-// are no longer needed. It does not move Flushed; only a flush does. It also syncs a log that has failed.
+// SyncFiles fsyncs the log's files if some of their bytes are durable only in the journal. When it returns, the earlier journal
+// entries of the log are no longer needed. It does not advance Flushed; only a flush does. It also works on a log that has failed.
 func (l *Log) SyncFiles() error {
 	if !l.needsJournal() {
 		return nil
@@ -315,7 +323,8 @@ func (l *Log) SyncFiles() error {
 	return l.syncFiles()
 }
 
-// syncFiles makes all that was appended durable in the log's own files, beside the flushes of its directory.
+// syncFiles makes everything that was appended durable in the log's own files. It may run concurrently with the flushes that the log
+// directory runs.
 func (l *Log) syncFiles() error {
 	f, ok := l.beginFlush()
 	if !ok {
@@ -326,7 +335,7 @@ func (l *Log) syncFiles() error {
 	defer l.viewMu.Unlock()
 	h := l.hot
 	switch {
-	case h != f.hot: // it was dropped meanwhile, and the sync may have opened its files again
+	case h != f.hot: // the log became cold or was closed meanwhile, and Sync may have reopened its files
 		for i := range f.n {
 			f.part(i).seg.Log.Close()
 		}
@@ -344,7 +353,7 @@ func (l *Log) syncFiles() error {
 	return nil
 }
 
-// flushAll flushes on the spot.
+// flushAll runs a whole flush on the calling goroutine.
 func (l *Log) flushAll() error {
 	f, ok := l.BeginFlush()
 	if !ok {
@@ -362,8 +371,8 @@ func (l *Log) flushAll() error {
 // little to read.
 const snapshotEvery = 16 << 20
 
-// PrepareCheckpoint makes indexes, producers, epochs and the directory durable as far as the batches are, and moves
-// the recovery point, which it returns. It syncs without a lock.
+// PrepareCheckpoint makes the indexes, producer snapshots, epochs and the directory durable up to the flushed offset. It then
+// advances the recovery point to that offset, and returns it. It holds no lock during the fsyncs.
 func (l *Log) PrepareCheckpoint() (recoveryPoint int64, err error) {
 	err = l.checkpoint()
 	return l.recovery.Load(), err
@@ -407,7 +416,7 @@ func (l *Log) checkpoint() error {
 		l.mu.Unlock()
 		return l.fail("write a producer snapshot", err)
 	}
-	if err := l.Err(); err != nil || l.hot != h || h.producersStale { // it happened while the snapshot was written
+	if err := l.Err(); err != nil || l.hot != h || h.producersStale { // the log changed while awaitSnapshot had released mu
 		l.mu.Unlock()
 		return err
 	}
@@ -424,9 +433,9 @@ func (l *Log) checkpoint() error {
 	l.viewMu.Unlock()
 	l.mu.Unlock()
 
-	// Everything below a recovery point must be in the files, so that a reader that trusts it needs no journal.
+	// Everything below the recovery point must be durable in the log's own files, so that a reader that trusts it needs no journal.
 	err = l.SyncFiles()
-	// After a checkpoint the log may cool, and a log that wakes believes that its directory can be found again.
+	// After a checkpoint the log may become cold, and loading it again assumes that its directory's entry is durable.
 	if err == nil && created {
 		err = l.syncCreated(dir)
 	}
@@ -445,7 +454,7 @@ func (l *Log) checkpoint() error {
 	}
 	l.viewMu.Unlock()
 	if err == nil || !same {
-		return nil // a log that was truncated or dropped meanwhile begins again
+		return nil // if the log was truncated or became cold meanwhile, the error no longer matters
 	}
 	h.unsyncedIndexes = append(h.unsyncedIndexes, indexes[:len(indexes)-1]...)
 	h.unsyncedSnapshots = append(h.unsyncedSnapshots, snapshots...)
@@ -470,8 +479,8 @@ func (l *Log) syncCheckpoint(h *hotState, dir string, indexes []*segment.Segment
 	return l.fs().SyncDir(dir)
 }
 
-// syncSnapshot makes a snapshot durable. After a failed sync the snapshot is written again: the kernel reports a write error only
-// once, and the next sync of the same file succeeds without the lost bytes.
+// syncSnapshot makes a producer snapshot durable. After a failed fsync, the next call writes the snapshot again: the kernel reports a
+// write error only once, and a second fsync of the same file succeeds without the lost bytes.
 func (l *Log) syncSnapshot(h *hotState, dir string, offset int64) error {
 	name := path.Join(dir, segment.FileName(offset, segment.SnapshotSuffix))
 	l.viewMu.Lock()
@@ -490,7 +499,7 @@ func (l *Log) syncSnapshot(h *hotState, dir string, offset int64) error {
 		l.viewMu.Unlock()
 		return err
 	}
-	if err := ReadSnapshot(l.fs(), name, func(SnapshotEntry) error { return nil }); err != nil { // is it still in the page cache?
+	if err := ReadSnapshot(l.fs(), name, func(SnapshotEntry) error { return nil }); err != nil { // check that it is still intact
 		return err
 	}
 	data, err := vfs.ReadFile(l.fs(), name)

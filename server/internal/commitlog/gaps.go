@@ -13,23 +13,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Batches that come from another log may have gaps between their offsets, because that log was compacted. In a topic that is not compacted
-// here, or not any more, such a gap would count as damage. So the log first makes an empty file <offset>.gaps durable: below that offset,
-// gaps inside a segment are no damage. Gaps between segments still are, since a copy begins each segment where the last one ended.
+// Batches that are copied from another log may have gaps between their offsets, because that log was compacted. If the topic is not
+// compacted here, or not any more, such a gap would count as damage (lost records). So before it appends them, the log durably
+// creates an empty file <offset>.gaps. Below that offset, gaps inside a segment are not damage. Gaps between segments still are,
+// since a copy begins each segment where the previous one ended.
 //
-// This is not the offset up to which the log is compacted: records before a gap may have been copied before the source compacted them,
-// and the cleaner has yet to go through those. Apache Kafka ignores the file.
+// This is not the offset up to which the log is compacted: records before a gap may have been copied before the source compacted
+// them, and the local cleaner has yet to process those. Apache Kafka ignores the file.
 //
 // Release 0.6.0 writes no such file for a compacted topic. The owner passes what it knows of those gaps in Options.CopiedGaps.
 const gapsSuffix = ".gaps"
 
-// gapsFileOffset returns the offset in the name of such a file, and 0 for any other name.
+// gapsFileOffset returns the offset in the name of a .gaps file, and 0 for any other name.
 func gapsFileOffset(name string) int64 {
 	offset, _ := offsetInName(name, gapsSuffix)
 	return offset
 }
 
-// offsetInName parses a name that is an offset and a suffix.
+// offsetInName parses a file name that consists of an offset and the given suffix.
 func offsetInName(name, suffix string) (offset int64, ok bool) {
 	digits, found := strings.CutSuffix(name, suffix)
 	if offset, err := strconv.ParseInt(digits, 10, 64); found && err == nil {
@@ -38,13 +39,14 @@ func offsetInName(name, suffix string) (offset int64, ok bool) {
 	return 0, false
 }
 
-// allowGaps prepares for batches with gaps that end at an offset. mu is held.
+// allowGaps makes sure that a durable .gaps file covers the offsets below the given one. It must precede the append of batches with
+// gaps. The caller holds mu.
 func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 	was := l.copiedGapsBelow.Load()
 	if below <= was {
 		return nil
 	}
-	if c.Compact && below < math.MaxInt64/2 { // more will come, and the policy allows them anyway: save the syncs
+	if c.Compact && below < math.MaxInt64/2 { // more gaps will come, and the policy allows them anyway, so save fsyncs
 		below *= 2
 	}
 	err := vfs.WriteFile(l.fs(), l.path(segment.FileName(below, gapsSuffix)), nil)
@@ -54,7 +56,9 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 	l.viewMu.Lock()
 	created := h.created
 	l.viewMu.Unlock()
-	if err == nil && created { // the journal could bring the batches back without the directory's other files
+	// The directory is new, so make its own entry durable too. After a crash, the replay of the journal (the log directory's
+	// write-ahead log) could otherwise restore the batches without the .gaps file.
+	if err == nil && created {
 		err = l.fs().SyncDir(path.Dir(l.Dir()))
 	}
 	if err != nil {
@@ -62,15 +66,17 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 	}
 	l.copiedGapsBelow.Store(below)
 	if was > 0 {
-		l.fs().Remove(l.path(segment.FileName(was, gapsSuffix))) // one that stays does no harm
+		l.fs().Remove(l.path(segment.FileName(was, gapsSuffix))) // a leftover file is harmless
 	}
 	return nil
 }
 
-// maxBridgedGap bounds the segments that one batch can cause. No checksum covers its base offset.
+// maxBridgedGap is the widest gap that bridgeGap fills. It limits the number of segments that one batch can create, because no
+// checksum covers the batch's base offset.
 const maxBridgedGap = 1024 * segment.MaxSpan
 
-// bridgeGap appends empty batches until a segment that begins at the log's end can hold a copied batch. mu is held.
+// bridgeGap handles a gap before the copied batch next that is wider than a segment's range of offsets (segment.MaxSpan). It appends
+// empty batches until a segment that begins at the log end offset can hold that batch. The caller holds mu.
 func (l *Log) bridgeGap(h *hotState, c *Config, next *record.Header, now time.Time) error {
 	for end := l.end.Load(); next.LastOffset()-end > segment.MaxSpan; end = l.end.Load() {
 		if next.BaseOffset-end > maxBridgedGap {
@@ -84,7 +90,7 @@ func (l *Log) bridgeGap(h *hotState, c *Config, next *record.Header, now time.Ti
 	return nil
 }
 
-// emptyBatch is a batch without records or a producer, which makes its segment reach an offset.
+// emptyBatch returns a batch without records or a producer. Its purpose is to extend a segment up to offset.
 func emptyBatch(offset int64, epoch int32) []byte {
 	return record.Emptied(nil, &record.Header{
 		BaseOffset: offset, LeaderEpoch: epoch, MaxTimestamp: record.NoTimestamp,

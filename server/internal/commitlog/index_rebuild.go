@@ -11,14 +11,18 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// shouldRetryRead reports whether to retry after an attempt, counted from 0, has failed: the segment was removed while it was read, or an index
-// was rebuilt.
+// Kafka's index files have no checksum. So each entry that is used is compared with the batch that it points to, and a mismatch is a
+// segment.ErrIndexCorrupt. The functions here rebuild such an index from its segment while the log is in use, so that the operation
+// can be retried.
+
+// shouldRetryRead reports whether to retry a read that has failed with err: its segment was removed or truncated during the read, or
+// a corrupt index has now been rebuilt. attempt counts from 0, and there are at most three retries.
 func (l *Log) shouldRetryRead(attempt int, err error) bool {
 	return attempt < 3 && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, errTruncated) || l.rebuildCorruptIndex(err))
 }
 
-// rebuildCorruptIndex rebuilds the indexes of the segment that an error says are corrupt, and reports whether to try again. Kafka's
-// indexes have no checksum: each entry that is used is compared with the batch that it leads to.
+// rebuildCorruptIndex rebuilds the indexes of the segment that err names as corrupt, and reports whether the caller should try again.
+// For any other error it returns false. The caller must not hold mu.
 func (l *Log) rebuildCorruptIndex(err error) bool {
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return false
@@ -31,7 +35,8 @@ func (l *Log) rebuildCorruptIndex(err error) bool {
 	return rebuilt
 }
 
-// rebuildCorruptIndexLocked is heal for a caller that holds mu. An error means that a descriptor or space was lacking, and that nothing was changed.
+// rebuildCorruptIndexLocked is rebuildCorruptIndex for a caller that holds mu. transient is an error if no file descriptor or no disk
+// space was free; nothing was changed then.
 func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, transient error) {
 	var corrupt *segment.CorruptIndexError
 	if !errors.As(err, &corrupt) {
@@ -48,8 +53,8 @@ func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, t
 	return err == nil, nil
 }
 
-// rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is one of a bad batch (segment.IsBad), the
-// indexes are usable, and cover the batches as far as their headers can be followed. mu is held.
+// rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is about a bad batch (segment.IsBad), the
+// indexes are still usable, and cover the batches as far as their headers can be followed. The caller holds mu.
 func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) error {
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
 	var badCRC error
@@ -83,8 +88,9 @@ func finishIndexRebuild(seg *segment.Segment, active bool) error {
 	return seg.CommitIndexRebuild()
 }
 
-// checkBatch checks the batches of one segment in isolation. Offsets must not decrease. The first wrong CRC is stored in badCRC and does
-// not end the walk, because retention must know the timestamps of the later batches.
+// checkBatch returns the check for Segment.Reindex, which validates the batches of one segment in isolation. Offsets must not
+// decrease. The first wrong CRC is stored in badCRC and does not end the scan, because retention must know the timestamps of the
+// later batches.
 func checkBatch(seg *segment.Segment, badCRC *error) func(b *segment.Batch, bytes func() ([]byte, error)) error {
 	next := seg.Base
 	return func(b *segment.Batch, bytes func() ([]byte, error)) error {
@@ -113,8 +119,8 @@ func readTimes(seg *segment.Segment) (times segmentTimes, err error) {
 	return times, err
 }
 
-// timesOf returns the greatest timestamp of a segment. That may be the first use of its indexes, so it rebuilds corrupt ones. The caller
-// does not hold mu. If the segment has left the log meanwhile, the result may be that of the one in its place.
+// timesOf returns the greatest timestamp of a segment. That may be the first use of its indexes, so it rebuilds corrupt ones. The
+// caller must not hold mu. If the segment has left the log meanwhile, the result may describe the segment that has replaced it.
 func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 	times, err := readTimes(seg)
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
@@ -139,7 +145,7 @@ func (l *Log) timesOfLocked(h *hotState, seg *segment.Segment) (segmentTimes, er
 	return readTimes(seg)
 }
 
-// withRepairLock runs a reader's repair under mu, and again if no file descriptor was free.
+// withRepairLock runs repair with mu held, on behalf of a reader. If no file descriptor is free, it releases mu, waits and retries.
 func (l *Log) withRepairLock(repair func(*hotState) error) error {
 	return l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
@@ -152,7 +158,8 @@ func (l *Log) withRepairLock(repair func(*hotState) error) error {
 	})
 }
 
-// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries cannot be true. mu is held.
+// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries are implausible or out of order. The caller holds
+// mu.
 func (l *Log) rebuildCorruptTxnIndex(h *hotState, seg *segment.Segment) error {
 	_, err := seg.Txns.Checked()
 	if !errors.Is(err, segment.ErrIndexCorrupt) {

@@ -8,6 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
+// This file has the assertions that run in builds with the tag "invariants". The journal is the write-ahead log of the log directory.
+
 // CheckFlushed returns an error unless the log's offsets are in order, and the bytes below the flushed offset are durable in their files or
 // in a journal. It is for builds with the tag "invariants".
 func (l *Log) CheckFlushed() error {
@@ -29,7 +31,7 @@ func (l *Log) CheckFlushed() error {
 		} else if i+1 == len(h.segs) || h.segs[i+1].Base > flushed {
 			continue
 		}
-		if !journalable { // a cut is recorded as one byte that is not synced
+		if !journalable { // a truncation that is not fsynced yet is recorded as one unsynced byte
 			needed--
 		}
 		if durable < needed {
@@ -40,7 +42,8 @@ func (l *Log) CheckFlushed() error {
 	return nil
 }
 
-// assertNotJournaled runs before segments are cut or replaced. After a crash, a journal would write their old bytes over the new ones.
+// assertNotJournaled runs before segments are truncated or replaced, and checks that none of them has bytes that are durable only in
+// the journal. After a crash, the journal's replay would write those old bytes over the new ones.
 func (l *Log) assertNotJournaled(segs []*segment.Segment) {
 	if !invariants.Enabled {
 		return
@@ -53,15 +56,16 @@ func (l *Log) assertNotJournaled(segs []*segment.Segment) {
 	}
 }
 
-// assertStartSaved runs before the segments below an offset are deleted. After a crash they would otherwise count as lost.
+// assertStartSaved runs before the segments below an offset are deleted, and checks that the owner has saved a log start offset at
+// least that high. After a crash the segments would otherwise count as lost.
 func (l *Log) assertStartSaved(below int64) {
 	if invariants.Enabled && below > l.SavedStart() {
 		invariants.Check(fmt.Errorf("the segments of %s below %d are deleted while its saved start is %d", l.tp, below, l.SavedStart()))
 	}
 }
 
-// assertEpochs runs before batches are written. A follower finds its divergence by the epoch entries, so they must agree with the
-// batches. mu is held.
+// assertEpochs runs before batches are written, and checks that the epoch cache agrees with their leader epochs. A follower uses that
+// cache to find where its log diverges. The caller holds mu.
 func (l *Log) assertEpochs(h *hotState, batches []byte) {
 	if !invariants.Enabled {
 		return

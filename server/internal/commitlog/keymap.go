@@ -2,8 +2,8 @@ package commitlog
 
 import "hash/maphash"
 
-// KeyMap remembers the last offset of each key, in memory of a fixed size. A key is known by 80 bits of a hash that is
-// another one in each process; that two of a billion keys are taken for the same has a chance of one in a million.
+// KeyMap maps each key to its last offset for compaction, like Kafka's OffsetMap. It is a hash table of a fixed size. It stores only
+// 80 bits of a key's hash, whose seed is random. Among a billion keys, the chance that any two collide is about one in a million.
 //
 //	slot     0                      8            10                      16
 //	         ┌──────────────────────┬────────────┬───────────────────────┐
@@ -13,15 +13,15 @@ import "hash/maphash"
 type KeyMap struct {
 	seeds   [2]maphash.Seed
 	slots   []keySlot
-	maxKeys int // keys to be taken
+	maxKeys int // the capacity in keys
 	used    int
-	base    int64
+	base    int64 // the slots store offsets relative to this one
 }
 
 type keySlot struct{ hash, rest uint64 }
 
 const (
-	// KeyBytes is the memory for a key.
+	// KeyBytes is the memory that one key takes, in bytes.
 	KeyBytes   = 16
 	offsetBits = 48
 	offsetMask = 1<<offsetBits - 1
@@ -37,11 +37,11 @@ func NewKeyMap(bytes int64, load float64, keys int64) *KeyMap {
 		slots = min(slots, maxKeys+maxKeys/2+2)
 	}
 	m := &KeyMap{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, slots: make([]keySlot, slots)}
-	m.maxKeys = int(min(maxKeys, slots-1)) // one is free, so that a search ends
+	m.maxKeys = int(min(maxKeys, slots-1)) // one slot stays free, so that every search ends
 	return m
 }
 
-// reset empties the map. Offsets from base on come next.
+// reset empties the map. The offsets that are put afterwards must be at or above base.
 func (m *KeyMap) reset(base int64) {
 	clear(m.slots)
 	m.used, m.base = 0, base
@@ -63,7 +63,7 @@ func (m *KeyMap) find(key []byte) (slot *keySlot, hash, rest uint64) {
 	}
 }
 
-// put notes the offset of a key; false when there is no room for another key.
+// put records the offset of a key. It returns false if the key is new and the map is full.
 func (m *KeyMap) put(key []byte, offset int64) bool {
 	s, hash, rest := m.find(key)
 	if s.rest == 0 {

@@ -10,13 +10,17 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Link returns the log for the leader of a linked partition. That leader changes it as a follower does, and never calls BeginEpoch: the
-// epochs in the log are the source's.
+// A linked partition is a copy of a partition in another cluster, the source, with the same offsets and leader epochs. Promotion ends
+// the copying and opens the partition for writes. The log marks that point with a control record, the opened record. The producer ids
+// before it were assigned by the source cluster, so the record clears the producer state.
+
+// Link returns the handle through which the leader of a linked partition changes the log. That leader appends and truncates as a
+// follower does, and never calls BeginEpoch, because the epochs in the log are the source's.
 func (l *Log) Link(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
-// Open ends the copy of another cluster's partition. The leader of an epoch appends, in one write, an abort marker for each open
-// transaction and an opened record. They begin at the log's end, or at the offset from if that is higher. If the epoch has
-// records already, Open has been called, and appends nothing.
+// Open promotes a linked partition. As the leader of epoch it appends, in one write, an abort marker for each open transaction and
+// then an opened record. They begin at the log end offset, or at from if that is higher. It returns the number of aborted
+// transactions and the new log end offset. If the epoch has records already, Open was called before, and appends nothing.
 func (l *Log) Open(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,12 +69,13 @@ func (l *Log) LastBatch() (last record.Header, ok bool, err error) {
 	return l.headerAt(end-1, end)
 }
 
-// BatchAt returns the header of the first batch from an offset on. ok is false if there is none.
+// BatchAt returns the header of the first batch that ends at or after offset. ok is false if there is none.
 func (l *Log) BatchAt(offset int64) (h record.Header, ok bool, err error) {
 	return l.headerAt(offset, l.end.Load())
 }
 
-// CreatedBefore reports whether the log is known to have got its topic id before a time, by the wall clock.
+// CreatedBefore reports whether the log's partition.metadata was written before t, by the file's modification time. It returns false
+// if that is not known.
 func (l *Log) CreatedBefore(t time.Time) bool {
 	info, err := l.fs().Stat(l.path(PartitionMetadataFile))
 	return err == nil && info.ModTime().Before(t)
@@ -88,10 +93,11 @@ func (l *Log) LastWritten() (time.Time, error) {
 	return active.Modified(), nil
 }
 
-// generationSuffix ends the name of an empty file that begins with the generation of a copy (metadata.LinkCopy). Kafka ignores the file.
+// generationSuffix is the suffix of an empty file whose name records the link generation. That number changes whenever a linked topic
+// is re-replicated from scratch, which the topic id and the epochs cannot show (metadata.LinkCopy). Kafka ignores the file.
 const generationSuffix = ".generation"
 
-// CopyGeneration returns the highest generation that the log was marked with, or 0. It lists the directory.
+// CopyGeneration returns the highest link generation that MarkGeneration has recorded, or 0. It lists the directory.
 func (l *Log) CopyGeneration() (generation int64, err error) {
 	err = l.handles.RetryOnFDLimit(func() error {
 		entries, err := l.fs().ReadDir(l.Dir())
@@ -104,7 +110,8 @@ func (l *Log) CopyGeneration() (generation int64, err error) {
 	return generation, err
 }
 
-// MarkGeneration marks the log. The mark of an empty log becomes durable with its first segment.
+// MarkGeneration records a link generation by creating a file in the log's directory. For an empty log it does not fsync: the file
+// then becomes durable together with the first segment.
 func (l *Log) MarkGeneration(generation int64) error {
 	return l.handles.RetryOnFDLimit(func() error {
 		err := vfs.WriteFile(l.fs(), l.path(segment.FileName(generation, generationSuffix)), nil)

@@ -23,16 +23,17 @@ import (
 
 // Options say which log to open and how.
 type Options struct {
-	FS        vfs.FS // that of Handles when nil
+	FS        vfs.FS // if nil, the file system of Handles is used
 	Dir       string // the partition's own directory
 	Partition kafka.TopicPartition
-	TopicID   kafka.TopicID // zero: not known, partition.metadata is not written
+	TopicID   kafka.TopicID // if zero, the id is not known, and partition.metadata is not written
 	Config    Config
-	// PolicyUnknown says that Config is not yet the topic's. Gaps that compaction may have left are not classified until ResolveGap.
+	// PolicyUnknown says that Config is not yet the topic's, so cleanup.policy is not known. Whether a gap between offsets comes from
+	// compaction or from a crash is then left to ResolveGap.
 	PolicyUnknown bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
-	// CopiedGaps is the offset below which batches may have been copied with gaps, although no gaps file says so (gaps.go).
+	// CopiedGaps is the offset below which batches may have been copied with gaps, although no .gaps file says so (gaps.go).
 	CopiedGaps int64
 	Handles    *segment.Handles
 	Log        *slog.Logger // nil: nothing is logged
@@ -40,48 +41,52 @@ type Options struct {
 	// RecoveryPoint is the offset below which everything was durable with its indexes when the checkpoint was written; 0 without a
 	// checkpoint.
 	RecoveryPoint int64
-	// StartOffset is the log start of the checkpoint; -1 when it lists none.
+	// StartOffset is the log start offset from the checkpoint, or -1 if the checkpoint has none for this log.
 	StartOffset int64
-	// SavesStart says that the owner saves the log's start and then calls StartSaved: no segment goes before.
+	// SavesStart says that the owner saves the log start offset durably, and then calls Log.StartSaved. No segment below that offset
+	// is deleted before the call.
 	SavesStart bool
-	// StartSaved says that the owner has always saved the log's start before segments below it were deleted, and that StartOffset (-1
-	// means 0) is that start. A log whose first segment begins above it has then lost records. Otherwise the log begins where its
-	// first segment does.
+	// StartSaved says that the owner has always saved the log start offset before segments below it were deleted, and that
+	// StartOffset (-1 means 0) is that offset. A log whose first segment begins above it has then lost records. Without StartSaved,
+	// the log begins where its first segment does.
 	StartSaved bool
-	// Floor is the durable floor: the records below it were acknowledged as flushed. A bad batch below it is
-	// damage, a bad batch above it the torn tail of the last writes. 0 when not known.
+	// Floor is the durable floor: the records below this offset were reported as fsynced. A bad batch below it is damage, and a bad
+	// batch above it is a write that a crash has torn. It is 0 if not known.
 	Floor int64
-	// Clean says that the last stop was clean: everything is durable and complete.
+	// Clean says that the last shutdown was clean: everything is durable and complete.
 	Clean bool
 	// ProducerIDExpiration returns how long an idle producer is remembered; nil means Kafka's 24 hours.
 	ProducerIDExpiration func() time.Duration
-	// Progress hears during Open how many bytes of how many were scanned. May be nil.
+	// Progress is called during Open with the bytes scanned so far and the total. It may be nil.
 	Progress func(scanned, total int64)
 }
 
-// Summary is what must be known of a log that was closed cleanly in order to serve it without touching its files.
+// Summary describes a cleanly closed log well enough that OpenCold can serve it without touching its files.
 type Summary struct {
 	StartOffset int64
 	EndOffset   int64
 	LastEpoch   int32
-	Segments    int32 // 0 when parts of the log were missing: its first use looks again which
+	Segments    int32 // 0 if the log had damage, so that its first use searches for the missing parts again
 	Size        int64 // bytes of all .log files
-	// MaxTimestamp is the greatest timestamp in the active segment, which CloseOlder uses; releases up to 0.8.0 wrote that of the whole log.
-	// OldestTimestamp is the greatest in the first segment, which retention uses. Both are in ms, and -1 without a timestamp.
+	// MaxTimestamp is the greatest timestamp in the active segment, which CloseOlder uses; releases up to 0.8.0 wrote that of the
+	// whole log. OldestTimestamp is the greatest in the first segment, which retention uses. Both are in ms, and -1 without a
+	// timestamp.
 	MaxTimestamp    int64
 	OldestTimestamp int64
 }
 
-// producersInMemory is how many producers of a log are kept in memory, 250 bytes each.
+// producersInMemory is how many producers of a log are kept in memory, at 250 bytes each. Any others are spilled to a file
+// (spill.go).
 const producersInMemory = 512
 
-// Log is the log of one partition. Its methods are safe for concurrent use.
+// Log is the log of one partition. Its methods are safe for concurrent use. A log is hot while its state is in memory, and cold while
+// it keeps only the numbers of its Summary; the first use of a cold log loads the state from its files.
 type Log struct {
-	// mu serializes changes of the log. view guards what readers see; a change of that holds both. mu is taken before view. See
-	// doc.go.
+	// mu serializes changes of the log. viewMu guards the state that readers see; a change of that state holds both. mu is taken
+	// before viewMu. See doc.go.
 	mu     sync.Mutex
 	viewMu sync.Mutex
-	// epochFileMu is held while the epoch file is written, by one at a time; before view.
+	// epochFileMu serializes the writes of the epoch file. It is taken before viewMu.
 	epochFileMu sync.Mutex
 
 	tp         kafka.TopicPartition
@@ -89,110 +94,121 @@ type Log struct {
 	handles    *segment.Handles
 	logger     *slog.Logger
 	expiration func() time.Duration
-	// compactedBelow is the offset below which compaction may have left gaps: Options.Compacted, and what was compacted since.
+	// compactedBelow is the offset below which compaction may have left gaps. It begins as Options.Compacted, and compaction raises
+	// it.
 	compactedBelow atomic.Int64
-	// copiedGapsBelow is the offset below which batches were copied with gaps (gaps.go). It is known while the log is hot.
+	// copiedGapsBelow is the offset below which batches were copied with gaps (gaps.go). It is valid while the log is hot.
 	copiedGapsBelow atomic.Int64
 
-	// Offsets; changed under mu. Invariant: recovery <= flushed <= end, start <= end.
+	// These are the log start offset, the log end offset, the flushed offset and the recovery point. They are changed under mu,
+	// except that EndFlush raises flushed under viewMu alone. Invariant: recovery <= flushed <= end, start <= end.
 	start, end, flushed, recovery atomic.Int64
-	// heldEnd is what HeldEnd returns. It rises before end.
+	// heldEnd is the value of HeldEnd. An append raises it before it raises end.
 	heldEnd atomic.Int64
-	// savedStart is the start offset that the owner has saved: segments wholly below it may be deleted. It is above every offset if the
-	// owner does not save the start.
+	// savedStart is the log start offset that the owner has saved durably: segments wholly below it may be deleted. It is
+	// math.MaxInt64 if the owner does not save the start offset.
 	savedStart atomic.Int64
-	// firstOpenTxn is the first offset of an open transaction, -1 without one. It is known while the log is hot.
+	// firstOpenTxn is the first offset of the oldest open transaction, or -1 if none is open. It is valid while the log is hot.
 	firstOpenTxn atomic.Int64
 	lastEpoch    atomic.Int32
 	segments     atomic.Int32
-	// producerStats are set by hotState.producers.
+	// producerStats has the size of the producer state. The producerTable of the hot log updates it.
 	producerStats producerStats
-	// segmentTruncations counts the beginnings and the ends of truncations inside a segment: what a reader found before another one may
-	// be other bytes by now.
+	// segmentTruncations is incremented at the beginning and at the end of each truncation inside a segment. If it changes, a file
+	// position that a reader has found earlier may hold other bytes by now.
 	segmentTruncations atomic.Uint32
-	// removals is positive while files are removed that readers still find in the log. Without it: 1. a truncation removes a transaction
-	// index, 2. a reader finds no aborts there, 3. it sees the generation unchanged, and answers.
+	// removals is positive while files are being removed that readers still find in the segment list. Without it, a truncation could
+	// remove a transaction index, and a reader could find no aborted transactions there, see an unchanged generation, and return that
+	// result.
 	removals atomic.Int32
-	// writes counts the beginnings and the ends of writes of batches: it is odd while one is under way.
+	// writes is incremented at the beginning and at the end of each write of batches, so it is odd while one is in progress.
 	writes atomic.Uint32
-	// slowActivity is the Activity of the holder of mu, where that is a slow one; else Idle.
+	// slowActivity is the Activity of the goroutine that holds mu, if that is a slow one, and Idle otherwise.
 	slowActivity atomic.Uint32
-	// writer identifies the role that may change the log's end (writer.go).
+	// writer is the writerRole that may append to the log and truncate it (writer.go).
 	writer atomic.Int64
-	// damages are the findings of the last scrub, in order; nil without findings.
+	// damages lists the corrupt or missing ranges whose reads are refused, sorted by offset. It is nil if none is known.
 	damages atomic.Pointer[[]Damage]
-	// verifyAt is one more than the offset of the last call of VerifyReadsAt.
+	// verifyAt is one more than the offset that was last passed to VerifyReadsAt, or 0 before the first call.
 	verifyAt atomic.Int64
-	// activeScans counts the scrubs and passes of compaction, which keep the log hot. Without it: 1. the log cools, 2. a reader wakes it, 3. that
-	// takes the files of a pass for those of a crash, and the walk has segments that follow no rename.
+	// activeScans counts the running scrubs and compaction passes, which keep the log hot. If the log became cold during one, a
+	// reader could load it again. That would clean up the files of a running pass as if a crash had left them, and the scan would
+	// keep old Segment objects, which no longer follow the renames of their files.
 	activeScans atomic.Int32
-	// opened is the result of the last search for opened records; nil before the first.
+	// opened caches the result of the last search for opened records (opened_record.go). It is nil before the first search.
 	opened atomic.Pointer[openedSearch]
 
-	// Guarded by view.
+	// Guarded by viewMu.
 	dir            string
 	config         unique.Handle[Config]
 	hot            *hotState // nil while cold
-	size           int64
-	maxTime        int64
-	oldestTime     int64
-	generation     uint32 // counts truncations: a flush that began before one does not count
-	swaps          uint32 // counts the segments that compaction has put in place
-	rebuilds       uint32 // see TxnIndexRebuilds
+	size           int64     // the total size of the segments in bytes
+	maxTime        int64     // see Summary.MaxTimestamp
+	oldestTime     int64     // see Summary.OldestTimestamp
+	generation     uint32    // counts truncations, so that work which began before one can be discarded
+	swaps          uint32    // counts the segments that compaction has swapped in
+	rebuilds       uint32    // see TxnIndexRebuilds
 	closed         bool
-	dropPastOnWake bool  // DropUntieredPast found the log cold, so the next use drops the past
-	failed         error // why nothing can be written any more
+	dropPastOnWake bool  // DropUntieredPast found the log cold, so loading it must drop the past epochs
+	failed         error // the error that has stopped all writes, or nil
 }
 
-// hotState is what a log in use needs. The slices are replaced, not changed in place, unless said otherwise.
+// hotState is the in-memory state of a log that is in use. Unless a field says otherwise, its slices are replaced and not changed in
+// place.
 type hotState struct {
-	// Changed under mu and view.
-	segs          []*segment.Segment // ascending; never empty; the last is active
-	epochs        epochCache
-	boundaries    boundaryCache
-	dirty         []*segment.Segment // with bytes that are not synced
-	completedTxns []txn              // whose marker the high watermark may not have passed; ascending by last; in place
-	// dirSeq counts changes of the directory's entries, dirSynced how many of them are durable.
+	// Changed under Log.mu and Log.viewMu.
+	segs       []*segment.Segment // ascending; never empty; the last is active
+	epochs     epochCache
+	boundaries boundaryCache
+	dirty      []*segment.Segment // the segments with bytes that are not fsynced
+	// completedTxns has the transactions that have ended, but whose marker the high watermark may not have passed yet. They still
+	// hold back the last stable offset. The slice is sorted by marker offset, and is changed in place.
+	completedTxns []txn
+	// dirSeq counts the changes of the directory's entries, and dirSynced is the value of dirSeq that the last fsync of the directory
+	// covered.
 	dirSeq, dirSynced uint32
-	created           bool // its directory's own entry is not durable
+	created           bool // the directory is new, and its entry in the parent directory is not durable yet
 
-	// failedSnapshots are the snapshots whose sync failed. Used under view.
+	// failedSnapshots has the offsets of the producer snapshots whose fsync has failed (syncSnapshot). It is guarded by Log.viewMu.
 	failedSnapshots map[int64]bool
 
-	// Used under mu.
+	// Guarded by Log.mu.
 	producers         *producerTable
 	searches          searchCost
-	unsyncedIndexes   []*segment.Segment // with index entries that are not durable
+	unsyncedIndexes   []*segment.Segment // the segments with index entries that are not durable
 	snapshots         []int64            // offsets of the .snapshot files, ascending
-	unsyncedSnapshots []int64            // of them, those that are not durable
-	pending           *pendingSnapshot   // the last of them while it is being written; nil otherwise
-	interimSnapshot   int64              // the snapshot that no segment begins with, -1 none: the next one replaces it
-	sinceSnap         int64              // bytes appended since the last snapshot
-	pendingDeletes    []pendingDelete    // segments waiting to be unlinked
-	unflushed         []int64            // offsets of the .unflushed files (unflushed.go)
-	unresolvedGap     *unresolvedGap     // what compaction may have left, or a crash; found by open
-	holes             []error            // where a segment is missing, unless compaction left nothing of it; found by open
+	unsyncedSnapshots []int64            // those of snapshots that are not durable
+	pending           *pendingSnapshot   // the newest snapshot while it is being written; nil otherwise
+	// interimSnapshot is the offset of the snapshot that is not at the base of a segment, or -1. The next snapshot replaces it.
+	interimSnapshot int64
+	sinceSnap       int64           // bytes appended since the last snapshot
+	pendingDeletes  []pendingDelete // segments that wait to be unlinked
+	unflushed       []int64         // offsets of the .unflushed files (unflushed.go)
+	unresolvedGap   *unresolvedGap  // a gap that Open has found, and that ResolveGap must classify
+	holes           []error         // the gaps between segments that Open has found (RefuseHoles)
 
-	// lostIndexes are the segments whose offset index was missing when the log was opened, until their transaction indexes are rebuilt.
+	// lostIndexes has the segments whose offset index was missing when the log was opened. Their transaction index may be lost too,
+	// so they stay listed until recoverTxnIndexes has rebuilt it.
 	lostIndexes []*segment.Segment
-	// missingEnd is the damage of a log that ends early, and so is read-only (cold_changes.go). It is set before the log becomes hot.
+	// missingEnd is the *Damage of a log whose last records are missing, which makes it read-only (cold_changes.go). It is set before
+	// the log becomes hot.
 	missingEnd error
 
-	// producersStale is set when the log was truncated but its producer state could not be reloaded, because no file descriptor was free. It
-	// is changed under mu and view. The next use of the log finishes the reload.
+	// producersStale says that the log was truncated, and that its producer state is not reloaded yet. It stays set if the reload
+	// finds no free file descriptor, and the next use of the log then finishes the reload. It is changed under Log.mu and Log.viewMu.
 	producersStale bool
 }
 
-// pendingDelete is a segment whose files are called .deleted.
+// pendingDelete is a segment whose files were renamed to .deleted, and wait to be unlinked.
 type pendingDelete struct {
 	seg *segment.Segment
-	seq uint32 // of the directory's change that called them so
-	at  int64  // ms; 0: not yet known
+	seq uint32 // the dirSeq of that rename, which must be durable before the unlink
+	at  int64  // when the files may be unlinked, in ms; 0 if not yet known
 }
 
 func (h *hotState) active() *segment.Segment { return h.segs[len(h.segs)-1] }
 
-// nextBase is where the segment at i ends: the base of the one behind it, or the log's end.
+// nextBase returns the offset at which the segment with index i ends: the base offset of the next segment, or end for the last one.
 func (h *hotState) nextBase(i int, end int64) int64 { return nextBase(h.segs, i, end) }
 
 func nextBase(segs []*segment.Segment, i int, end int64) int64 {
@@ -209,7 +225,7 @@ func sizeOf(segs []*segment.Segment) (size int64) {
 	return size
 }
 
-// find returns the index of the segment that an offset belongs to.
+// find returns the index of the segment that contains offset: the last one whose base offset is not above it, or else 0.
 func find(segs []*segment.Segment, offset int64) int {
 	lo, hi := 0, len(segs)
 	for hi-lo > 1 {
@@ -222,7 +238,7 @@ func find(segs []*segment.Segment, offset int64) int {
 	return lo
 }
 
-// newLog makes a log of which nothing is known yet.
+// newLog returns a Log with the settings of o, and without any state from its files.
 func newLog(o *Options) *Log {
 	l := &Log{
 		tp: o.Partition, topicID: o.TopicID, handles: o.Handles, logger: o.Log, expiration: o.ProducerIDExpiration,
@@ -253,9 +269,9 @@ func (l *Log) fs() vfs.FS { return l.handles.FS() }
 
 func (l *Log) path(name string) string { return path.Join(l.Dir(), name) }
 
-// Create makes the directory of a new log, with its first segment and partition.metadata. None of that is durable before the first
-// flush, and it need not be: the log is cold until its first use, and a log that is never used is never synced. StartOffset is its
-// first offset, 0 when negative.
+// Create creates the directory of a new log, with its first segment and partition.metadata. None of that is durable before the first
+// flush, and it need not be: the log is cold until its first use, and a log that is never used is never fsynced. The log begins at
+// o.StartOffset, or at 0 if that is negative.
 func Create(o Options) (*Log, error) {
 	l := newLog(&o)
 	if err := l.fs().MkdirAll(o.Dir, 0o755); err != nil {
@@ -275,7 +291,7 @@ func Create(o Options) (*Log, error) {
 		offset.Store(start)
 	}
 	l.segments.Store(1)
-	if start > 0 || o.Config.Preallocate { // what is not to be seen from an empty file
+	if start > 0 || o.Config.Preallocate { // only a plain empty log at offset 0 can begin cold
 		l.hot = &hotState{segs: []*segment.Segment{seg}, epochs: epochCache{saved: -1}, dirSeq: 1, created: true, interimSnapshot: -1, producers: l.newProducers()}
 		return l, nil
 	}
@@ -283,8 +299,8 @@ func Create(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Open opens a log. Unless the last stop was clean it scans what lies above the recovery point and cuts a torn tail.
-// Errors wrap ErrDamaged (then nothing was cut) or ErrIO.
+// Open opens an existing log. Unless the last shutdown was clean, it scans the batches above the recovery point, and truncates a torn
+// write at the end. Errors wrap ErrIO or ErrDamaged; after ErrDamaged nothing was truncated.
 func Open(o Options, now time.Time) (*Log, error) {
 	l := newLog(&o)
 	if err := l.open(&o, now); err != nil {
@@ -293,7 +309,7 @@ func Open(o Options, now time.Time) (*Log, error) {
 	return l, nil
 }
 
-// OpenCold makes a log that was closed cleanly, of what Close returned. No file is touched before the first use.
+// OpenCold returns a cleanly closed log as a cold one, from the Summary that Close returned. No file is touched before the first use.
 func OpenCold(o Options, s Summary) *Log {
 	l := newLog(&o)
 	l.start.Store(s.StartOffset)
@@ -307,10 +323,11 @@ func OpenCold(o Options, s Summary) *Log {
 	return l
 }
 
-// Partition names the log.
+// Partition returns the topic and partition of the log.
 func (l *Log) Partition() kafka.TopicPartition { return l.tp }
 
-// TopicID is the id of the topic's incarnation that the log belongs to.
+// TopicID returns the id of the topic that the log belongs to. It distinguishes that topic from earlier and later ones of the same
+// name.
 func (l *Log) TopicID() kafka.TopicID { return l.topicID }
 
 // Dir is the log's directory.
@@ -329,14 +346,15 @@ func (l *Log) EndOffset() int64 { return l.end.Load() }
 // Flushed is the offset below which everything is durable.
 func (l *Log) Flushed() int64 { return l.flushed.Load() }
 
-// RecoveryPoint is the offset below which everything is durable together with indexes, epochs and producers: what
-// the checkpoint of recovery points must say. PrepareCheckpoint moves it.
+// RecoveryPoint returns the offset below which everything is durable, including indexes, epochs and producer state. It is the value
+// for recovery-point-offset-checkpoint. PrepareCheckpoint advances it.
 func (l *Log) RecoveryPoint() int64 { return l.recovery.Load() }
 
 // LastEpoch is the latest leader epoch that the log knows; -1 without one.
 func (l *Log) LastEpoch() int32 { return l.lastEpoch.Load() }
 
-// Writing reports whether batches are being written. which differs from one write to the next.
+// Writing reports whether a write of batches is in progress. sequence differs from one write to the next, so that a caller can detect
+// a write that hangs.
 func (l *Log) Writing() (sequence uint32, inProgress bool) {
 	sequence = l.writes.Load()
 	return sequence, sequence%2 == 1
@@ -360,7 +378,7 @@ func (l *Log) Config() Config {
 	return c.Value()
 }
 
-// SetConfig changes the configuration; it acts from the next append on.
+// SetConfig changes the configuration. It takes effect with the next append.
 func (l *Log) SetConfig(c Config) {
 	made := unique.Make(c)
 	l.viewMu.Lock()
@@ -374,28 +392,29 @@ func (l *Log) isClosed() bool {
 	return l.closed
 }
 
-// Hot reports whether the log holds memory for being used.
+// Hot reports whether the log's state (segment list, epochs and producers) is loaded in memory.
 func (l *Log) Hot() bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.hot != nil
 }
 
-// isColdAndUsable reports whether the log is cold and could be woken.
+// isColdAndUsable reports whether the log is cold, and is neither closed nor failed, so that its state could be loaded.
 func (l *Log) isColdAndUsable() bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.hot == nil && l.failed == nil && !l.closed
 }
 
-// Err returns why the log takes no more writes, nil while it does.
+// Err returns the error that has stopped all writes to the log, or nil.
 func (l *Log) Err() error {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.failed
 }
 
-// FirstUnstable is the first offset of an open transaction; ok is false without one.
+// FirstUnstable returns the first offset of the oldest open transaction, but at least the log start offset. ok is false if no
+// transaction is open, or if the log cannot be loaded.
 func (l *Log) FirstUnstable() (offset int64, ok bool) {
 	if _, err := l.wakeWithRetry(); err != nil {
 		return 0, false
@@ -404,10 +423,11 @@ func (l *Log) FirstUnstable() (offset int64, ok bool) {
 	return max(offset, l.start.Load()), offset >= 0
 }
 
-// LastStable is how far a reader of committed records may read: the high watermark, or the first offset of a
-// transaction that is not decided by a marker below it. The watermark never goes back but to where the log is cut.
+// LastStable returns the last stable offset, up to which a read_committed consumer may read. That is the high watermark, or the first
+// offset of a transaction whose marker is not below the high watermark, if that is lower. The caller's high watermark must never
+// decrease, except when the log is truncated.
 func (l *Log) LastStable(highWatermark int64) int64 {
-	if l.start.Load() == l.end.Load() && l.isColdAndUsable() { // nothing is in it, nor need it be looked at
+	if l.start.Load() == l.end.Load() && l.isColdAndUsable() { // an empty cold log has no transactions, and need not be loaded
 		return highWatermark
 	}
 	h, err := l.wakeWithRetry()
@@ -417,8 +437,8 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 	return l.lastStable(h, highWatermark)
 }
 
-// LastStableNow is LastStable for callers that hold a lock: it does not wait for a file descriptor. ok is false when there is
-// none, and the offset is not known.
+// LastStableNow is LastStable for callers that hold a lock: it does not wait for a free file descriptor. ok is false if the log's
+// state cannot be loaded for lack of one.
 func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
 	if l.start.Load() == l.end.Load() && l.isColdAndUsable() {
 		return highWatermark, true
@@ -447,7 +467,7 @@ func (l *Log) lastStable(h *hotState, highWatermark int64) int64 {
 	return max(stable, min(l.start.Load(), highWatermark))
 }
 
-// forgetCompletedTxns drops the transactions whose marker lies below the high watermark. view is held.
+// forgetCompletedTxns drops the transactions whose marker lies below the high watermark. The caller holds Log.viewMu.
 func (h *hotState) forgetCompletedTxns(highWatermark int64) {
 	n := 0
 	for n < len(h.completedTxns) && h.completedTxns[n].last < highWatermark {
@@ -456,10 +476,11 @@ func (h *hotState) forgetCompletedTxns(highWatermark int64) {
 	h.completedTxns = append(h.completedTxns[:0], h.completedTxns[n:]...)
 }
 
-// Wake reads a cold log from the disk, so that its next use need not wait. If that fails, the next use tries again and returns the error.
+// Wake loads a cold log from the disk, so that its next use need not wait. If that fails, the next use tries again and returns the
+// error.
 func (l *Log) Wake() { l.wakeWithRetry() }
 
-// wake returns what a log in use needs, and reads it from the disk if the log is cold.
+// wake returns the in-memory state of the log. It first loads that state from the disk if the log is cold.
 func (l *Log) wake() (*hotState, error) {
 	l.viewMu.Lock()
 	h := l.hot
@@ -473,7 +494,8 @@ func (l *Log) wake() (*hotState, error) {
 	return l.wakeLocked()
 }
 
-// wakeWithRetry is wake for those whose answer has no place for an error that passes.
+// wakeWithRetry is wake, but waits and retries while no file descriptor is free. It is for callers that cannot report a transient
+// error.
 func (l *Log) wakeWithRetry() (h *hotState, err error) {
 	err = l.handles.RetryOnFDLimit(func() (err error) {
 		h, err = l.wake()
@@ -498,7 +520,7 @@ func (l *Log) wakeLocked() (*hotState, error) {
 	return l.loadCold()
 }
 
-// writable is wakeLocked for a caller that is about to write.
+// writable is wakeLocked for a caller that is about to write. It returns an error if the log has failed or is read-only.
 func (l *Log) writable() (*hotState, error) {
 	if err := l.Err(); err != nil {
 		return nil, err
@@ -510,9 +532,9 @@ func (l *Log) writable() (*hotState, error) {
 	return h, err
 }
 
-// fail records that a write or a sync failed. Nothing is written afterwards, since the contents of the disk are unknown. A full disk
-// or a lack of file descriptors does not fail the log: the caller can retry. It returns the error with its class. mu may be held, view
-// must not be.
+// fail records that a write or an fsync has failed, and returns the error as ioError classifies it. The log takes no writes
+// afterwards, since the contents of the disk are unknown. A full disk or a lack of file descriptors does not fail the log: the caller
+// can retry. The caller may hold mu, but not viewMu.
 func (l *Log) fail(doing string, err error) error {
 	err = ioError(fmt.Errorf("%s: %s: %w", l.tp, doing, err))
 	if isTransient(err) {
@@ -541,8 +563,8 @@ func (l *Log) createSegment(base int64, now time.Time) (*segment.Segment, error)
 	return seg, nil
 }
 
-// jitter spreads the ages at which the segments of many partitions end. It is drawn from the name, so that a run can
-// be repeated.
+// jitter returns the amount by which segment.jitter.ms shortens the maximum age of a segment, so that many partitions do not roll at
+// once. It is a hash of the partition and the base offset instead of a random number, so that runs are reproducible.
 func (l *Log) jitter(base int64, c *Config) time.Duration {
 	limit := min(c.SegmentJitterMs, c.SegmentMs)
 	if limit <= 0 {
@@ -562,12 +584,13 @@ func (l *Log) newProducers() *producerTable {
 func (l *Log) roll(h *hotState, now time.Time) error {
 	old, base := h.active(), l.end.Load()
 	if old.Base == base {
-		return nil // it is empty, and cannot be begun again
+		return nil // the active segment is empty, and the new one would have the same name
 	}
 	if err := l.checkActiveExists(h); err != nil {
 		return err
 	}
-	// Before the next segment has any: a hole between them that a kill left would look like one that compaction did.
+	// Write the appends that are held in memory before the next segment gets any records. Otherwise a kill could leave a hole between
+	// the two segments, which would look like a gap from compaction.
 	if err := old.Log.WriteHeld(); err != nil {
 		return l.fail("write the end of a segment", err)
 	}
@@ -578,7 +601,7 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 		return l.fail("write a producer snapshot", err)
 	}
 	if h.interimSnapshot == base {
-		h.interimSnapshot = -1 // the segment begins with it: the next one must not replace it
+		h.interimSnapshot = -1 // the snapshot is now at the base of a segment, so the next one must not replace it
 	}
 	if flushed := l.flushed.Load(); flushed < base {
 		if err := l.markUnflushed(h, flushed); err != nil {
@@ -609,8 +632,8 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 	return nil
 }
 
-// undoRoll removes the file of a segment that could not be begun. The old segment may take more batches, and a start would end the log at
-// the empty one. The next flush makes the removal durable. mu is held.
+// undoRoll removes the file of a new segment whose creation has failed. If the file stayed while the old segment took more batches,
+// the next startup would end the log at the empty segment. The next flush makes the removal durable. The caller holds mu.
 func (l *Log) undoRoll(h *hotState, base int64, cause error) error {
 	if err := l.fs().Remove(l.path(segment.FileName(base, segment.LogSuffix))); err != nil && !isMissing(err) {
 		return l.failPermanently("begin a segment", errors.Join(cause, err))
@@ -621,8 +644,8 @@ func (l *Log) undoRoll(h *hotState, base int64, cause error) error {
 	return l.fail("begin a segment", cause)
 }
 
-// checkActiveExists makes sure that the file of the active segment still exists. A file that was unlinked while open takes every write and every
-// sync, and is lost once it is closed. mu is held.
+// checkActiveExists makes sure that the file of the active segment still exists. A file that was unlinked while open accepts every
+// write and every fsync, and is lost once it is closed. The caller holds mu.
 func (l *Log) checkActiveExists(h *hotState) error {
 	if _, err := l.fs().Stat(h.active().Log.Path()); err != nil {
 		return l.fail("look for the active segment", err)
@@ -630,8 +653,8 @@ func (l *Log) checkActiveExists(h *hotState) error {
 	return nil
 }
 
-// syncFirstSegmentName makes the name of a new log's first segment durable before there is a second one: a crash that kept the second
-// alone would leave a log that begins there, as if retention had taken the first.
+// syncFirstSegmentName fsyncs the directory of a new log before its second segment is created. A crash that kept only the second
+// segment would leave a log that begins there, as if retention had deleted the first.
 func (l *Log) syncFirstSegmentName(h *hotState) error {
 	l.viewMu.Lock()
 	synced := h.dirSynced
@@ -651,7 +674,7 @@ func (h *hotState) noteUnsyncedIndexes(seg *segment.Segment) {
 	h.unsyncedIndexes = append(h.unsyncedIndexes, seg)
 }
 
-// noteDirty says that a segment has bytes to sync. view is held.
+// noteDirty records that a segment needs an fsync. The caller holds Log.viewMu.
 func (h *hotState) noteDirty(seg *segment.Segment) {
 	for _, s := range h.dirty {
 		if s == seg {
@@ -661,7 +684,7 @@ func (h *hotState) noteDirty(seg *segment.Segment) {
 	h.dirty = append(h.dirty, seg)
 }
 
-// summary describes the log. view is held.
+// summary returns the Summary of the log. The caller holds viewMu.
 func (l *Log) summary() Summary {
 	s := Summary{
 		StartOffset: l.start.Load(), EndOffset: l.end.Load(), LastEpoch: l.lastEpoch.Load(), Segments: l.segments.Load(),
@@ -676,8 +699,8 @@ func (l *Log) summary() Summary {
 	return s
 }
 
-// Cool releases the memory and files of a log in use, but only if everything is durable and no file waits to be removed. It reports
-// whether the log is cold now.
+// Cool makes the log cold: it writes a checkpoint, frees the in-memory state and closes the files. It does so only if everything is
+// flushed, and no work is pending, such as files that wait to be unlinked. It reports whether the log is cold now.
 func (l *Log) Cool() bool {
 	if !l.Hot() {
 		return true
@@ -687,7 +710,7 @@ func (l *Log) Cool() bool {
 	}
 	l.mu.Lock()
 	h := l.hot
-	decided := func() bool { // readers forget them under view alone
+	decided := func() bool { // readers change the list under viewMu alone
 		l.viewMu.Lock()
 		defer l.viewMu.Unlock()
 		return len(h.completedTxns) > 0
@@ -697,7 +720,9 @@ func (l *Log) Cool() bool {
 		return h == nil
 	}
 	err := l.writeShutdownState(h)
-	for i := 0; err == nil && i < len(h.segs); i++ { // a rebuilt index may wait for space, without which the log could not wake
+	// A rebuilt transaction index may still be in memory for lack of disk space. Write it now: loading the log again would need that
+	// space.
+	for i := 0; err == nil && i < len(h.segs); i++ {
 		err = h.segs[i].Txns.Store()
 	}
 	l.mu.Unlock()
@@ -705,7 +730,7 @@ func (l *Log) Cool() bool {
 		err = l.checkpoint()
 	}
 	if err == nil {
-		err = l.syncFiles() // what a recovery has read or a failed append has cut
+		err = l.syncFiles() // segments that recovery has read, or that a failed append has truncated
 	}
 	if err != nil {
 		return false
@@ -724,12 +749,12 @@ func (l *Log) Cool() bool {
 	return true
 }
 
-// maxReplayBytes is the size from which a log without producers gets an empty snapshot. Without a snapshot, opening it reads the header of
-// every batch, since an operator may have deleted the file.
+// maxReplayBytes is the size of the active segment above which a log without producers gets an empty producer snapshot when it is
+// closed. Without a snapshot, opening the log reads the header of every batch, since an operator may have deleted the snapshot.
 const maxReplayBytes = 256 << 10
 
-// writeShutdownState writes what a closed log has on the disk beside its batches: indexes with their last entries and the
-// producers at the end. mu is held.
+// writeShutdownState writes what a cleanly closed log has on the disk in addition to its batches: the last index entries, and a
+// producer snapshot at the log end offset. The caller holds mu.
 func (l *Log) writeShutdownState(h *hotState) error {
 	if err := l.reloadStaleProducers(h); err != nil {
 		return err
@@ -756,7 +781,7 @@ func (l *Log) writeShutdownState(h *hotState) error {
 	return nil
 }
 
-// makeCold makes the log cold. mu and view are held.
+// makeCold closes the log's files and discards its in-memory state. The caller holds mu and viewMu.
 func (l *Log) makeCold(h *hotState) {
 	h.abandonSnapshot()
 	h.producers.close()
@@ -769,15 +794,15 @@ func (l *Log) makeCold(h *hotState) {
 	l.hot = nil
 }
 
-// farFuture is when everything is due.
+// farFuture is passed as the current time to make every delay count as expired.
 var farFuture = time.UnixMilli(math.MaxInt64)
 
-// Close flushes the log and leaves its files as a clean stop leaves them. The log cannot be used any more. What it
-// returns is good for OpenCold.
+// Close flushes the log, and writes everything that a clean shutdown requires. The log cannot be used afterwards. The returned
+// Summary can be passed to OpenCold.
 func (l *Log) Close(now time.Time) (Summary, error) {
 	l.mu.Lock()
 	h := l.hot
-	if h != nil && h.missingEnd != nil { // a snapshot at its end would be false
+	if h != nil && h.missingEnd != nil { // its last records are missing, so a snapshot at its end offset would be wrong
 		l.abandon(h)
 	}
 	if l.closed || h == nil {
@@ -821,8 +846,9 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	return l.summary(), nil
 }
 
-// syncJournaled syncs what only the journal has of a log that ends without a flush, since the journal may forget the log next. It leaves a failed
-// disk alone. mu is held.
+// syncJournaled fsyncs the segments with bytes that are durable only in the journal, the directory's write-ahead log. It is for a log
+// that is closed without a flush, since the journal may drop the log's entries next. It does nothing if cause says that the disk has
+// failed. The caller holds Log.mu.
 func (h *hotState) syncJournaled(cause error) {
 	if errors.Is(cause, ErrIO) && !isTransient(cause) {
 		return
@@ -834,7 +860,7 @@ func (h *hotState) syncJournaled(cause error) {
 	}
 }
 
-// abandon closes the files of a log that failed. mu is held.
+// abandon closes a log that has failed, without a flush. The caller holds mu.
 func (l *Log) abandon(h *hotState) {
 	l.viewMu.Lock()
 	l.makeCold(h)
@@ -842,18 +868,18 @@ func (l *Log) abandon(h *hotState) {
 	l.viewMu.Unlock()
 }
 
-// Delete renames the directory so that the partition is gone, and returns the new name. The caller removes it after
-// file.delete.delay.ms. Readers that hold ranges can finish. The rename is durable when the parent directory is synced. renamed is ""
-// if the directory was already removed from outside.
+// Delete closes the log, renames its directory with the suffix -delete, and returns the new path. The caller removes the directory
+// after file.delete.delay.ms. Readers that hold a Slice can finish. The rename is durable once the parent directory is fsynced.
+// renamed is "" if the directory was already removed from outside.
 func (l *Log) Delete(now time.Time) (renamed string, err error) {
 	return l.CloseAndRename(DeleteDirName(l.tp))
 }
 
-// CloseAndRename does the same with a name of the caller's choice.
+// CloseAndRename is Delete with a directory name of the caller's choice.
 func (l *Log) CloseAndRename(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.WriteHeld() // the directory may be kept; a deletion must work on a full disk too
+	l.WriteHeld() // the directory may be kept; the error is ignored, since a deletion must work on a full disk too
 	if l.hot != nil && !strings.HasSuffix(name, DeleteDirSuffix) {
 		l.hot.syncJournaled(l.Err())
 	}

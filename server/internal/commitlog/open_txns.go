@@ -2,11 +2,11 @@ package commitlog
 
 import "github.com/millrace-io/millrace/server/internal/commitlog/segment"
 
-// openTxns maps the producers with an open transaction at a point of the log to the transaction's first offset. That is enough to find the
-// aborted transactions from the batches alone.
+// openTxns tracks the open transactions during a scan of the log: it maps a producer id to the first offset of its transaction. That
+// is enough to derive the entries of a transaction index from the batches alone.
 type openTxns map[int64]int64
 
-// restore applies an entry of a snapshot.
+// restore adds the open transaction of an entry of a producer snapshot, if it has one.
 func (t openTxns) restore(e SnapshotEntry) error {
 	if e.TxnFirstOffset >= 0 {
 		t[e.ProducerID] = e.TxnFirstOffset
@@ -24,8 +24,8 @@ func (t openTxns) begunBelow(offset int64) bool {
 	return false
 }
 
-// step goes over a batch; bytes are needed of control batches alone. It returns the transaction that the batch aborts,
-// if any; its first offset is -1 when it wrote nothing, or began before the walk did.
+// step advances over a batch; bytes is needed only for a control batch. If the batch is an abort marker, step returns the aborted
+// transaction. Its FirstOffset is -1 if the transaction wrote nothing here, or began before the scan did.
 func (t openTxns) step(b *segment.Batch, bytes []byte) (aborted AbortedTxn, ok bool) {
 	if b.ProducerID < 0 || !b.Transactional() {
 		return aborted, false

@@ -13,8 +13,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Some clients deliver a control record as a message, so consumers must not get the opened record (linked.go). Only abort markers precede
-// it in its leader epoch. The log therefore finds it from the table of epochs, and stores nothing more.
+// An opened record is the control record that marks where a linked partition was promoted (linked.go). Some clients deliver a control
+// record to the application as a message, so consumers must not receive it. Within its leader epoch only abort markers precede it.
+// The log therefore finds it from the start offsets of the epochs, and stores nothing extra.
 
 // Opened has the offsets of a log's opened records, ascending.
 type Opened []int64
@@ -27,7 +28,7 @@ func (o Opened) Within(from, to int64) bool {
 	return slices.ContainsFunc(o, func(at int64) bool { return from <= at && at < to })
 }
 
-// End returns an end offset without the opened records directly before it.
+// End lowers the end offset end so that it excludes any opened records directly before it.
 func (o Opened) End(end int64) int64 {
 	for o.Has(end - 1) {
 		end--
@@ -38,9 +39,9 @@ func (o Opened) End(end int64) int64 {
 // openedSearch is the immutable result of a search for opened records. It stays in memory while the log is cold.
 type openedSearch struct {
 	offsets Opened
-	// final has the epochs whose result further records cannot change, with the offset of their opened record or NoOffset.
+	// final has the epochs whose result no further append can change, each with the offset of its opened record or kafka.NoOffset.
 	final map[EpochEntry]int64
-	// The result holds while the last epoch is lastEpoch, and the log ends between minEnd and maxEnd.
+	// The result is valid while the log's last epoch is lastEpoch, and its end offset is between minEnd and maxEnd, inclusive.
 	lastEpoch      int32
 	minEnd, maxEnd int64
 }
@@ -101,8 +102,8 @@ func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
 	return found, nil
 }
 
-// openedFrom returns the offset of the opened record that follows the markers at an offset, or NoOffset. settled is false if there are
-// only markers up to limit.
+// openedFrom skips the transaction markers at offset, and returns the offset of the opened record that follows them, or
+// kafka.NoOffset. final is false if there are only markers up to limit, so that an opened record may still follow.
 func (l *Log) openedFrom(offset, limit int64) (at int64, final bool, err error) {
 	for offset < limit {
 		h, ok, err := l.headerAt(offset, limit)
@@ -119,7 +120,7 @@ func (l *Log) openedFrom(offset, limit int64) (at int64, final bool, err error) 
 	return kafka.NoOffset, false, nil
 }
 
-// headerAt returns the header of the first batch from an offset on. ok is false if there is none below limit.
+// headerAt returns the header of the first batch that ends at or after offset. ok is false if there is none below limit.
 func (l *Log) headerAt(offset, limit int64) (h record.Header, ok bool, err error) {
 	s, err := l.Read(offset, 0, limit, true)
 	if err != nil || s.Range == nil {
@@ -141,12 +142,13 @@ func parseAnyHeader(head []byte) (record.Header, error) {
 	return record.ParseHeader(head)
 }
 
-// isOpened goes by the header alone: every other control batch of a topic is a marker, which has a producer.
+// isOpened reports whether a batch is an opened record. The header suffices: every other control batch of a topic is a transaction
+// marker, which has a producer id.
 func isOpened(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
 
-// EndBeforeOpened ends a slice before its first opened record, so that it stays one range of a file. If the slice begins with that record, it
-// becomes empty, and NextOffset is the offset after the record. opened is the header of the record, nil if the slice has none. After an
-// error the slice is unchanged.
+// EndBeforeOpened shortens a slice so that it ends before its first opened record, and thus stays one range of a file. If the slice
+// begins with that record, it becomes empty, and NextOffset is the offset after the record. opened is the header of the record, or
+// nil if the slice has none. After an error the slice is unchanged.
 func (s *Slice) EndBeforeOpened() (opened *record.Header, err error) {
 	var unread []byte // the buffered bytes from position at on
 	buf, next := make([]byte, 8<<10), int64(0)

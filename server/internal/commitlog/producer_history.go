@@ -12,22 +12,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// A snapshot in Kafka's format has only the last batch of a producer. But a producer that got no answer, because the node was killed or
-// stopped, resends all its batches in flight, and the first of them must be recognized as a duplicate. Kafka refuses it as out of order.
-// The producer can then only give up, or restart with a new epoch and write the records a second time.
+// A producer snapshot in Kafka's format has only the last batch of each producer. But a producer that got no response, because the
+// node was killed or stopped, resends all its in-flight batches, and the first of them must be recognized as a duplicate too. Kafka
+// refuses it as out of order. The producer can then only give up, or restart with a new epoch and write the records a second time.
 //
-// So the log is searched for the earlier batches of a producer when it resends one. They are close to its oldest known batch, so the
-// search begins with minHistoryBytes before that, and widens up to maxHistoryBytes. It ends at a longer gap between two of them.
+// So when a producer resends a batch that precedes its known ones, the log is searched for its earlier batches. They lie close to its
+// oldest known batch, so the search begins with the minHistoryBytes before that batch, and widens up to maxHistoryBytes. It gives up
+// if two consecutive batches of the producer are further apart.
 const (
 	minHistoryBytes = 64 << 10
 	maxHistoryBytes = 4 << 20
 
-	// maxSearchedBytes limits the searches of a leader epoch to about a second, because they lock the log. Producers that are not in
-	// memory cannot share one, and a client may repeat a refused batch for minutes.
+	// maxSearchedBytes limits all searches of one leader epoch to about a second in total, because they hold Log.mu. There can be
+	// many searches: spilled producers, which are not in memory, cannot share one, and a client may retry a refused batch for
+	// minutes.
 	maxSearchedBytes = 1 << 30
 )
 
-// searchCost counts what the searches of a leader epoch have read.
+// searchCost counts the bytes that the searches for earlier batches have read in one leader epoch.
 type searchCost struct {
 	leaderEpoch int32
 	bytes       int64
@@ -41,7 +43,8 @@ func (c *searchCost) allows(leaderEpoch int32) bool {
 	return c.bytes < maxSearchedBytes
 }
 
-// checkProducer is producerTable.check, and also recognizes the duplicates that the producer's state has forgotten. mu is held.
+// checkProducer validates a batch like producerTable.check. It also recognizes a duplicate whose original is no longer in the
+// producer state, by searching the log. The caller holds mu.
 func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = l.checkWithHistory(h, b, m, a)
 	if err == nil || a.Origin != Client || kafka.CodeOf(err) != kafka.OutOfOrderSequenceNumber {
@@ -49,7 +52,7 @@ func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *Appen
 	}
 	original, readErr := findBeforeElection(h, b, a.LeaderEpoch)
 	switch {
-	case readErr != nil && !segment.IsBad(readErr): // a read of the log reports damage
+	case readErr != nil && !segment.IsBad(readErr): // a bad batch is reported when it is fetched
 		return nil, ioError(fmt.Errorf("%s: look for a batch of producer %d from the previous leader: %w", l.tp, b.ProducerID, readErr))
 	case original == nil:
 		return nil, err
@@ -57,11 +60,14 @@ func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *Appen
 	return original, nil
 }
 
-// findBeforeElection returns the original of a batch that was among its producer's last keptBatches when this leader took over, or nil.
+// findBeforeElection searches the log for the original of b among the last keptBatches that its producer had written when this leader
+// was elected. It returns nil if there is none. It prevents this failure:
 //
-// Without it: 1. a Java producer has batches in flight to a leader that has replicated them and is cut off, 2. it learns of the new
-// leader, and writes five more batches there, 3. it resends the first ones, 4. they are refused as out of order, and it repeats them until
-// delivery.timeout.ms, and writes nothing else to the partition meanwhile.
+//  1. A Java producer has batches in flight to a leader that has replicated them and then becomes unreachable.
+//  2. The producer learns of the new leader, and writes five more batches there.
+//  3. The producer resends the first batches, which the producer state no longer has.
+//  4. They are refused as out of order. The producer retries them until delivery.timeout.ms, and writes nothing else to the partition
+//     meanwhile.
 func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batchMetadata, error) {
 	p := h.producers.resident[b.ProducerID]
 	if p == nil || !p.knowsOnlyLater(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
@@ -87,13 +93,13 @@ func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batc
 	return nil, nil
 }
 
-// checkWithHistory is producerTable.check, and also recognizes the duplicates that a snapshot has left out.
+// checkWithHistory is producerTable.check, and also recognizes the duplicates of batches that a producer snapshot has left out.
 func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = h.producers.check(b, m, a, l.tp)
 	if err == nil || a.Origin != Client {
 		return duplicate, err
 	}
-	p := h.producers.resident[b.ProducerID] // check has brought it into memory
+	p := h.producers.resident[b.ProducerID] // check has loaded the producer into memory
 	if p == nil || p.searched || !p.mayHaveForgotten(b) {
 		return nil, err
 	}
@@ -101,7 +107,7 @@ func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *Ap
 	for !p.searched && p.mayHaveForgotten(b) && h.searches.allows(a.LeaderEpoch) {
 		err := loadEarlierBatches(h, p.firstKnownOffset(), window)
 		window = min(4*window, maxHistoryBytes)
-		if segment.IsBad(err) { // a read of the log reports the damage
+		if segment.IsBad(err) { // a bad batch is reported when it is fetched
 			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because nearby batches in the "+
 				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check` (the "+
 				"batches before a producer snapshot cannot be read)",
@@ -116,23 +122,24 @@ func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *Ap
 	return h.producers.check(b, m, a, l.tp)
 }
 
-// mayHaveForgotten reports whether a batch precedes the known ones, and could still be among the last keptBatches.
+// mayHaveForgotten reports whether b may repeat one of the producer's last keptBatches that is not in memory: fewer than that are
+// known, and b precedes them.
 func (p *producer) mayHaveForgotten(b *record.Header) bool {
 	return p.n < keptBatches && p.knowsOnlyLater(b)
 }
 
-// knowsOnlyLater reports whether a batch precedes the known ones.
+// knowsOnlyLater reports whether b has the producer's current epoch, and its sequences precede those of all known batches.
 func (p *producer) knowsOnlyLater(b *record.Header) bool {
 	return p.n > 0 && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
 }
 
-// firstKnownOffset is where the oldest known batch of a producer begins.
+// firstKnownOffset returns the base offset of the producer's oldest known batch.
 func (p *producer) firstKnownOffset() int64 {
 	return p.batches[0].lastOffset - int64(p.batches[0].offsetDelta)
 }
 
-// addEarlier puts batches before the known ones. It stops where the sequence numbers have restarted, because a new batch could match
-// one from before that.
+// addEarlier inserts batches before the producer's known ones. It stops where the sequence numbers have restarted, because a new
+// batch could otherwise be mistaken for a duplicate of one from before the restart.
 func (p *producer) addEarlier(marks []batchMetadata) {
 	for _, mark := range slices.Backward(marks) {
 		if p.n == keptBatches || !refused.IsLater(p.batches[0].firstSequence(), mark.lastSequence) {
@@ -144,8 +151,9 @@ func (p *producer) addEarlier(marks []batchMetadata) {
 	}
 }
 
-// loadEarlierBatches reads window bytes on each side of an offset, and adds earlier batches to the resident producers whose oldest known one is
-// there. One pass serves them all, because after a restart they resend together, and the log is locked meanwhile.
+// loadEarlierBatches reads about window bytes on each side of offset. Every producer in memory whose oldest known batch lies in that
+// range gets its earlier batches from it. One scan serves all of them, because after a restart they resend at the same time, and
+// Log.mu is held during the scan.
 func loadEarlierBatches(h *hotState, offset, window int64) error {
 	from, err := offsetNear(h, offset, -window)
 	if err != nil {
@@ -176,15 +184,15 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 	return nil
 }
 
-// lastBatches returns the last keptBatches that each of some resident producers has between from and its offset in before.
-// It reads only headers.
+// lastBatches searches the log for the producers in before, which must be in memory. For each it returns the last keptBatches data
+// batches of its current epoch between the offset from and its offset in before. It reads only the headers of data batches.
 func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
 	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		h.searches.bytes += min(int64(b.Length), segment.HeaderWindow)
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
-			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of other producers with the same ids
+			if err == nil && record.Batch(raw).IsOpened() { // earlier batches are of another cluster's producers with the same ids
 				maps.DeleteFunc(found, func(id int64, _ []batchMetadata) bool { return before[id] > b.LastOffset() })
 			}
 			return err
@@ -207,7 +215,8 @@ func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]b
 	return found, nil
 }
 
-// offsetNear returns an offset that lies about distance bytes from another one, or where the log ends in that direction.
+// offsetNear returns an offset that lies about distance bytes after offset, or before it if distance is negative. Beyond the ends of
+// the log, the result is the base offset of the first segment, or math.MaxInt64.
 func offsetNear(h *hotState, offset, distance int64) (int64, error) {
 	i := find(h.segs, offset)
 	at, err := h.segs[i].Offsets.Lookup(offset)

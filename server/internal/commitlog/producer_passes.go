@@ -7,16 +7,18 @@ import (
 	"time"
 )
 
-// Passes over all producers of a log. Each releases mu between its steps, so that no append waits for a whole table.
+// This file has the operations that visit all producers of a log. A log may have millions, so each operation works in steps and
+// releases Log.mu between them. No append then waits for a scan of the whole table.
 
-// yield lets other callers change the log. mu is held before and after.
+// yield releases mu briefly, so that other goroutines can change the log. The caller holds mu before and after.
 func (l *Log) yield() {
 	l.mu.Unlock()
 	runtime.Gosched()
 	l.mu.Lock()
 }
 
-// ExpireProducers forgets the producers that were idle for too long. A cold log is not touched.
+// ExpireProducers removes the producers that have been idle for longer than Options.ProducerIDExpiration. It does nothing for a cold
+// log, whose producers are not loaded.
 func (l *Log) ExpireProducers(now time.Time) error {
 	if !l.Hot() {
 		return nil
@@ -43,7 +45,7 @@ func (l *Log) ExpireProducers(now time.Time) error {
 	return nil
 }
 
-// producerEntries returns the producers as they were at one moment: those in memory by id, then the others.
+// producerEntries returns all producers as they were at one moment: first those in memory, sorted by id, and then the spilled ones.
 func (l *Log) producerEntries() ([]SnapshotEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,11 +76,11 @@ type ProducerInfo struct {
 	Epoch            int16
 	LastSequence     int32
 	LastTimestamp    int64 // ms
-	CoordinatorEpoch int32 // -1: no transaction of it ended here
-	TxnFirstOffset   int64 // -1: none under way
+	CoordinatorEpoch int32 // -1 if no marker of this producer was written here
+	TxnFirstOffset   int64 // -1 if no transaction is open
 }
 
-// Producers lists the producers that the log knows, by id as far as they are in memory.
+// Producers lists the producers that the log knows. Those in memory come first, sorted by id. It returns nil after an error.
 func (l *Log) Producers() []ProducerInfo {
 	entries, err := l.producerEntries()
 	if err != nil {
@@ -91,13 +93,13 @@ func (l *Log) Producers() []ProducerInfo {
 	return infos
 }
 
-// producerStats is the size of a log's table, for readers that must not wait for mu.
+// producerStats is the size of a log's producerTable, for readers that must not wait for Log.mu.
 type producerStats struct {
 	ids, spillPages atomic.Int32
 }
 
-// ProducerIDs returns how many producers the log holds, and how many bytes of disk those take that do not fit in memory. A cold log
-// holds none.
+// ProducerIDs returns the number of producers in the log's state, and the size of the file for those that do not fit in memory. Both
+// are 0 for a cold log.
 func (l *Log) ProducerIDs() (ids int, spillBytes int64) {
 	return int(l.producerStats.ids.Load()), int64(l.producerStats.spillPages.Load()) * spillPageBytes
 }

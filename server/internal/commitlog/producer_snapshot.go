@@ -26,15 +26,15 @@ import (
 //	|             |       | sequence | offset  | delta      |           | epoch       | txn first  |
 //	+-------------+-------+----------+---------+------------+-----------+-------------+------------+
 //
-// Of a producer's last five batches a snapshot holds only the last, as in Kafka; the others are found again in the log
-// (producer_history.go).
+// As in Kafka, a snapshot has only the last of a producer's last five batches. The others are searched in the log when they are
+// needed (producer_history.go).
 const (
 	snapshotVersion     = 1
 	snapshotHeaderBytes = 10
 	snapshotEntryBytes  = 46
 )
 
-// ErrSnapshotCorrupt is wrapped by what reading a .snapshot returns when its bytes cannot be right.
+// ErrSnapshotCorrupt is wrapped by the error for a .snapshot file with invalid contents.
 var ErrSnapshotCorrupt = errors.New("corrupt producer snapshot")
 
 // SnapshotEntry is one producer in a .snapshot.
@@ -46,7 +46,7 @@ type SnapshotEntry struct {
 	OffsetDelta      int32 // last offset less first offset of the last batch
 	Timestamp        int64 // ms
 	CoordinatorEpoch int32
-	TxnFirstOffset   int64 // of the transaction under way; -1 none
+	TxnFirstOffset   int64 // the first offset of the open transaction; -1 if none
 }
 
 func (e *SnapshotEntry) put(b []byte) {
@@ -123,7 +123,7 @@ func ReadSnapshot(fsys vfs.FS, name string, fn func(SnapshotEntry) error) error 
 	return nil
 }
 
-// snapshotWriter makes a .snapshot of a known number of entries. Nothing of it is durable.
+// snapshotWriter writes a .snapshot file whose number of entries is known in advance. It does not fsync.
 type snapshotWriter struct {
 	count int
 	sum   uint32

@@ -9,14 +9,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// pendingFile is the snapshot that is being written. A start removes one that a crash left.
+// pendingFile is the name of a producer snapshot while it is being written. The next startup removes one that a crash has left.
 const pendingFile = "snapshot.tmp"
 
-// pendingSnapshot is a snapshot of a table that has spilled. Such a table may have millions of producers, and an append must not
-// wait for all of them: each append writes a part, and a checkpoint the rest.
+// pendingSnapshot is a producer snapshot that is written incrementally, because some producers have spilled from memory to a file
+// (spill.go). Such a log may have millions of producers, and an append must not wait for all of them. So each append writes a part of
+// the snapshot, and a checkpoint writes the rest.
 //
-// Its offset is in hotState.snapshots and hotState.unsyncedSnapshots from the beginning, but its file has its name only when it is complete. The recovery
-// point stays where it is until then, so a start after a crash would not have trusted the file anyway.
+// Its offset is in hotState.snapshots and hotState.unsyncedSnapshots from the beginning, but its file gets its final name only when
+// it is complete. The recovery point does not advance until then, so recovery after a crash would not have trusted the file anyway.
 type pendingSnapshot struct {
 	offset int64
 	file   *segment.Handle
@@ -28,12 +29,13 @@ func (l *Log) snapshotPath(offset int64) string {
 	return l.path(segment.FileName(offset, segment.SnapshotSuffix))
 }
 
-// snapshot writes the producers as they are at the end of the log, or begins to. mu is held.
+// snapshot writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a pendingSnapshot.
+// The caller holds mu.
 func (l *Log) snapshot(h *hotState, offset int64) error {
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
 		return nil
 	}
-	if h.pending != nil && h.pending.offset == h.interimSnapshot { // this one replaces it
+	if h.pending != nil && h.pending.offset == h.interimSnapshot { // the new snapshot replaces it, so do not finish it
 		l.dropInterimSnapshot(h)
 	}
 	if err := l.completeSnapshot(h); err != nil {
@@ -54,6 +56,7 @@ func (l *Log) snapshot(h *hotState, offset int64) error {
 	return nil
 }
 
+// dropInterimSnapshot removes the snapshot that is not at the base offset of a segment, if there is one.
 func (l *Log) dropInterimSnapshot(h *hotState) {
 	if h.interimSnapshot >= 0 {
 		l.dropSnapshots(h, func(o int64) bool { return o == h.interimSnapshot })
@@ -61,7 +64,7 @@ func (l *Log) dropInterimSnapshot(h *hotState) {
 	}
 }
 
-// writeSnapshot writes a table that is all in memory.
+// writeSnapshot writes a whole snapshot at once. All producers must be in memory.
 func (l *Log) writeSnapshot(h *hotState, offset int64) error {
 	name := l.snapshotPath(offset)
 	f, err := l.fs().OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
@@ -73,13 +76,14 @@ func (l *Log) writeSnapshot(h *hotState, offset int64) error {
 	if err = errors.Join(w.finish(f), f.Close()); err == nil {
 		return nil
 	}
-	if stays := l.fs().Remove(name); stays != nil && !isMissing(stays) { // it is not listed, so a truncation would miss it
+	// The partial file is not in h.snapshots, so a truncation would not remove it. If it cannot be removed now, the log must fail.
+	if stays := l.fs().Remove(name); stays != nil && !isMissing(stays) {
 		return l.failPermanently("remove a producer snapshot", errors.Join(err, stays))
 	}
 	return err
 }
 
-// beginSnapshot reserves the whole file, so that a full disk refuses the snapshot now and not halfway.
+// beginSnapshot begins a pendingSnapshot. It preallocates the whole file, so that a full disk fails the snapshot now and not halfway.
 func (l *Log) beginSnapshot(h *hotState, offset int64) error {
 	p := &pendingSnapshot{offset: offset, file: l.handles.NewHandle(l.path(pendingFile)), writer: newSnapshotWriter(h.producers.count())}
 	f, err := p.file.AcquireOrCreate()
@@ -142,12 +146,14 @@ func (l *Log) awaitSnapshot(h *hotState) error {
 			return err
 		}
 	}
-	return l.completeSnapshot(h) // of a roll meanwhile: a log that rolls all the time must not keep the caller for ever
+	// A roll may have begun another snapshot meanwhile. That one is completed without releasing mu, so that a log which rolls all the
+	// time cannot keep the caller here forever.
+	return l.completeSnapshot(h)
 }
 
-// advanceSnapshot is an append's share of the pending snapshot. The share grows with the append, so that the snapshot is complete
-// when the segment is half full, and the next roll does not wait for it. An opened record discards the table, so it takes all.
-// mu is held.
+// advanceSnapshot writes a part of the pending snapshot before batches are appended. The part is proportional to their size, so that
+// the snapshot is complete when the segment is half full, and the next roll does not wait for it. An opened record (linked.go) clears
+// the producer state, so before one the whole rest is written. The caller holds mu.
 func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
@@ -181,8 +187,8 @@ func (h *hotState) abandonSnapshot() {
 	}
 }
 
-// dropSnapshots removes the .snapshot files that which says yes to. One that cannot be removed stays listed, so that a truncation finds it.
-// A caller may ignore the error only if these snapshots match the log's records.
+// dropSnapshots removes the .snapshot files whose offsets the function which selects. A file that cannot be removed stays in
+// h.snapshots, so that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
 func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed error) {
 	if h.pending != nil && which(h.pending.offset) {
 		h.abandonSnapshot()

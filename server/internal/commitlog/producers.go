@@ -15,10 +15,10 @@ import (
 // each can be recognized as a duplicate.
 const keptBatches = 5
 
-// batchMetadata is what is remembered of a batch.
+// batchMetadata is what the log remembers of a producer's batch in order to recognize a duplicate, like Kafka's BatchMetadata.
 type batchMetadata struct {
 	lastSequence int32
-	offsetDelta  int32 // last offset less first
+	offsetDelta  int32 // the last offset minus the first offset
 	lastOffset   int64
 	timestamp    int64 // max timestamp, ms
 }
@@ -38,14 +38,14 @@ func (m *batchMetadata) firstSequence() int32 {
 type producer struct {
 	id               int64
 	epoch            int16
-	n                int8 // batches in use
+	n                int8 // the number of valid entries in batches
 	searched         bool // a search for its earlier batches has failed, and is not repeated (producer_history.go)
 	coordinatorEpoch int32
 	timestamp        int64                      // of the last batch or marker, ms
-	txnFirst         int64                      // first offset of the transaction under way; -1 none
+	txnFirst         int64                      // first offset of the open transaction; -1 if none
 	batches          [keptBatches]batchMetadata // oldest first
 
-	prev, next *producer // the ring of those in memory, most recently used first
+	prev, next *producer // links of the LRU list of the producers in memory, most recently used first
 }
 
 func (p *producer) last() *batchMetadata {
@@ -64,7 +64,8 @@ func (p *producer) add(m batchMetadata) {
 	p.n++
 }
 
-// expired reports whether the producer has not written after limit, in ms. A transaction under way keeps its producer.
+// expired reports whether the producer has not written after the time limit, in ms. A producer with an open transaction never
+// expires.
 func (p *producer) expired(limit int64) bool { return p.txnFirst < 0 && p.timestamp <= limit }
 
 func (p *producer) entry() SnapshotEntry {
@@ -78,36 +79,38 @@ func (p *producer) entry() SnapshotEntry {
 	return e
 }
 
-// txn is a transaction in this partition, under way or decided.
+// txn is an open or completed transaction in this partition.
 type txn struct {
 	producerID  int64
-	first, last int64 // last is its marker's offset; -1 while it is under way
+	first, last int64 // last is the offset of its marker; -1 while it is open
 }
 
 func byFirstOffset(a, b txn) int { return cmp.Compare(a.first, b.first) }
 
 // endMarker is the content of the control record that ends a transaction.
 type endMarker struct {
-	found            bool // false: a control batch without a marker, since compaction took it, or another control record
+	found            bool // false if compaction has emptied the batch, or it has another kind of control record
 	commit           bool
 	coordinatorEpoch int32
 }
 
-// producerTable is the table of a log's producers, with its transactions. It is used under Log.mu.
+// producerTable is the state of a log's idempotent and transactional producers, like Kafka's ProducerStateManager. It is guarded by
+// Log.mu.
 //
-// At most limit producers are in memory, or more while the disk is full; the least recently used of more lie in a file (spill.go). Time alone makes
-// a producer be forgotten (transactions under way keep theirs).
+// At most limit producers are resident in memory, or more while the disk is full. Beyond that, the least recently used ones are
+// spilled to a file (spill.go). A producer is never dropped to save space: it expires only by time, and not while it has an open
+// transaction.
 type producerTable struct {
 	limit    int
 	resident map[int64]*producer
-	ring     producer    // sentinel
-	spill    *spillTable // nil until the first one had to leave memory
+	ring     producer    // the sentinel of the LRU list
+	spill    *spillTable // nil until the first producer is evicted from memory
 	newSpill func() *spillTable
 	stats    *producerStats
 
-	ongoing []txn // transactions under way; ascending by first
-	changed bool  // since the last snapshot
-	cleared bool  // an opened record has emptied the table
+	ongoing []txn // the open transactions, sorted by first offset
+	changed bool  // the table has changed since the last snapshot
+	cleared bool  // an opened record has emptied the table (forgetAll)
 
 	verifying verifications
 }
@@ -126,10 +129,10 @@ func (ps *producerTable) count() int {
 	return n
 }
 
-// spilled reports whether some producers are in the file.
+// spilled reports whether some producers are in the spill file instead of in memory.
 func (ps *producerTable) spilled() bool { return ps.spill != nil && ps.spill.used > 0 }
 
-// report publishes the size of the table.
+// report publishes the size of the table in stats.
 func (ps *producerTable) report() {
 	ps.stats.ids.Store(int32(ps.count()))
 	if ps.spill != nil {
@@ -137,14 +140,15 @@ func (ps *producerTable) report() {
 	}
 }
 
-// forgetAll empties the table at an opened record. The ids before it were given out by another cluster, and this one gives out the same.
+// forgetAll empties the table at an opened record, which marks the promotion of a linked partition (linked.go). The producer ids
+// before that record were assigned by the source cluster, and this cluster assigns the same ids to other producers.
 func (ps *producerTable) forgetAll() {
 	ps.close()
 	*ps = producerTable{limit: ps.limit, newSpill: ps.newSpill, stats: ps.stats, changed: true, cleared: true}
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
-// used reports whether the log has producers, or had some before an opened record. A truncation brings those back.
+// used reports whether the log has producers, or had some before an opened record. A truncation of that record would restore those.
 func (ps *producerTable) used() bool { return ps.cleared || ps.count() > 0 }
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }
@@ -155,7 +159,7 @@ func (ps *producerTable) pushFront(p *producer) {
 	ps.ring.next = p
 }
 
-// get returns a producer, nil when it is not known.
+// get returns the producer with an id, or nil if it is not known. A spilled producer is moved back into memory.
 func (ps *producerTable) get(id int64) (*producer, error) {
 	if p := ps.resident[id]; p != nil {
 		if ps.ring.next != p {
@@ -174,7 +178,7 @@ func (ps *producerTable) get(id int64) (*producer, error) {
 	return p, ps.insert(p)
 }
 
-// insert puts a producer in memory, and another out of it if there are too many.
+// insert adds a producer to memory. If the limit is reached, it first spills the least recently used ones.
 func (ps *producerTable) insert(p *producer) error {
 	if ps.resident == nil {
 		ps.resident = make(map[int64]*producer)
@@ -183,7 +187,7 @@ func (ps *producerTable) insert(p *producer) error {
 		cold := ps.ring.prev
 		err := ps.toSpill(cold)
 		if isTransient(err) {
-			break // it stays in memory: there are not many more to come while that lasts
+			break // exceed the limit: few new producers can append while the disk is full or no descriptor is free
 		}
 		if err != nil {
 			return err
@@ -222,7 +226,7 @@ func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, 
 		return nil, ps.checkVerified(h, p, a.Guard, tp)
 	}
 	if p == nil || origin == replication {
-		return nil, nil // the leader has judged, and any sequence of a producer that is not known is its first
+		return nil, nil // the leader has validated a replicated batch, and an unknown producer may begin at any sequence
 	}
 	if h.Control() {
 		if !m.found {
@@ -252,7 +256,7 @@ func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, 
 			if first != 0 && p.epoch != record.NoProducerEpoch {
 				return nil, kafka.OutOfOrderSequenceNumber.Errorf("producer %d begins epoch %d in %s with sequence %d; a new epoch begins with 0 (the epoch before was %d)", h.ProducerID, h.ProducerEpoch, tp, first, p.epoch)
 			}
-		case p.epoch == record.NoProducerEpoch: // it has none, and is held to no order
+		case p.epoch == record.NoProducerEpoch: // without an epoch, the sequence is not checked
 		default:
 			last := record.NoSequence
 			if m := p.last(); m != nil {
@@ -270,7 +274,8 @@ func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, 
 	return nil, nil
 }
 
-// leavesGap reports whether a batch is later than the next one of its producer. p is nil for an unknown producer.
+// leavesGap reports whether a batch skips sequence numbers, so that an earlier batch of its producer is missing. p is nil for an
+// unknown producer.
 func leavesGap(h *record.Header, p *producer) bool {
 	switch {
 	case p != nil && h.ProducerEpoch < p.epoch:
@@ -285,15 +290,15 @@ func staleEpoch(h *record.Header, p *producer, tp kafka.TopicPartition) error {
 	return kafka.InvalidProducerEpoch.Errorf("producer %d wrote to %s with epoch %d, but epoch %d was seen", h.ProducerID, tp, h.ProducerEpoch, p.epoch)
 }
 
-// txnOutcome is a transaction that a marker decided.
+// txnOutcome is a transaction that a marker has just committed or aborted.
 type txnOutcome struct {
 	txn
 	aborted bool
 	stable  int64 // the last stable offset after it, as far as this log knows
 }
 
-// apply updates the producers with a batch that is in the log. It returns the transaction that the batch ended; the marker's offset is
-// -1 if it ended no transaction.
+// apply updates the table with a batch that is in the log. It returns the transaction that the batch has ended. The field last of the
+// result is -1 if the batch ended no transaction.
 func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error) {
 	none := txnOutcome{txn: txn{last: -1}}
 	if h.Control() && !m.found {
@@ -342,7 +347,7 @@ func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error
 	return e, nil
 }
 
-// firstOngoing is the first offset of the open transactions; -1 without any.
+// firstOngoing returns the first offset of the oldest open transaction, or -1 if none is open.
 func (ps *producerTable) firstOngoing() int64 {
 	if len(ps.ongoing) == 0 {
 		return -1
@@ -350,8 +355,8 @@ func (ps *producerTable) firstOngoing() int64 {
 	return ps.ongoing[0].first
 }
 
-// restore puts a producer of a snapshot in the table. The first ones stay in memory: a snapshot begins with those that were used last.
-// restored must follow.
+// restore adds a producer from a snapshot to the table. The first ones stay in memory, because a snapshot begins with the most
+// recently used producers. The caller must call finishRestore after the last one.
 func (ps *producerTable) restore(e SnapshotEntry) error {
 	p := producer{
 		id: e.ProducerID, epoch: e.Epoch, coordinatorEpoch: e.CoordinatorEpoch, timestamp: e.Timestamp, txnFirst: e.TxnFirstOffset,
@@ -373,14 +378,14 @@ func (ps *producerTable) restore(e SnapshotEntry) error {
 	return ps.insert(new(p))
 }
 
-// finishRestore ends the loading of a snapshot.
+// finishRestore completes the loading of a snapshot: it sorts the open transactions, and publishes the size of the table.
 func (ps *producerTable) finishRestore() {
 	slices.SortFunc(ps.ongoing, byFirstOffset)
 	ps.report()
 }
 
-// expire takes one step of a pass that forgets the producers that have not written after limit, in ms. The pass begins with
-// math.MinInt64, and continues at next until it is done.
+// expire runs one step of a scan that removes the producers which have not written after the time limit, in ms. from is a producer
+// id: pass math.MinInt64 in the first call, and then the returned next, until done is true.
 func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err error) {
 	before := ps.count()
 	if from == math.MinInt64 {
@@ -401,7 +406,7 @@ func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err e
 	return next, done, err
 }
 
-// expireAll is a whole pass of expire.
+// expireAll runs all steps of expire at once.
 func (ps *producerTable) expireAll(limit int64) (err error) {
 	for from, done := int64(math.MinInt64), false; !done && err == nil; {
 		from, done, err = ps.expire(from, limit)

@@ -14,12 +14,13 @@ import (
 // AbortedTxn is an aborted transaction: its producer and its first offset are what a reader needs.
 type AbortedTxn = segment.AbortedTxn
 
-// Slice is what a read found: whole batches that lie in one file.
+// Slice is the result of a read: whole batches that lie in one file.
 type Slice struct {
-	Range      wire.Range // nil when there are none; else it must be released
-	NextOffset int64      // the offset after the last batch; without a batch, the offset asked for
+	Range      wire.Range // the bytes of the batches, which must be released; nil if there are none
+	NextOffset int64      // the offset after the last batch; without a batch, the requested offset
 
-	// HitMaxBytes says that maxBytes left out batches that may be shown, Older that there are some in a newer segment.
+	// HitMaxBytes says that the slice ends although its segment has more batches below the read's limit, normally because of
+	// maxBytes. MoreSegments says that a newer segment begins below that limit.
 	HitMaxBytes, MoreSegments bool
 }
 
@@ -31,17 +32,18 @@ func (s *Slice) Release() {
 	}
 }
 
-// boundaryCache cache recent batch boundaries: the ends of appends, flushes and reads. Consumers read from where their last read ended up to
-// where the last flush ended, so they need no index search and no batch header. Guarded by Log.viewMu.
+// boundaryCache caches the file positions of recent batch boundaries: the ends of appends, flushes and reads. Consumers read from
+// where their last read ended up to where the last flush ended, so they usually need no index search and no batch header. It is
+// guarded by Log.viewMu.
 type boundaryCache struct {
 	ring [16]batchBoundary
 	next uint8
 }
 
-// batchBoundary says that the batches from offset on begin at a position.
+// batchBoundary says that the batches from offset on begin at position in the file of seg.
 type batchBoundary struct {
 	offset   int64
-	seg      *segment.Segment // nil: not in use
+	seg      *segment.Segment // nil for an unused entry
 	position int64
 }
 
@@ -66,14 +68,14 @@ func (m *boundaryCache) find(offset int64) (batchBoundary, bool) {
 
 func (m *boundaryCache) clear() { *m = boundaryCache{} }
 
-// Read returns batches from the one that holds offset on: at most maxBytes of them, none that reaches limit, the
-// first offset not to be shown. With minOne the first batch comes even if it is larger than maxBytes. A slice ends
-// where its segment does.
+// Read returns whole batches, beginning with the one that contains offset. It returns at most maxBytes, and only batches that end
+// below limit, the first offset that the reader may not see. With minOne the first batch is returned even if it is larger than
+// maxBytes. A slice never extends beyond its segment.
 //
-// Nothing is decoded. CRCs are checked when batches are written, by the scrubber, and here where a batch was written by an earlier
-// process and is read for the first time, or where a follower is stuck (read_verify.go).
+// Nothing is decoded. CRCs are checked when batches are written, and by the scrubber. Read checks them for a batch that an earlier
+// process wrote and that is read for the first time, or after VerifyReadsAt (read_verify.go).
 //
-// An offset below the log's start or above its end is OFFSET_OUT_OF_RANGE.
+// An offset below the log start offset or above the log end offset is OFFSET_OUT_OF_RANGE.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
 	s, _, err := l.ReadIsolated(offset, maxBytes, limit, minOne, kafka.ReadUncommitted)
 	return s, err
@@ -106,7 +108,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return Slice{}, err
 	}
-	if limit, err = l.readableLimit(offset, limit); err != nil { // a log that wakes looks for holes
+	if limit, err = l.readableLimit(offset, limit); err != nil { // after wake, which may have found missing segments
 		return Slice{}, err
 	}
 	l.viewMu.Lock()
@@ -126,7 +128,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	upTo, limitKnown := h.boundaries.find(limit)
 	l.viewMu.Unlock()
 
-	// Where it begins.
+	// Find the segment and the position at which the slice begins.
 	i := find(segs, offset)
 	position := int64(-1)
 	if known && from.seg == segs[i] {
@@ -137,7 +139,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	}
 	for ; position < 0; i++ {
 		if i == len(segs) {
-			return s, nil // compaction took what was between here and the end
+			return s, nil // compaction has removed everything from offset to the log's end
 		}
 		b, ok, err := segs[i].Find(offset, segs[i].Size())
 		if err != nil {
@@ -151,7 +153,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	seg := segs[i]
 	s.MoreSegments = i+1 < len(segs) && segs[i+1].Base < limit
 
-	// Where it ends.
+	// Find the position at which the slice ends.
 	size := seg.Size()
 	stop, next := int64(-1), limit
 	switch d := l.badBaseOffsetIn(seg, position, size); {
@@ -174,7 +176,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		if stop, next, first, err = seg.Boundary(position, stopAt, size, limit); err != nil {
 			return s, err
 		}
-		if next < 0 { // the first batch is too large, or not to be shown
+		if next < 0 { // the first batch is larger than maxBytes, or reaches limit
 			shown := first.Length > 0 && first.LastOffset() < limit
 			if !minOne || !shown {
 				s.HitMaxBytes = shown
@@ -218,8 +220,9 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	return s, nil
 }
 
-// hasBadHeader reports whether the first batch between two positions has a malformed header. Consumers cannot name the offset of such a
-// batch. Only reads of closed segments check this, so that reading the end of a log needs no system call besides sending it.
+// hasBadHeader reports whether the first batch between two positions has a malformed header. A consumer that received such a batch
+// could not name its offset. Only reads of closed segments check this, so that reading the end of a log needs no system call besides
+// sending it.
 func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 	sc := segment.NewScanner(f, position, stop, segment.HeaderWindow)
 	defer sc.Close()
@@ -230,25 +233,26 @@ func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 	return false, err
 }
 
-// errTruncated says that a log was truncated under a reader.
+// errTruncated says that the log was truncated during a read.
 var errTruncated = errors.New("the log was truncated while it was read")
 
-// fileRange is a part of a segment's file or of its tail in memory. It pins the file: a segment that is renamed or unlinked meanwhile
-// stays readable until Release.
+// fileRange is a range of a segment's file, which may include appends that are still held in memory. It keeps the file open, so a
+// segment that is renamed or unlinked meanwhile stays readable until Release.
 //
-// Appends never touch bytes that were read. A truncation does, because other bytes take the place of the range, so nothing
-// that was read after a truncation began is returned.
+// Appends never change the bytes of a range. A truncation does, because later appends reuse the positions. So ReadAt and Intact fail
+// once a truncation has begun.
 //
 // Bytes that were handed to the kernel before the truncation are correct, with one exception. The kernel sends the pages of the page
-// cache themselves. Pages wholly after the cut leave the cache unchanged. The page with the cut is cleared from there on and appended
-// to, perhaps before it was sent. So a reader may get a batch that fails its CRC, or the records that the log has at those offsets
-// now. Only an unclean election truncates a log below its high watermark, so this happens to consumers only when records that they
-// have seen are lost anyway; and a follower checks the CRCs. Apache Kafka sends its files in the same way.
+// cache without copying them. Pages wholly after the truncation point leave the cache unchanged. The page that contains that point is
+// zeroed from there on and then appended to, perhaps before it was sent. So a reader may get a batch that fails its CRC, or the
+// records that the log has at those offsets now. Only an unclean election truncates a log below its high watermark, so this happens
+// to consumers only when records that they have seen are lost anyway. A follower checks the CRCs. Apache Kafka sends its files in the
+// same way.
 type fileRange struct {
 	log         *Log
 	seg         *segment.Segment
-	truncations uint32 // of the log when it was looked at
-	responsePin bool   // see Slice.PinForResponse
+	truncations uint32 // Log.segmentTruncations when the range was found
+	responsePin bool   // the open file counts as pinned by a response (Slice.PinForResponse)
 	file        segment.View
 	position    int64
 	length      int
@@ -290,8 +294,8 @@ func (r *fileRange) Release() {
 	r.file.Release()
 }
 
-// AbortedTxns lists the aborted transactions that the log has now in [from, to). They need not cover batches that were read earlier:
-// ReadIsolated returns both together.
+// AbortedTxns returns the aborted transactions that overlap the offsets [from, to) now. The log may have changed since an earlier
+// Read, so use ReadIsolated to get batches together with their aborted transactions.
 func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
 	err = l.readConsistently(from, func() (err error) {
 		all, err = l.abortedTxns(from, to)
@@ -311,7 +315,7 @@ func (l *Log) abortedTxns(from, to int64) ([]AbortedTxn, error) {
 		all, done, err = seg.Txns.Collect(all, from, to)
 		if errors.Is(err, segment.ErrIndexCorrupt) {
 			err = l.withRepairLock(func(h *hotState) (err error) {
-				seg := h.segs[find(h.segs, seg.Base)] // if it is another one, the caller reads again
+				seg := h.segs[find(h.segs, seg.Base)] // if the segment was replaced, the caller reads again
 				if err = l.rebuildCorruptTxnIndex(h, seg); err == nil {
 					all, done, err = seg.Txns.Collect(all, from, to)
 				}

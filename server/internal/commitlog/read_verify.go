@@ -11,12 +11,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// VerifyReadsAt makes reads from an offset check their batches, also those that this process has written. It replaces an earlier call.
+// A fetch normally sends the bytes of a file without inspecting them. Batches that an earlier process wrote may have been corrupted
+// on the disk since, so they are verified when they are first read. Reads of a range that is found corrupt are refused from then on.
+
+// VerifyReadsAt makes every read that begins at offset verify its batches, even those that this process has written. The leader calls
+// it for a follower that makes no progress. It replaces the offset of an earlier call.
 func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
 
-// verifyBatches checks the batches between two positions of a segment before they are first served: the disk may have changed them since an
-// earlier process wrote them. It returns where the good batches end, and the offset after them. If the first batch is bad, the error
-// is that of a damaged offset. Reads of bad batches are refused from then on, and Damaged reports it.
+// verifyBatches verifies the batches between the file positions position and stop of a segment, for a read at offset. It returns the
+// position at which the good batches end, and the offset after them. If the first batch is bad, it returns the error of a read at a
+// damaged offset. Reads of bad batches are refused from then on, and Damaged reports true.
 func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, truncations uint32,
 	segs []*segment.Segment) (good, next int64, err error) {
 	p := readVerifier{gaps: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}
@@ -40,7 +44,7 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 		if err == nil {
 			continue
 		}
-		if l.removals.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.holds(seg) { // the proof may have mixed two states of the log
+		if l.removals.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.holds(seg) { // the bytes may be from before and after a change
 			return 0, 0, errTruncated
 		}
 		if !segment.IsBad(err) && !errors.Is(err, syscall.EIO) {
@@ -52,8 +56,8 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 		} else if b, more := sc.Next(); headerParsed && errors.Is(err, record.ErrCRC) && more == nil && b.BaseOffset > p.next && b.BaseOffset <= p.limit {
 			d.To = b.BaseOffset
 		} else if entry, _, ok := nextIndexedBatch(f, seg, at); ok {
-			// A read below the entry's own offset begins at an earlier entry, and would pass the bad batch, whose wrong offset may be
-			// mistaken for that of another batch.
+			// Refuse everything up to the offset of the index entry. A read below that offset would begin at an earlier entry and
+			// scan over the bad batch, whose wrong offset may be mistaken for that of another batch.
 			d.To = entry.Offset
 		}
 		l.addDamage(&d, segs)
@@ -67,20 +71,20 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 	}
 }
 
-// readVerifier is what must be true of the next batch.
+// readVerifier has the conditions that the next batch of a read must meet.
 type readVerifier struct {
-	gaps       bool  // compaction may have taken what lay before it
-	compacted  int64 // as it may have below this offset in any case
-	next       int64 // no offset is missing before it; the first batch may begin below
-	begun      bool
-	limit      int64      // it ends before this offset
-	chain      batchChain // knows the leader epochs
+	gaps       bool       // the topic is compacted, so gaps between offsets are allowed
+	compacted  int64      // gaps below this offset are allowed under any policy
+	next       int64      // the next expected offset; the first batch may begin below it
+	begun      bool       // at least one batch has passed
+	limit      int64      // every batch must end before this offset
+	chain      batchChain // checks the leader epochs
 	wrongEpoch bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
 }
 
-// epochChain returns a chain that checks nothing but leader epochs, of batches anywhere in the log.
+// epochChain returns a batchChain that is used only to check leader epochs, for batches anywhere in the log.
 func (l *Log) epochChain(h *hotState, segs []*segment.Segment) batchChain {
-	flushed := l.flushed.Load() // before the epochs: these have those of all that is below
+	flushed := l.flushed.Load() // read before the epochs, so that they cover every batch below it
 	l.viewMu.Lock()
 	generation, known, start := l.generation, h.epochs.entries, l.start.Load()
 	l.viewMu.Unlock()
@@ -111,7 +115,7 @@ func (p *readVerifier) check(sc *segment.Scanner, b *segment.Batch) error {
 	return nil
 }
 
-// addDamage has reads of one more place end in an error.
+// addDamage adds d to the known damage, so that reads of its offsets fail, and logs it.
 func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
 	all := []error{d}
 	if known := l.damages.Load(); known != nil {
@@ -124,5 +128,5 @@ func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
 		"is served. Check the disk, and run `millrace doctor`", "partition", l.tp, "err", d)
 }
 
-// Damaged reports whether reads of a part of the log are refused.
+// Damaged reports whether a part of the log is known to be corrupt or missing, so that reads of it are refused.
 func (l *Log) Damaged() bool { return l.damages.Load() != nil }

@@ -14,15 +14,20 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// recoveryScope says what to trust when a log is read from its files.
+// This file loads a log from its files: at startup (open), and when a cold log, whose state is not in memory, is used again
+// (loadCold). After an unclean shutdown it validates every batch above the recovery point. The durable floor, the offset up to which
+// the log is known to have been fsynced, decides what a bad batch means. Above it, the batch is a write that the crash has torn, and
+// the log is truncated there. Below it, the batch is damage, and nothing is truncated.
+
+// recoveryScope says which parts of a log can be trusted when it is loaded from its files.
 type recoveryScope struct {
-	start         int64 // of the log, as a checkpoint has it; -1 when none does
-	startSaved    bool  // nothing between the start and the first segment was let go
-	trusted       int64 // everything below is durable with its indexes
-	floor         int64 // everything below was durable. Invariant: trusted <= floor
-	clean         bool  // everything is
-	policyUnknown bool  // whether the topic is a compacted one
-	cold          bool  // the log has a summary, which says what its segments should be
+	start         int64 // the log start offset from the checkpoint; -1 if it has none
+	startSaved    bool  // no records at or above start were deleted on purpose (Options.StartSaved)
+	trusted       int64 // the recovery point: everything below is durable with its indexes
+	floor         int64 // the durable floor: everything below was fsynced. Invariant: trusted <= floor
+	clean         bool  // the log was closed cleanly, so everything is durable
+	policyUnknown bool  // it is not known whether the topic is compacted
+	cold          bool  // the log was cold, so its segments can be compared with its Summary
 }
 
 // open reads the log from its files.
@@ -63,7 +68,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 		}
 		l.logger.Warn("the log end offset is below the log start offset; truncating the log fully to its start offset",
 			"partition", l.tp, "start", start, "end", end)
-		h.snapshots = dir.snapshots // they go too: the marker of a transaction in one may lie between the end and the start
+		h.snapshots = dir.snapshots // remove them too: the marker of an open transaction in one may lie in the skipped offsets
 		l.hot = h
 		return l.TruncateFullyAndStartAt(start)
 	}
@@ -103,15 +108,15 @@ func (l *Log) open(o *Options, now time.Time) error {
 	return nil
 }
 
-// asCreated reports whether an opened log is still as Create leaves it. It can then be cold, like a new one: after an unclean stop,
-// the many logs that were never used must not take memory or be synced.
+// asCreated reports whether an opened log is still in the state that Create leaves. It can then be cold, like a new one: after an
+// unclean shutdown, the many logs that were never used must not take memory or be fsynced.
 func (l *Log) asCreated(h *hotState, dir *dirContents) bool {
 	c := l.Config()
 	return l.end.Load() == 0 && !c.Preallocate && len(h.segs) == 1 && h.active().Size() == 0 && len(dir.snapshots) == 0 &&
 		len(h.epochs.entries) == 0 && !h.epochs.changed && len(h.pendingDeletes) == 0
 }
 
-// openEmpty begins the log of a directory that holds no segment: the crash came before its first flush.
+// openEmpty creates the first segment in a directory that has none, because a crash came before the log's first flush.
 func (l *Log) openEmpty(h *hotState, s recoveryScope, now time.Time) error {
 	base := max(s.start, 0)
 	if s.floor > base {
@@ -143,8 +148,8 @@ func (l *Log) restoreMetadata(h *hotState) error {
 	return nil
 }
 
-// loadCold reads a cold log from its files, which are unchanged since it became cold or was closed cleanly. A log that never had a
-// record may have lost them, because a clean stop does not sync unused logs. mu is held.
+// loadCold loads a cold log from its files, which should be unchanged since it became cold or was closed cleanly. A log that never
+// had a record may have lost its files, because a clean shutdown does not fsync unused logs. The caller holds mu.
 func (l *Log) loadCold() (*hotState, error) {
 	defer l.setActivity(Waking)()
 	end := l.end.Load()
@@ -165,11 +170,11 @@ func (l *Log) loadCold() (*hotState, error) {
 		return nil, &Damage{Partition: l.tp, From: l.start.Load(), To: end, File: l.path(PartitionMetadataFile), Cause: cause}
 	}
 	h := &hotState{interimSnapshot: -1, producers: l.newProducers(), dirSeq: 1, dirSynced: 1}
-	if end == 0 { // it may never have been synced
+	if end == 0 { // an unused log may never have been fsynced
 		h.created, h.dirSynced = true, 0
 	}
-	s := recoveryScope{start: l.start.Load(), clean: true, cold: true} // without a floor, since reopenSegments judges the end
-	now := time.Time{}                                                 // ages count from the files' own times, and no producer expires
+	s := recoveryScope{start: l.start.Load(), clean: true, cold: true} // no durable floor: reopenSegments checks the end
+	now := time.Time{}                                                 // ages count from the files' times; no producer expires
 	epochFile, err := l.readEpochs(h, s)
 	if err != nil {
 		return nil, err
@@ -203,8 +208,8 @@ func (l *Log) loadCold() (*hotState, error) {
 	return h, nil
 }
 
-// detectHoles refuses reads of the missing offsets of a log whose segments have changed since it was last in use. The rest of the log
-// is served. mu is held.
+// detectHoles searches a cold log for missing offsets if its segments have changed since it was last in use. Reads of those offsets
+// are refused, and the rest of the log is served. The caller holds mu.
 func (l *Log) detectHoles(h *hotState) error {
 	if l.segmentsMatchSummary(h.segs) && h.missingEnd == nil {
 		return nil
@@ -241,8 +246,8 @@ func (l *Log) detectHoles(h *hotState) error {
 	return nil
 }
 
-// RefuseHoles refuses reads of the offsets that were missing when the log was opened, and reports whether there are any. The
-// configuration must be the topic's: a missing segment is no hole where compaction may have emptied it.
+// RefuseHoles makes reads fail for the offsets that were missing between segments when the log was opened, and reports whether there
+// are any. The caller must have set the topic's real configuration, because in a compacted topic such gaps are normal.
 func (l *Log) RefuseHoles() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -255,7 +260,7 @@ func (l *Log) RefuseHoles() bool {
 	return true
 }
 
-// refuseHoles refuses reads of holes, and logs them. mu is held.
+// refuseHoles makes reads of the missing offsets in found fail, and logs an error. The caller holds mu.
 func (l *Log) refuseHoles(h *hotState, found []error) {
 	if len(found) > 0 {
 		l.setDamage(found, h.segs)
@@ -265,7 +270,7 @@ func (l *Log) refuseHoles(h *hotState, found []error) {
 	}
 }
 
-// hole returns the damage of a log whose next segment begins after the expected offset, and nil if there is no such gap.
+// hole returns a *Damage if seg begins after next, the offset at which the log should continue. Otherwise it returns nil.
 func (l *Log) hole(next int64, seg *segment.Segment) error {
 	if seg.Base <= next {
 		return nil
@@ -273,7 +278,7 @@ func (l *Log) hole(next int64, seg *segment.Segment) error {
 	return &Damage{Partition: l.tp, From: next, To: seg.Base, File: seg.Log.Path(), Cause: fmt.Errorf("the log continues at offset %d; expected offset %d", seg.Base, next)}
 }
 
-// publish makes the log hot with what was read.
+// publish installs h, the state that was loaded from the files, and so makes the log hot.
 func (l *Log) publish(h *hotState) error {
 	newest, err := l.timesOfLocked(h, h.active())
 	if err != nil {
@@ -299,7 +304,7 @@ func (l *Log) publish(h *hotState) error {
 	return nil
 }
 
-// openSegments opens the segments and returns where they end. What lies above the trusted offset is scanned.
+// openSegments opens the segments, and returns the offset at which they end. It scans the batches above the recovery point.
 func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progress func(scanned, total int64), now time.Time) (int64, error) {
 	c := l.Config()
 	sc := &recoveryScan{log: l, h: h, recoveryScope: s, config: &c, indexes: dir.indexes, retired: dir.retired, progress: progress}
@@ -323,7 +328,8 @@ func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progr
 	return sc.end, err
 }
 
-// epochsValidBelow is the offset below which the epoch file is right: it is made durable with the batches.
+// epochsValidBelow returns the offset below which the epoch file can be trusted. The file is made durable together with the batches,
+// so that is the durable floor, or everything after a clean shutdown.
 func (s recoveryScope) epochsValidBelow() int64 {
 	if s.clean {
 		return math.MaxInt64
@@ -331,8 +337,8 @@ func (s recoveryScope) epochsValidBelow() int64 {
 	return s.floor
 }
 
-// recoveryScan reads the segments of a log that is being opened. Those that end below the trusted offset are taken as they
-// are, the others are read batch by batch.
+// recoveryScan reads the segments of a log that is being opened. Those that end below the recovery point are accepted as they are,
+// and the others are validated batch by batch.
 type recoveryScan struct {
 	recoveryScope
 	log            *Log
@@ -342,18 +348,18 @@ type recoveryScan struct {
 	retired        []int64
 	segs           []*segment.Segment
 	unresolvedGap  *unresolvedGap
-	jump           *offsetJump // the last one among the good batches
-	first          int         // index of the first segment that is read
-	end            int64       // the offset behind the segments that were gone through
+	jump           *offsetJump // the last valid batch that follows a gap
+	first          int         // the index of the first segment that is validated
+	end            int64       // the offset after the segments that were processed so far
 	chain          batchChain
 	scanned, total int64
 	progress       func(scanned, total int64)
 	// lazy says that the indexes of sealed segments are not read. It is false for a cold log whose files have changed, since
-	// detectHoles then follows every index.
+	// detectHoles then uses every index.
 	lazy bool
 }
 
-// open takes the segments as the file system shows them, and finds out which must be read.
+// open opens the segments with the sizes that the file system reports, and determines which of them must be validated.
 func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 	l := sc.log
 	sc.first, sc.end = len(bases), bases[0]
@@ -366,7 +372,7 @@ func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 		}
 		seg.Open(info.Size(), info.ModTime(), now)
 		sc.segs = append(sc.segs, seg)
-		// One that ends at the trusted offset was sealed later than that was trusted.
+		// A segment that ends exactly at the recovery point is validated too, because it may have been sealed after the checkpoint.
 		if !sc.clean && (i == len(bases)-1 || bases[i+1] >= sc.trusted) {
 			sc.first = min(sc.first, i)
 			sc.total += info.Size()
@@ -375,14 +381,14 @@ func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 	return nil
 }
 
-// run goes through the segments, and cuts what a crash tore.
+// run processes the segments in order, and truncates the log at the first write that a crash has torn.
 func (sc *recoveryScan) run() error {
 	gapsBelow := int64(math.MinInt64)
 	switch {
 	case sc.policyUnknown:
-		gapsBelow = math.MaxInt64 // the first one is a doubt
+		gapsBelow = math.MaxInt64 // accept all gaps for now; ResolveGap classifies the first one
 	case sc.config.Compact:
-		gapsBelow = sc.floor // what is above was only appended
+		gapsBelow = sc.floor // the records above the durable floor were never compacted
 	}
 	gapsBelow = max(gapsBelow, sc.log.compactedBelow.Load())
 	for i := 0; i < len(sc.segs); i++ {
@@ -431,12 +437,13 @@ func (sc *recoveryScan) run() error {
 	return sc.checkReachesFloor()
 }
 
-// isTornGap reports whether a gap after the segments so far was left by a power cut (unflushed.go).
+// isTornGap reports whether a gap after the segments processed so far was left by a power loss, and not by compaction (unflushed.go).
 func (sc *recoveryScan) isTornGap() bool {
 	return sc.h.markedUnflushed(sc.end) && sc.end >= max(sc.floor, sc.log.compactedBelow.Load())
 }
 
-// acceptTrusted trusts a segment's batches, and rebuilds its indexes if they cannot be trusted.
+// acceptTrusted accepts the segment with index i without validating its batches. If its indexes are missing or invalid, it reads the
+// segment to rebuild them.
 func (sc *recoveryScan) acceptTrusted(i int) error {
 	seg, last := sc.segs[i], i == len(sc.segs)-1
 	above := !last && sc.segs[i+1].Base > sc.start
@@ -453,7 +460,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 		var d *Damage
 		switch {
 		case above && errors.As(err, &d):
-			sc.end, err = sc.segs[i+1].Base, nil // the scrubber or a reader will report it
+			sc.end, err = sc.segs[i+1].Base, nil // the scrubber or a reader will report the damage
 		case above && err == nil:
 			sc.noteHole(i + 1)
 		}
@@ -468,9 +475,9 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	if err := seg.BeginIndexRebuild(); err != nil {
 		return ioError(err)
 	}
-	// Whether the topic was a compacted one when it was written is not known.
+	// Any gap is accepted, because the topic may have been compacted when the segment was written.
 	var r segment.Recovery
-	err = seg.WithOpenFiles(func() (err error) { // half an index would be taken for a whole one
+	err = seg.WithOpenFiles(func() (err error) { // a partly rebuilt index would be taken for a complete one
 		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil {
 			err = finishIndexRebuild(seg, last)
 		}
@@ -482,7 +489,8 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	sc.h.noteUnsyncedIndexes(seg)
 	switch {
 	case r.Bad != nil && above:
-		// The scrubber or a reader will report it. The batches after it are indexed as far as their headers can be followed.
+		// The scrubber or a reader will report the bad batch. The batches after it are indexed as far as their headers can be
+		// followed.
 		seg.Resize(r.FileSize)
 		if err := seg.Reindex(sc.config.IndexIntervalBytes, func(*segment.Batch, func() ([]byte, error)) error { return nil }); err != nil && !segment.IsBad(err) {
 			return ioError(err)
@@ -503,8 +511,9 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	return nil
 }
 
-// noteHole continues at the segment with index i, and records what is missing before it. Nothing counts as missing where retention was
-// about to delete it, unless the saved start proves otherwise: a crash may have brought back only the earlier segments.
+// noteHole advances the scan to the segment with index i, and records the offsets that are missing before it. Offsets do not count as
+// missing if retention was deleting their segment, since a crash may have undone only the deletion of earlier segments. That
+// exception does not apply if the saved log start offset shows that the offsets were still needed.
 func (sc *recoveryScan) noteHole(i int) {
 	seg := sc.segs[i]
 	hole := sc.log.hole(max(sc.end, sc.start), seg)
@@ -518,14 +527,14 @@ func (sc *recoveryScan) noteHole(i int) {
 	sc.end = seg.Base
 }
 
-// read goes through the batches of a segment and builds its indexes, except for batches below the trusted offset. Gaps between offsets
-// below gapsBelow come from compaction.
+// read validates the batches of a segment and rebuilds its indexes, except for the batches below the offset trusted. Gaps between
+// offsets below gapsBelow are accepted as the result of compaction.
 func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Recovery, error) {
 	fresh := true
 	check := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		if fresh {
 			fresh, sc.chain.next = false, seg.Base
-			if b.Position > 0 { // the index, which has its last offset, led here
+			if b.Position > 0 { // the scan began at an index entry, which confirms this batch's offset
 				sc.chain.next = b.BaseOffset
 			}
 		}
@@ -557,7 +566,8 @@ func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (se
 	return r, nil
 }
 
-// vote lets the batches below the floor decide what the epochs were, where one of them contradicts the epoch file.
+// vote is called when a batch contradicts the epoch file. It lets the batches below the durable floor decide which is right
+// (epochsByVote), and replaces the log's epochs if the file is wrong.
 func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
 	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
 	if outvoted {
@@ -567,7 +577,7 @@ func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
 	return right, outvoted
 }
 
-// check checks one batch against the chain, and its CRC unless it lies below the trusted offset.
+// check validates that a batch continues the previous one. It also checks the CRC, unless the batch lies below the offset trusted.
 func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, error)) error {
 	var raw []byte
 	if b.LastOffset() >= trusted {
@@ -585,8 +595,8 @@ func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]b
 	return bad
 }
 
-// truncateTail ends the log inside the segment at i, or behind it, where the batches cease to be good. Below the floor nothing is
-// cut: that is damage.
+// truncateTail truncates the log where its valid batches end, which r locates in the segment with index i, and removes all later
+// segments. If that point is below the durable floor, or the log was closed cleanly, it truncates nothing and returns a *Damage.
 func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	l, seg := sc.log, sc.segs[i]
 	if sc.clean {
@@ -628,8 +638,8 @@ func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	return nil
 }
 
-// checkRemovable returns damage if a segment behind a cut has a batch below the floor. Two segments then have those offsets, and either may
-// have the acknowledged records.
+// checkRemovable returns a *Damage if seg, which follows the truncation point, has a batch below the durable floor. Two segments then
+// have those offsets, and either may have the acknowledged records.
 func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
 	if seg.Base >= sc.floor {
 		return nil
@@ -648,8 +658,8 @@ func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
 	return ioError(err)
 }
 
-// removeBefore removes the segments before the one at i. They lie below the log's start and are followed by a hole: retention had
-// deleted all of them, and the crash brought some back.
+// removeBefore removes the segments before the one with index i. They lie below the log start offset and are followed by a gap:
+// retention had deleted all of them, and the crash has undone some of the deletions.
 func (sc *recoveryScan) removeBefore(i int) error {
 	for _, seg := range sc.segs[:i] {
 		if err := seg.Remove(); err != nil {
@@ -663,7 +673,7 @@ func (sc *recoveryScan) removeBefore(i int) error {
 	return nil
 }
 
-// checkReachesFloor makes sure that the log is as long as it was known to be.
+// checkReachesFloor returns a *Damage if the log ends below its durable floor.
 func (sc *recoveryScan) checkReachesFloor() error {
 	if sc.end >= sc.floor {
 		return nil
@@ -676,7 +686,8 @@ func (sc *recoveryScan) damage(from, to int64, seg *segment.Segment, position in
 	return &Damage{Partition: sc.log.tp, From: from, To: to, File: seg.Log.Path(), Position: position, Cause: cause}
 }
 
-// finish hands the segments over.
+// finish moves the recovered segments into the log's state. It removes the empty ones in the middle, and seals the closed ones whose
+// indexes were rebuilt.
 func (sc *recoveryScan) finish() error {
 	l, h := sc.log, sc.h
 	for i, seg := range sc.segs {
@@ -701,9 +712,9 @@ func (sc *recoveryScan) finish() error {
 	return nil
 }
 
-// unresolvedGap is the first place above the recovery point where offsets are missing between two batches. In a compacted topic that
-// is normal. In any other it is damage, if it lies below the durable floor, and otherwise the place where the log was cut
-// short by a crash.
+// unresolvedGap is the first place above the recovery point where offsets are missing, in a log that was opened without knowing its
+// cleanup.policy. In a compacted topic such a gap is normal. In any other topic it is damage if it lies below the durable floor, and
+// otherwise the point at which a crash has ended the log. ResolveGap decides.
 type unresolvedGap struct {
 	seg            *segment.Segment
 	from, position int64
@@ -711,22 +722,24 @@ type unresolvedGap struct {
 	cause          error
 }
 
+// noteUnresolvedGap records a gap at the offset from, if it is the first one whose meaning depends on the unknown cleanup.policy.
 func (sc *recoveryScan) noteUnresolvedGap(seg *segment.Segment, from, position int64, cause string) {
 	if sc.policyUnknown && sc.unresolvedGap == nil && from >= sc.log.compactedBelow.Load() {
 		sc.unresolvedGap = &unresolvedGap{seg: seg, from: from, position: position, floor: sc.floor, cause: errors.New(cause)}
 	}
 }
 
-// offsetJump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in
-// between, or a bit has flipped in its base offset, which no CRC covers.
+// offsetJump is a batch with the offsets [base, next) that follows a gap: the previous batch ended at from. Either compaction has
+// removed the offsets in between, or a bit has flipped in the batch's base offset, which no CRC covers.
 type offsetJump struct {
 	seg              *segment.Segment
 	position         int64
 	from, base, next int64
 }
 
-// isBadJump reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the
-// floor, which lies at the end of a batch, or if what follows it has an offset that it has skipped.
+// isBadJump reports whether j, the last valid batch in the segment with index i, has a corrupt base offset. It has if one of two
+// offsets lies strictly between j.from and j.next: the durable floor, which is always at the end of a batch, or the base offset of
+// the batch or segment that follows.
 func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) bool {
 	follows := int64(-1)
 	if r.Size == r.FileSize && i+1 < len(sc.segs) {
@@ -737,16 +750,16 @@ func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) boo
 	return j.from < sc.floor && sc.floor < j.next || j.from < follows && follows < j.next
 }
 
-// HasUnresolvedGap reports whether ResolveGap has to be asked before the log is flushed or used.
+// HasUnresolvedGap reports whether ResolveGap must be called before the log is flushed or used.
 func (l *Log) HasUnresolvedGap() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hot != nil && l.hot.unresolvedGap != nil
 }
 
-// ResolveGap decides, with the topic's configuration, what Open had to leave open (Options.PolicyUnknown). The log of a topic
-// that is not compacted is cut where offsets are missing; if that lies below the floor the log is closed, and the error is
-// an ErrDamaged.
+// ResolveGap classifies the gap that Open has found without knowing the cleanup.policy (Options.PolicyUnknown). The caller must have
+// set the topic's configuration. A compacted log keeps the gap, and any other log is truncated there. If the gap lies below the
+// durable floor, such a log is closed instead, and the error is an ErrDamaged.
 func (l *Log) ResolveGap() error {
 	l.mu.Lock()
 	h := l.hot
@@ -772,7 +785,7 @@ func (l *Log) ResolveGap() error {
 	return l.TruncateTo(d.from)
 }
 
-// indexFilesUsable reports whether a segment that is not scanned has index files of whole entries. It does not read them.
+// indexFilesUsable reports whether the index files of a segment exist, and have a whole number of entries. It does not read them.
 func (l *Log) indexFilesUsable(seg *segment.Segment, indexes map[int64]bool) (bool, error) {
 	if !indexes[seg.Base] {
 		return seg.Size() == 0, nil
@@ -799,7 +812,7 @@ func lastEntriesUsable(seg *segment.Segment) (bool, error) {
 	return err == nil, err
 }
 
-// segmentEndOffset walks from the last index entry to the end of a segment.
+// segmentEndOffset returns the offset after the last batch of a segment. It reads the batch headers from the last index entry on.
 func (l *Log) segmentEndOffset(seg *segment.Segment) (next int64, err error) {
 	at, _, err := seg.Offsets.Last()
 	if err != nil {

@@ -11,8 +11,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// readEpochs reads the epoch file up to the trusted offset; its later entries may be from before a truncation. It returns all
-// entries, or nil if the file is missing or unreadable; the epochs then come from the batches.
+// When a log is loaded, its leader epochs, producer state and transaction indexes are read from their files as far as those can be
+// trusted. The rest is rebuilt by replaying the batches. The durable floor is the offset up to which the log is known to be fsynced.
+
+// readEpochs loads the entries of the epoch file that can be trusted (recoveryScope.epochsValidBelow) into h; later entries may be
+// from before a truncation. It returns all entries of the file, or nil if the file is missing or unreadable. The epochs must then
+// come from the batches.
 func (l *Log) readEpochs(h *hotState, s recoveryScope) (file []EpochEntry, err error) {
 	entries, err := ReadEpochs(l.fs(), l.path(EpochFile))
 	if errors.Is(err, ErrIO) {
@@ -59,16 +63,17 @@ func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	}
 	start := l.start.Load()
 	h.epochs.truncateStart(start)
-	// The file may be older than the log's start, and lack the last epochs below it. It has them if it has that of the first record.
+	// The file may be older than the log start offset, and lack the last epochs below it. Its past epochs are complete only if it has
+	// the epoch of the log's first record.
 	if !clean && (start == end || epochAt(file, start) != epochAt(h.epochs.entries, start)) {
 		h.epochs.forgetPast()
 	}
 	return nil
 }
 
-// loadFirstEpochs adds the epochs of the batches before the first entry. The epoch file forgets what lies below the log's start,
-// and may be saved before that start is. After a crash those records are back, and without their epochs no divergence among them
-// would be found.
+// loadFirstEpochs adds the epochs of the batches that precede the first entry of the epoch file. The file drops the epochs below the
+// log start offset, and may be saved before that offset is. After a crash those records are part of the log again, and without their
+// epochs no divergence among them would be found.
 func (l *Log) loadFirstEpochs(h *hotState) error {
 	start, known := l.start.Load(), EpochEntry{Epoch: math.MaxInt32, Start: l.end.Load()}
 	if len(h.epochs.entries) > 0 {
@@ -98,7 +103,7 @@ func (l *Log) loadFirstEpochs(h *hotState) error {
 	return nil
 }
 
-// eachHeader walks over the batches that end in [from, to).
+// eachHeader calls fn with the header of each batch whose last offset is in [from, to).
 func (l *Log) eachHeader(h *hotState, from, to int64, fn func(b *segment.Batch)) error {
 	for i := find(h.segs, from); i < len(h.segs) && h.segs[i].Base < to; i++ {
 		err := eachHeaderIn(h.segs[i], from, to, func(b *segment.Batch, _ func() ([]byte, error)) error {
@@ -112,6 +117,7 @@ func (l *Log) eachHeader(h *hotState, from, to int64, fn func(b *segment.Batch))
 	return nil
 }
 
+// eachHeaderIn is eachHeader for one segment. fn can call bytes to read the whole batch, and an error from fn ends the scan.
 func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch, bytes func() ([]byte, error)) error) error {
 	at := segment.OffsetEntry{Offset: seg.Base}
 	if from > seg.Base {
@@ -149,21 +155,21 @@ func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch
 	}
 }
 
-// loadProducers reads the newest snapshot that can be trusted and replays the batches after it. On the way it writes the missing
-// snapshots of segments, as rolling would have.
+// loadProducers loads the newest producer snapshot that can be trusted, and replays the batches after it. If a segment on the way has
+// no snapshot at its base offset, it writes one, as a roll would have.
 func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now time.Time) error {
 	end := l.end.Load()
 	validUpTo := end
 	if !s.clean {
-		// A snapshot above the recovery point may be of before a truncation; that of the first segment was made
-		// durable before the batches below went.
+		// A snapshot above the recovery point may be from before a truncation. The one at the base of the first segment can be
+		// trusted anyway, because it was made durable before the earlier segments were deleted.
 		validUpTo = min(end, max(s.trusted, h.segs[0].Base))
 	}
 	h.snapshots = snapshots
 	if err := l.dropSnapshots(h, func(o int64) bool { return o > validUpTo }); err != nil {
 		return l.fail("remove a producer snapshot", err)
 	}
-	if !s.clean { // that of the recovery point may be younger than that
+	if !s.clean { // a snapshot at the recovery point may have been written after the checkpoint
 		h.unsyncedSnapshots = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.trusted })
 	}
 	if err := l.recoverTxnIndexes(h, validUpTo, s.clean); err != nil {
@@ -220,9 +226,9 @@ func (l *Log) readSnapshot(offset int64, fn func(SnapshotEntry) error) error {
 	return ReadSnapshot(l.fs(), l.snapshotPath(offset), fn)
 }
 
-// recoverTxnIndexes makes the transaction indexes complete up to an offset and empty after it, where replay continues. A corrupt index is
-// rebuilt. So is one that may have been deleted together with its offset index, as in Kafka. In a clean log, the entries of sealed segments
-// are checked when they are used (rebuildCorruptTxnIndex).
+// recoverTxnIndexes makes the transaction indexes complete below the given offset, and removes their entries from there on, which
+// replay adds again. A corrupt index is rebuilt. So is a missing one if the segment's offset index is missing too, as in Kafka. After
+// a clean shutdown, the entries of sealed segments are checked only when they are used (rebuildCorruptTxnIndex).
 func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	lost := slices.DeleteFunc(h.lostIndexes, func(seg *segment.Segment) bool {
 		_, err := l.fs().Stat(l.path(segment.FileName(seg.Base, segment.TxnIndexSuffix)))
@@ -253,9 +259,10 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	return nil
 }
 
-// rebuildTxns rebuilds the transaction indexes of some segments, which are in order, up to an offset.
+// rebuildTxns rebuilds the transaction indexes of segs, which must be in order, from their batches below the given offset.
 func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) error {
-	// Those that began before the segment are in a snapshot, or in the segments behind it.
+	// Transactions may have begun before the first of segs. Take them from the newest readable snapshot, and from the batches after
+	// it.
 	open, from := openTxns{}, h.segs[0].Base
 	for n := len(h.snapshots) - 1; n >= 0; n-- {
 		if h.snapshots[n] > segs[0].Base || l.readSnapshot(h.snapshots[n], open.restore) != nil {
@@ -288,7 +295,8 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	return nil
 }
 
-// controlBytes reads the bytes of a batch when it is one that may end a transaction, or an opened record.
+// controlBytes reads the bytes of a control batch, which may end a transaction or clear the producer state. It returns nil for a data
+// batch, whose header suffices.
 func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
 	if !b.Control() {
 		return nil, nil

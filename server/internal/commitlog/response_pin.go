@@ -7,8 +7,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// PinForResponse prepares a slice for a response, which its client may take minutes to read. Responses pin only a share of the directory's file
-// descriptors. Beyond it the range gives up its file, so that slow clients neither exhaust the descriptors nor make other readers wait.
+// PinForResponse prepares a slice for a fetch response, which its client may take minutes to read. A slice keeps its file open
+// (pinned), and responses may pin only a share of the directory's file descriptors. Beyond that share the slice releases its file and
+// reopens it for each read, so that slow clients neither exhaust the descriptors nor make other readers wait.
 func (s *Slice) PinForResponse() {
 	r, ok := s.Range.(*fileRange)
 	if !ok {
@@ -21,8 +22,9 @@ func (s *Slice) PinForResponse() {
 	}
 }
 
-// unpinnedRange is a fileRange that opens its file for each read, so it is copied to the socket. It can be read only while its segment is
-// in the log, since the name may belong to another file afterwards. The response then fails, and the client fetches again.
+// unpinnedRange is a fileRange that opens its file for each read. It offers no file descriptor, so its bytes are copied to the
+// socket. It can be read only while its segment is in the log, since the name may belong to another file afterwards. The response
+// then fails, and the client fetches again.
 type unpinnedRange fileRange
 
 func (r *unpinnedRange) Len() int { return r.length }

@@ -9,13 +9,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Retain deletes what the configuration does not keep: whole segments, the oldest first, that lie below the high
-// watermark and are too old or too many bytes. Their files are renamed now and unlinked by the first Retain after
-// file.delete.delay.ms. It also forgets producers that were idle for too long, and transactions that the high watermark
-// has passed. freed is the bytes of log that were taken out now. NextRetention says when files wait to be unlinked.
-// With Options.SavesStart only the log's start moves, and StartSaved takes the segments out.
+// Retain applies retention.ms and retention.bytes. It deletes whole segments, the oldest first, and only below the high watermark.
+// Their files are renamed now, and are unlinked by the first Retain after file.delete.delay.ms; NextRetention says when that is. With
+// Options.SavesStart, Retain only raises the log start offset, and StartSaved removes the segments. freed is the size of the segments
+// that this call has removed from the log. Retain also expires idle producers, and forgets the completed transactions that the high
+// watermark has passed.
 //
-// A cold log in which nothing can be due is not touched.
+// A cold log, whose state is not in memory, is loaded only if its summary shows that a segment may be due.
 func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error) {
 	c := l.Config()
 	if !l.Hot() && !l.retentionDue(&c, now) {
@@ -67,8 +67,8 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	return l.retire(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
 }
 
-// StartSaved says that a start of the log was saved durably: the segments that lie wholly below it go now, as with Retain.
-// Had they gone earlier, a log that comes back from a crash would look as if it had lost its first segments.
+// StartSaved tells the log that the owner has durably saved start as its log start offset. The segments wholly below it are now
+// deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its first segments.
 func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,20 +83,20 @@ func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	return l.retire(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
 }
 
-// StartUnsaved reports whether the log's start is above the one that was saved last.
+// StartUnsaved reports whether the log start offset is above the one that the owner has saved last.
 func (l *Log) StartUnsaved() bool { return l.start.Load() > l.savedStart.Load() }
 
-// SavedStart is the start that the log would have after a crash.
+// SavedStart returns the log start offset that the log would have after a crash.
 func (l *Log) SavedStart() int64 { return min(l.start.Load(), l.savedStart.Load()) }
 
-// segmentsBelowStart counts the segments that lie wholly below the log's start.
+// segmentsBelowStart counts the segments that lie wholly below the log start offset.
 func (l *Log) segmentsBelowStart(h *hotState) int { return h.segmentsBelow(l.start.Load()) }
 
-// segmentsBelowSavedStart counts the segments that can be deleted: they lie below the log's start and below the start that was saved last, so they
-// are not needed even after a crash.
+// segmentsBelowSavedStart counts the segments that can be deleted: they lie below both the current and the saved log start offset, so
+// they are not needed even after a crash.
 func (l *Log) segmentsBelowSavedStart(h *hotState) int { return h.segmentsBelow(l.SavedStart()) }
 
-// segmentsBelow counts the segments that lie wholly below an offset; the last one never does.
+// segmentsBelow counts the segments that lie wholly below offset. The active segment never counts.
 func (h *hotState) segmentsBelow(offset int64) (n int) {
 	for n+1 < len(h.segs) && h.segs[n+1].Base <= offset {
 		n++
@@ -104,7 +104,7 @@ func (h *hotState) segmentsBelow(offset int64) (n int) {
 	return n
 }
 
-// retentionDue uses the few numbers that a cold log keeps to report whether a segment may have to be deleted.
+// retentionDue reports whether a segment may have to be deleted. It uses only the summary, so that a cold log need not be loaded.
 func (l *Log) retentionDue(c *Config, now time.Time) bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
@@ -117,8 +117,9 @@ func (l *Log) retentionDue(c *Config, now time.Time) bool {
 	return c.RetentionBytes >= 0 && l.size > c.RetentionBytes && (l.segments.Load() > 1 || c.RetentionBytes == 0)
 }
 
-// retainedSince returns the time in ms from which retention counts the age of a segment. For a tiered log that is at most its last write:
-// object storage keeps the records, so a timestamp in the future need not hold this segment and all later ones on the disk. mu is held.
+// retainedSince returns the time in ms from which retention counts the age of a segment. For a tiered log that is at most the time of
+// its last write: object storage keeps the records, so a timestamp in the future need not keep this segment and all later ones on the
+// local disk. The caller holds mu.
 func (l *Log) retainedSince(h *hotState, seg *segment.Segment, tiered bool) (int64, error) {
 	times, err := l.timesOfLocked(h, seg)
 	if tiered {
@@ -127,7 +128,7 @@ func (l *Log) retainedSince(h *hotState, seg *segment.Segment, tiered bool) (int
 	return times.largest, err
 }
 
-// deletable counts the segments from the oldest on that may go.
+// deletable returns how many of the oldest segments retention may delete.
 func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int64) (int, error) {
 	excess := l.Size() - c.RetentionBytes
 	start, end := l.start.Load(), l.end.Load()
@@ -156,15 +157,15 @@ func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int
 	return len(h.segs), nil
 }
 
-// retire takes the first n segments out of the log. at is when their files may be unlinked, in ms; 0 leaves that to
-// the next Retain. mu is held.
+// retire removes the first n segments from the log, and renames their files to .deleted. at is the time in ms from which the files
+// may be unlinked; with 0 the next Retain sets it. The caller holds mu.
 func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
 	if n == 0 {
 		return 0, nil
 	}
 	l.assertStartSaved(h.segs[n].Base)
 	old := h.segs[:n]
-	// Readers see them go first, so that none finds a file by a name that it has no more.
+	// The segments leave the list before their files are renamed, so that no reader opens a file by its old name.
 	for _, seg := range old {
 		freed += seg.Size()
 	}
@@ -188,8 +189,9 @@ func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
 	return freed, l.scheduleDelete(h, old, seq, at)
 }
 
-// scheduleDelete renames the files of segments that have left the log, and lists them for unlinkDue. If the disk has no space for a name, it unlinks
-// them now: a later truncation or compaction would miss them, and a start would take them for a part of the log. mu is held.
+// scheduleDelete renames the files of segments that have left the log to .deleted, and lists them for unlinkDue. If the disk is too
+// full for the rename, it unlinks them now. If they kept their names, a later truncation or compaction would miss them, and the next
+// startup would take them for a part of the log. The caller holds mu.
 func (l *Log) scheduleDelete(h *hotState, segs []*segment.Segment, seq uint32, at int64) error {
 	for _, seg := range segs {
 		err := seg.Retire()
@@ -206,9 +208,9 @@ func (l *Log) scheduleDelete(h *hotState, segs []*segment.Segment, seq uint32, a
 	return nil
 }
 
-// syncSnapshotsUpTo makes the snapshots up to the segment that is going to be the first durable: the batches below, which
-// could be replayed instead, are about to go. A checkpoint has mostly done so long ago. Until the files are unlinked
-// all those snapshots stay, since a power loss may bring back some of the segments.
+// syncSnapshotsUpTo makes the producer snapshots up to base durable, which is about to become the base offset of the first segment.
+// Once the earlier batches are deleted, the producer state cannot be replayed from them. Usually a checkpoint has fsynced the
+// snapshots long ago. All of them are kept until the segments' files are unlinked, since a power loss may undo some of the deletions.
 func (l *Log) syncSnapshotsUpTo(h *hotState, base int64) error {
 	if !slices.ContainsFunc(h.unsyncedSnapshots, func(o int64) bool { return o <= base }) {
 		return nil
@@ -233,7 +235,7 @@ func (l *Log) syncSnapshotsUpTo(h *hotState, base int64) error {
 	return nil
 }
 
-// syncDirIfChanged makes the names of the files in the directory durable.
+// syncDirIfChanged fsyncs the log's directory if its entries have changed since the last fsync.
 func (l *Log) syncDirIfChanged() error {
 	l.viewMu.Lock()
 	h, dir := l.hot, l.dir
@@ -255,7 +257,7 @@ func (l *Log) syncDirIfChanged() error {
 	return nil
 }
 
-// UnlinkRetired removes the files of retired segments now, whatever file.delete.delay.ms says: the disk is full.
+// UnlinkRetired unlinks the files of deleted segments now, without waiting for file.delete.delay.ms. It is for a full disk.
 func (l *Log) UnlinkRetired() error {
 	if !l.Hot() {
 		return nil
@@ -271,14 +273,15 @@ func (l *Log) UnlinkRetired() error {
 	return l.unlinkDue(l.hot, farFuture, 0)
 }
 
-// unlinkDue removes the files of segments that were taken out long enough ago, if that is durable. mu is held.
+// unlinkDue unlinks the files of deleted segments whose delay has passed, and whose rename to .deleted is durable. The caller holds
+// mu.
 func (l *Log) unlinkDue(h *hotState, now time.Time, delay time.Duration) error {
 	l.viewMu.Lock()
 	synced := h.dirSynced
 	l.viewMu.Unlock()
 	kept := h.pendingDeletes[:0]
 	for _, d := range h.pendingDeletes {
-		if due := now.Add(delay).UnixMilli(); d.at == 0 || d.at > due { // the clock was set back
+		if due := now.Add(delay).UnixMilli(); d.at == 0 || d.at > due { // the time is not set yet, or the clock was set back
 			d.at = due
 		}
 		if d.at > now.UnixMilli() || d.seq > synced {
@@ -296,8 +299,8 @@ func (l *Log) unlinkDue(h *hotState, now time.Time, delay time.Duration) error {
 	return nil
 }
 
-// dropOldSnapshots removes the snapshots that no replay begins with any more. Of those up to the first segment the newest
-// is wanted.
+// dropOldSnapshots removes the producer snapshots that no replay can begin with any more. Of those at or below the base offset of the
+// first segment, only the newest is needed.
 func (l *Log) dropOldSnapshots(h *hotState) {
 	base, newest := h.segs[0].Base, int64(-1)
 	for _, o := range h.snapshots {
@@ -308,8 +311,8 @@ func (l *Log) dropOldSnapshots(h *hotState) {
 	l.dropSnapshots(h, func(o int64) bool { return o < newest })
 }
 
-// NextRetention is when files that wait to be unlinked may be; ok is false when none waits. The zero time means that
-// the next Retain sets it.
+// NextRetention returns the earliest time at which the files of a deleted segment may be unlinked. ok is false if no files wait. The
+// zero time means that the next Retain sets the time.
 func (l *Log) NextRetention() (at time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -328,7 +331,7 @@ func (l *Log) NextRetention() (at time.Time, ok bool) {
 	return at, ok
 }
 
-// AssignEpoch notes that a leader epoch begins at an offset. An epoch that is known already changes nothing.
+// AssignEpoch records that a leader epoch begins at the offset start. An epoch that is known already changes nothing.
 func (l *Log) AssignEpoch(epoch int32, start int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -343,8 +346,8 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 	return nil
 }
 
-// EndOffsetForEpoch returns the largest epoch known that is not above the one asked for, and the offset where it
-// ended; for the latest epoch that is the log's end. -1 and -1 when it is not known.
+// EndOffsetForEpoch returns the largest known epoch that is not above the requested one, and its end offset. For the latest epoch
+// that is the log end offset. It returns -1 and -1 if that is not known.
 func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
 	h, err := l.wakeWithRetry()
 	if err != nil {
@@ -355,8 +358,8 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
 	return h.epochs.endOf(epoch, l.end.Load())
 }
 
-// EpochAt returns the leader epoch of the record at an offset, or that the next record would have; -1 when it is
-// older than all we know.
+// EpochAt returns the leader epoch of the record at offset; at the log end offset that is the latest epoch. It returns -1 if the
+// offset precedes all known epochs.
 func (l *Log) EpochAt(offset int64) int32 {
 	h, err := l.wakeWithRetry()
 	if err != nil {

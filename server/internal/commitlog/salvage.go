@@ -29,7 +29,7 @@ type Salvage struct {
 	c     *checker
 	start int64
 	edits []*segmentEdit
-	// gapsBelow is the offset behind the last gap, and timestamp that of the last good batch, which the empty batches get for retention.
+	// gapsBelow is the offset after the last gap. timestamp is that of the last good batch; the empty batches get it, for retention.
 	gapsBelow, timestamp int64
 }
 
@@ -41,14 +41,14 @@ type segmentEdit struct {
 	changed bool
 }
 
-// filePiece is a range of the old file, or else a new batch.
+// filePiece is a part of a rewritten segment: a new batch, or else the byte range [from, to) of the old file.
 type filePiece struct {
 	from, to int64
 	batch    []byte
 }
 
-// PlanSalvage reads a log that must have the offsets from start up to o.Floor, and changes nothing. With a negative start the log begins
-// where its first segment does. The directory may be missing.
+// PlanSalvage reads a log that should have the offsets from start up to o.Floor, and returns the plan for its repair. It changes
+// nothing. With a negative start the log begins where its first segment does. The directory may be missing.
 func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !isMissing(err) {
@@ -104,7 +104,8 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 // Needed reports whether the plan changes anything.
 func (s *Salvage) Needed() bool { return len(s.edits) > 0 }
 
-// planSegment keeps the good batches of a segment. next is the base of the following one, or the greatest offset.
+// planSegment plans the edit of one segment, which keeps its good batches. next is the base offset of the following segment, or
+// math.MaxInt64 for the last one.
 func (s *Salvage) planSegment(base, next int64) error {
 	ch, e := &s.c.chain, &segmentEdit{base: base}
 	s.edits, ch.next = append(s.edits, e), base
@@ -140,7 +141,7 @@ func (s *Salvage) planSegment(base, next int64) error {
 	if err != nil {
 		return err
 	}
-	if beyond > 1 { // one may be a flipped bit
+	if beyond > 1 { // a single such batch may just have a flipped bit in its offset
 		return fmt.Errorf("%s and the next segment both have offset %d, so the directory mixes two copies: restore one copy into an "+
 			"empty directory", seg.Log.Path(), next)
 	}
@@ -151,8 +152,9 @@ func (s *Salvage) planSegment(base, next int64) error {
 	return nil
 }
 
-// eachIntact visits the batches of a segment whose checksums are right. After a bad batch it continues where that one says that it ends,
-// or else at the next entry of the offset index. It does not search for a header, since the value of a record may look like one.
+// eachIntact visits the batches of a segment whose checksums are right. After a bad batch it continues where that batch's length
+// field points, or else at the next entry of the offset index. It does not search for a header, since the value of a record may look
+// like one.
 func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, []byte)) error {
 	sc := segment.NewScanner(f, 0, seg.Size(), segment.BatchWindow)
 	defer func() { sc.Close() }()
@@ -177,7 +179,8 @@ func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, 
 	return nil
 }
 
-// hasValidHeader judges the base offset and the leader epoch of a batch, which its checksum does not cover. afterLoss says that bad bytes precede it.
+// hasValidHeader validates the base offset and the leader epoch of a batch, which its checksum does not cover. afterLoss says that
+// bad bytes precede the batch.
 func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment.Batch, afterLoss bool) bool {
 	ch := &s.c.chain
 	if b.BaseOffset < ch.next || b.LastOffset()-seg.Base > math.MaxInt32 {
@@ -186,7 +189,7 @@ func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment
 	if b.Magic < 2 {
 		return true
 	}
-	if b.BaseOffset > ch.next { // records are missing before it, unless it overlaps what follows
+	if b.BaseOffset > ch.next { // either records are missing before the batch, or its base offset is too high
 		sc := segment.NewScanner(f, b.End(), seg.Size(), record.HeaderLen)
 		following, err := sc.Next()
 		sc.Close()
@@ -198,7 +201,8 @@ func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment
 	return ch.wrongEpoch(b) == ""
 }
 
-// fillUpTo gives up the offsets between the segments so far and an offset. It adds segments, so that an intact one need not be copied.
+// fillUpTo gives up the offsets between the end of the segments so far and the offset to. It puts the empty batches into new
+// segments, so that an intact segment need not be rewritten.
 func (s *Salvage) fillUpTo(to int64) {
 	for ch := &s.c.chain; ch.next < to; {
 		if n := len(s.edits); n == 0 || s.edits[n-1].base != ch.next {
@@ -208,7 +212,8 @@ func (s *Salvage) fillUpTo(to int64) {
 	}
 }
 
-// fill gives up the offsets before to. The empty batch has only the last of them, because the log of a follower may end at any other.
+// fill gives up the offsets below to that are still missing, and ends the gap with an empty batch. That batch has only the last of
+// the offsets, because the log of a follower may end at any of the others.
 func (s *Salvage) fill(e *segmentEdit, to int64) {
 	ch := &s.c.chain
 	ch.epoch = max(ch.epoch, epochAt(ch.epochs, to-1), 0)
@@ -242,8 +247,8 @@ func (e *segmentEdit) drop(from, to int64) {
 	}
 }
 
-// Rewrite carries the plan out. It first copies the bytes that it removes into the directory aside, which it creates if there are any.
-// Each segment is replaced in one step, so after an interruption a new plan finishes the work.
+// Rewrite carries the plan out. It first copies the bytes that it removes into the directory saveDir, which it creates if there are
+// any. Each segment is replaced atomically, so after an interruption a new plan finishes the work.
 func (s *Salvage) Rewrite(saveDir string) error {
 	fsys, dir := s.c.fs, s.c.dir
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
@@ -290,7 +295,8 @@ func (e *segmentEdit) rewrite(fsys vfs.FS, dir, saveDir string) error {
 	if err := errors.Join(fsys.Rename(name+".tmp", name), fsys.SyncDir(dir)); err != nil {
 		return err
 	}
-	// The indexes go last, because a new plan needs them to get past bad bytes. A start rebuilds stale ones as well as missing ones.
+	// The indexes are removed last, because a new plan needs them to get past bad bytes. The next startup rebuilds stale indexes as
+	// well as missing ones.
 	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix} {
 		if err := fsys.Remove(path.Join(dir, segment.FileName(e.base, suffix))); err != nil && !isMissing(err) {
 			return err
@@ -299,7 +305,7 @@ func (e *segmentEdit) rewrite(fsys vfs.FS, dir, saveDir string) error {
 	return nil
 }
 
-// writePieces writes a file, and syncs it.
+// writePieces writes the pieces to a new file, and fsyncs it.
 func writePieces(fsys vfs.FS, name string, old io.ReaderAt, pieces ...filePiece) error {
 	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {

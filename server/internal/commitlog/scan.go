@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// BadBatch says where the batches of a file cease to be readable.
+// BadBatch is the error for the first position in a file at which no batch can be parsed.
 type BadBatch struct {
 	File     string
 	Position int64

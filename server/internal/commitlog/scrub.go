@@ -16,40 +16,43 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Limiter bounds how fast a scrub reads.
+// A scrub reads a whole log in the background to find corruption before a consumer or a follower needs the records. Each range that
+// is corrupt or missing becomes a Damage. Reads of those offsets then fail with CORRUPT_MESSAGE, and the rest of the log is served.
+
+// Limiter throttles the I/O of a scrub or of compaction.
 type Limiter interface {
 	// Wait returns when that many more bytes may be read, or with the context's error.
 	Wait(ctx context.Context, bytes int) error
 }
 
-// maxFindings is after how many damaged places a scrub stops to look at a log.
+// maxFindings is the number of damaged places after which a scrub stops reading a log.
 const maxFindings = 16
 
-// batchChain checks that each batch continues the one before it. The first 17 bytes of a batch (base offset, length, leader epoch, magic)
-// lie outside of its CRC, and the chain covers them: lengths land on the next batch, offsets are consecutive, and epochs match the
-// epoch file.
+// batchChain checks that each batch continues the one before it. The first 17 bytes of a batch (base offset, length, leader epoch,
+// magic) lie outside of its CRC, so these checks are their only protection: a length must lead to the next batch, offsets must be
+// consecutive, and epochs must match the epoch file.
 type batchChain struct {
-	next int64 // the offset that must follow
-	gaps bool  // the next offset may be greater, as in a compacted log
-	// compactedBelow is the offset below which it may in any case, since the log was a compacted one once.
+	next int64 // the expected base offset of the next batch
+	gaps bool  // gaps between offsets are allowed, as in a compacted log
+	// compactedBelow is the offset below which gaps are always allowed, since the log was once compacted up to there.
 	compactedBelow int64
-	// copiedGapsBelow is the offset below which it may inside a segment, since the batches were copied with gaps (gaps.go).
+	// copiedGapsBelow is the offset below which gaps inside a segment are allowed, since the batches were copied with gaps (gaps.go).
 	copiedGapsBelow  int64
-	epoch            int32 // of the batch before
-	epochs           []EpochEntry
-	epochsValidBelow int64 // the entries of epochs are right below this offset
-	// vote, if not nil, is called once when a batch contradicts the epochs. It returns the epochs according to all batches, and
-	// whether these overrule the file.
+	epoch            int32        // the highest leader epoch of the batches so far
+	epochs           []EpochEntry // the entries of the epoch file
+	epochsValidBelow int64        // epochs can be trusted below this offset
+	// vote, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all batches, and
+	// whether these overrule the file (epochsByVote).
 	vote func() (epochs []EpochEntry, outvoted bool)
 }
 
-// mayGap reports whether compaction may have taken what must follow.
+// mayGap reports whether compaction may have removed the next expected offset, so that a gap there is allowed.
 func (c *batchChain) mayGap() bool { return c.gaps || c.next < c.compactedBelow }
 
-// mayGapInside is mayGap for the next batch of a segment.
+// mayGapInside is mayGap for a gap inside a segment, which may also come from a copy.
 func (c *batchChain) mayGapInside() bool { return c.mayGap() || c.next < c.copiedGapsBelow }
 
-// check calls tell for every fault of a batch, and steps over it. Without the batch's bytes the CRC is not checked.
+// check calls report for every problem of a batch, and advances the chain past it. If bytes is nil, the CRC is not checked.
 func (c *batchChain) check(b *segment.Batch, bytes []byte, report func(string)) {
 	if bytes != nil {
 		if err := segment.CheckCRC(bytes); err != nil {
@@ -74,7 +77,7 @@ func (c *batchChain) check(b *segment.Batch, bytes []byte, report func(string)) 
 	c.next, c.epoch = b.LastOffset()+1, max(c.epoch, b.LeaderEpoch)
 }
 
-// wrongEpoch says what is wrong with the epoch of a batch, if anything is.
+// wrongEpoch describes what is wrong with the leader epoch of a batch. It returns "" if the epoch is right.
 func (c *batchChain) wrongEpoch(b *segment.Batch) string {
 	known := epochAt(c.epochs, b.BaseOffset)
 	if c.vote != nil && known >= 0 && b.LastOffset() < c.epochsValidBelow && (known != b.LeaderEpoch || known != epochAt(c.epochs, b.LastOffset())) {
@@ -95,14 +98,15 @@ func (c *batchChain) wrongEpoch(b *segment.Batch) string {
 	return ""
 }
 
-// Scrub reads everything that is flushed and checks it: CRCs, offsets, lengths, epochs. It rebuilds a wrong transaction index, and
-// reads of what is damaged are refused from then on. Damage comes back as one or several *Damage (errors.As), the context's end
-// as its error. The log can be used meanwhile, and a log that was cold is cold again afterwards.
+// Scrub reads all flushed batches and checks their CRCs, offsets, lengths and epochs. It rebuilds a wrong transaction index, and
+// makes reads of damaged offsets fail from then on. It returns the damage as one or several *Damage (use errors.As), or the context's
+// error. The log can be used meanwhile. A log that was cold (not loaded in memory) is cold again afterwards.
 func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
 }
 
-// ScrubEach is Scrub, and shows the header of each batch to visit, in order. The first batches may lie below the log's start.
+// ScrubEach is Scrub, and also calls visit with the header of each batch, in order. The first batches may lie below the log start
+// offset.
 func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
 	if !l.Hot() {
 		defer l.Cool()
@@ -125,7 +129,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		found = append(found, hole)
 	}
 	var audit *txnAudit
-	// Compaction and retention continue meanwhile, so each step takes the segment that has the next offset now.
+	// Compaction and retention continue meanwhile, so each step looks up the segment that has the next offset now.
 	for at := segs[0].Base; at < flushed && len(found) < maxFindings; {
 		if view, ok = l.scrubView(generation); !ok {
 			return nil
@@ -134,17 +138,19 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		i := find(segs, at)
 		seg, next := segs[i], nextBase(segs, i, flushed)
 		switch {
-		case seg.Base != at: // it was merged with earlier ones, or those were deleted
+		case seg.Base != at: // compaction has merged the segment with earlier ones, or retention has deleted it
 			ch.epoch = record.NoLeaderEpoch
 		case ch.next > at || ch.next < at && !ch.mayGap():
 			cause := fmt.Errorf("the segment before it ends at offset %d", ch.next)
 			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
 		ch.next, ch.epochs, ch.compactedBelow, ch.copiedGapsBelow = seg.Base, view.epochs, l.compactedBelow.Load(), l.copiedGapsBelow.Load()
-		if ch.vote != nil { // one vote for each scrub
+		if ch.vote != nil { // a scrub votes at most once
 			ch.vote = view.vote
 		}
-		if i == 0 { // only an audit from the start knows the open transactions; after any other change it rebuilds nothing
+		// Only an audit from the first segment knows the open transactions. After any other change of the segments it rebuilds
+		// nothing.
+		if i == 0 {
 			audit = l.newTxnAudit(view.version, segs, max(start, seg.Base), flushed)
 		}
 		audit.beginSegment(segs, i)
@@ -175,7 +181,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		}
 	}
 	if _, ok := l.scrubView(generation); !ok {
-		return nil // the next round sees what is left
+		return nil // the log was truncated or closed; the next scrub checks what is left
 	}
 	if h.missingEnd != nil {
 		found = append(found, h.missingEnd)
@@ -187,7 +193,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	return errors.Join(found...)
 }
 
-// scrubView is what a scrub needs of its log, all from one moment.
+// scrubView is a consistent snapshot of the log's state for one step of a scrub.
 type scrubView struct {
 	segs           []*segment.Segment
 	epochs         []EpochEntry
@@ -196,9 +202,10 @@ type scrubView struct {
 	version        logVersion
 }
 
-// scrubView looks at a hot log. ok is false if it was truncated since a generation, or closed.
+// scrubView returns the current state of a hot log. ok is false if the log was closed, or was truncated since it had the given
+// generation.
 func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
-	l.mu.Lock() // a truncation removes files before it counts
+	l.mu.Lock() // wait for a running truncation, which removes files before it increments the generation
 	defer l.mu.Unlock()
 	v.version = l.version()
 	l.viewMu.Lock()
@@ -212,8 +219,8 @@ func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	return v, true
 }
 
-// checkName returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the log has given the segment up.
-// Its name may then lead to another file.
+// checkName returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the segment has left the log. Its
+// name may then belong to another file.
 func (l *Log) checkName(seg *segment.Segment) error {
 	l.mu.Lock() // compaction may be renaming it
 	defer l.mu.Unlock()
@@ -224,14 +231,14 @@ func (l *Log) checkName(seg *segment.Segment) error {
 	return err
 }
 
-// holds reports whether a segment is one of the log's now.
+// holds reports whether a segment is currently in the log's segment list.
 func (l *Log) holds(seg *segment.Segment) bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.hot != nil && slices.Contains(l.hot.segs, seg)
 }
 
-// setDamage makes reads of exactly these damaged offsets fail from now on; the findings of the previous scrub are dropped.
+// setDamage replaces the known damage by the *Damage errors in found. Reads of exactly those offsets fail from now on.
 func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 	if len(found) == 0 {
 		l.damages.Store(nil)
@@ -244,7 +251,7 @@ func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 			continue
 		}
 		known := *d
-		if known.To < 0 { // up to the next place where a batch is known to begin
+		if known.To < 0 { // the end is not known, so refuse reads up to the next segment
 			known.To, known.endUnknown = math.MaxInt64, true
 			for _, seg := range segs {
 				if seg.Base > known.From {
@@ -260,27 +267,28 @@ func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 	l.damages.Store(&all)
 }
 
-// damagedReadError is the error of a read that a known damage refuses: looking once more does not help.
+// damagedReadError is the error of a read at an offset that is known to be damaged. A retry does not help.
 type damagedReadError struct{ error }
 
 func (u damagedReadError) Unwrap() error { return u.error }
 
-// readError is the error for a read at an offset that the damage affects.
+// readError returns the error for a read at an offset within the damage.
 func (d *Damage) readError(offset int64) error {
 	return damagedReadError{kafka.CorruptMessage.Errorf("offset %d of %s is damaged (%s, position %d: %v) and is not served; the log of the broker "+
 		"says what to do", offset, d.Partition, d.File, d.Position, d.Cause)}
 }
 
-// readableLimit returns up to which offset, at most the limit, reads from an offset on meet no known damage. An offset that is
-// damaged itself is an error of class CORRUPT_MESSAGE.
+// readableLimit lowers limit so that a read from offset ends before the next known damage. If offset itself is damaged, it returns a
+// CORRUPT_MESSAGE error.
 func (l *Log) readableLimit(offset, limit int64) (int64, error) {
 	known, start := l.damages.Load(), l.start.Load()
-	if known == nil || offset < start { // deleted records are out of range as usual, and the reader continues at the log's start
+	if known == nil || offset < start { // deleted records get OFFSET_OUT_OF_RANGE as usual, so the reader can reset
 		return limit, nil
 	}
 	for i := range *known {
 		switch d := &(*known)[i]; {
-		case offset >= d.To, d.endUnknown && start > d.From: // the damaged records were deleted, and the caller that did so knows where the log continues
+		// The read begins after the damage, or the damaged records were deleted. Whoever deleted them chose where the log continues.
+		case offset >= d.To, d.endUnknown && start > d.From:
 		case offset >= d.From:
 			return 0, d.readError(offset)
 		default:
@@ -290,7 +298,8 @@ func (l *Log) readableLimit(offset, limit int64) (int64, error) {
 	return limit, nil
 }
 
-// scrubSegment checks one segment from the log's start on. Damage in deleted records loses nothing.
+// scrubSegment checks the batches of one segment between the log start offset start and the offset flushed. It ignores damage below
+// start, since those records are deleted.
 func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *batchChain, audit *txnAudit, start, flushed int64,
 	visit func(*record.Header)) (found []error, err error) {
 	f, err := seg.Log.Acquire()
@@ -315,18 +324,18 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 			return nil, ioError(err)
 		}
 		sc := segment.NewScanner(f, at.Position, seg.Size(), segment.HeaderWindow)
-		if b, err := sc.Next(); err == nil && b.LastOffset() == at.Offset { // else the index is wrong, and others will find that
+		if b, err := sc.Next(); err == nil && b.LastOffset() == at.Offset { // a wrong index entry is left to the next reader
 			from, ch.next = at.Position, b.BaseOffset
 		}
 		sc.Close()
 	}
 	sc := segment.NewScanner(f, from, seg.Size(), segment.BatchWindow)
 	defer func() { sc.Close() }()
-	// resume is where the log continues if the base offset of the last batch is corrupt, rather than batches before it missing. The
-	// next batch shows which it is.
+	// resume is the offset at which the log continues if the last batch has a corrupt base offset, rather than missing batches before
+	// it. The next batch shows which of the two it is.
 	resume := int64(-1)
 	order := offsetOrderCheck{log: l, seg: seg, start: start}
-	var shown record.Header // escapes, so there is one for all batches
+	var shown record.Header // escapes to the heap, so it is shared by all batches
 	for (ch.next < flushed || 0 <= resume && resume < flushed) && len(found) < maxFindings {
 		position := sc.Position()
 		b, err := sc.Next()
@@ -347,7 +356,8 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 				damage(ch.next, -1, position, err.Error(), true)
 				break
 			}
-			// A read below the entry's own offset begins at an earlier entry, and would pass the bad batch.
+			// Refuse everything up to the index entry's offset: a read below it would begin at an earlier entry, and meet the bad
+			// batch.
 			damage(ch.next, at.Offset, position, err.Error(), true)
 			sc.Close()
 			sc, resume, ch.next = segment.NewScanner(f, at.Position, seg.Size(), segment.BatchWindow), -1, next
@@ -382,8 +392,9 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	return found, nil
 }
 
-// nextIndexedBatch uses the offset index to find where a segment continues after an unreadable batch. It returns the entry, and the offset at
-// which its batch begins; ok is false if the index has no such entry. The bad part may be large, so each try is twice as far away.
+// nextIndexedBatch uses the offset index to find where a segment continues after an unreadable batch at position. It returns the
+// index entry, and the base offset of that entry's batch; ok is false if no later entry points to a readable batch. The bad part may
+// be large, so each attempt skips twice as far as the previous one.
 func nextIndexedBatch(f io.ReaderAt, seg *segment.Segment, position int64) (at segment.OffsetEntry, next int64, ok bool) {
 	for skip := int64(0); ; skip = 2*skip + segment.HeaderWindow {
 		at, ok, err := seg.Offsets.FirstAfter(position + skip)

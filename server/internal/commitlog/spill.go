@@ -13,11 +13,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// spillFile holds producers that do not fit in memory. It is never synced, and is rebuilt at every start from the snapshot and the log.
+// A log keeps only its most recently used producers in memory. The others are spilled to a file, spillFile, so that memory stays
+// bounded with millions of producer ids. The file is never fsynced: every startup rebuilds it from the producer snapshot and the log.
 //
-// The file is a row of pages of 64 slots. Each page has a range of producer ids. Memory has the ranges and knows which slots are in
-// use, so a lookup reads one page, an insertion writes one slot, and a full page is split by itself. No operation copies the table,
-// and the order of insertions does not matter. A slot:
+// The file is a sequence of pages of 64 slots, one for each producer. Each page covers a range of producer ids. Memory has the ranges
+// and knows which slots are in use, so a lookup reads one page, an insertion writes one slot, and a full page is split without
+// touching the others. No operation copies the table, and the order of insertions does not matter. A slot:
 //
 //	0   2       4             8             16          24          32                                152
 //	+---+-------+-------------+-------------+-----------+-----------+---------------------------------+
@@ -30,34 +31,35 @@ const (
 	spillPageSlots = 64
 	spillPageBytes = spillPageSlots * spillSlotBytes
 
-	// spillStepPages is how many pages a pass over the table reads before it lets appends go on.
+	// spillStepPages is how many pages a scan of the table reads before it lets appends run.
 	spillStepPages = 64
 )
 
-// spillTable is the table. Memory changes only after a write has succeeded, and no write changes a slot in use: a full disk loses nothing.
+// spillTable is the table of producers in the spill file. Its in-memory state changes only after a write has succeeded, and no write
+// changes a slot that is in use. So a full disk loses no producer.
 type spillTable struct {
 	h     *segment.Handle
-	pages []spillPage // in the order of the file
-	order []int32     // indexes of pages, ascending by low. The first has the lowest id there is
-	holes []int32     // indexes of pages that are not in order; they outlast a step of expiry only if the disk is full
-	used  int
-	walks []*producerWalk
+	pages []spillPage     // in the order of the file
+	order []int32         // indexes into pages, sorted by low; the first page begins at math.MinInt64
+	holes []int32         // indexes of unused pages; they outlast a step of expiry only if the disk is full
+	used  int             // the number of producers
+	walks []*producerWalk // the running iterations, which are told of every insertion and removal
 	buf   [2][spillPageBytes]byte
 }
 
-// spillPage has the ids from low up to the low of the next page.
+// spillPage describes one page of the file. It has the producers whose ids lie from low up to the low of the next page.
 type spillPage struct {
 	low    int64
-	oldest int64  // no producer of the page that can expire has a lower timestamp
+	oldest int64  // a lower bound for the timestamps of the page's producers that can expire
 	used   uint64 // a bit for each slot
 }
 
 func (g *spillPage) count() int { return bits.OnesCount64(g.used) }
 
-// freeSlot is spillPageSlots if the page is full.
+// freeSlot returns the index of the first free slot, or spillPageSlots if the page is full.
 func (g *spillPage) freeSlot() int { return bits.TrailingZeros64(^g.used) }
 
-// note records that a slot has a producer now.
+// note records that a slot now has producer p.
 func (g *spillPage) note(slot int, p *producer) {
 	g.used |= 1 << slot
 	if p.txnFirst < 0 {
@@ -65,7 +67,7 @@ func (g *spillPage) note(slot int, p *producer) {
 	}
 }
 
-// slots yields the slots in use of a page's bytes.
+// slots yields the index and the bytes of each used slot, given the bytes of the page.
 func (g *spillPage) slots(page []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for rest := g.used; rest != 0; rest &= rest - 1 {
@@ -113,7 +115,7 @@ func getSlot(b []byte) producer {
 	return p
 }
 
-// rank returns the index in order of the page that an id belongs to. The table has pages.
+// rank returns the position in s.order of the page that covers a producer id. The table must have at least one page.
 func (s *spillTable) rank(id int64) int {
 	return sort.Search(len(s.order), func(i int) bool { return s.pages[s.order[i]].low > id }) - 1
 }
@@ -137,7 +139,7 @@ func (s *spillTable) write(f vfs.File, at int32, slot int, b []byte) error {
 	return nil
 }
 
-// take returns a producer and forgets it; nil when it is not there.
+// take removes a producer from the table and returns it. It returns nil if the producer is not there.
 func (s *spillTable) take(id int64) (*producer, error) {
 	if s.used == 0 {
 		return nil, nil
@@ -171,7 +173,7 @@ func (s *spillTable) forget(at int32, slot int, p *producer) {
 	s.used--
 }
 
-// put stores a producer that is not there.
+// put stores a producer, which must not be in the table yet.
 func (s *spillTable) put(p *producer) error {
 	f, err := s.h.AcquireOrCreate()
 	if err != nil {
@@ -208,8 +210,8 @@ func (s *spillTable) insertPage(rank int, g spillPage) {
 	s.pages = append(s.pages, g)
 }
 
-// split makes room for an id in a full page. The upper half moves to a new page. Ids mostly ascend, so an id above all others
-// begins an empty page and leaves the old one full.
+// split makes space for an id in a full page by moving the upper half of its producers to a new page. Ids mostly ascend, so an id
+// above all others of the page instead begins an empty page, and leaves the old one full.
 func (s *spillTable) split(f vfs.File, rank int, id int64) error {
 	at := s.order[rank]
 	page, err := s.read(f, at, &s.buf[0])
@@ -245,10 +247,10 @@ func (s *spillTable) split(f vfs.File, rank int, id int64) error {
 	return nil
 }
 
-// size is the length of the file, with all of its last page.
+// size returns the length of the file if its last page is written in full.
 func (s *spillTable) size() int64 { return int64(len(s.pages)) * spillPageBytes }
 
-// close removes the file. Walks that are under way cannot go on.
+// close removes the file. A producerWalk that is in progress cannot continue afterwards.
 func (s *spillTable) close() {
 	s.h.Remove()
 }

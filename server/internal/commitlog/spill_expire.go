@@ -8,12 +8,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// spillMergeSlots is how many producers two neighbouring pages may have together to become one. It is below a full page, so that
-// the next insertion does not split them again.
+// This file removes expired producers from the spill file, which has the producers that do not fit in memory (spill.go). It merges
+// pages that have become sparse, and moves the last pages into the freed ones, so that the file shrinks again.
+
+// spillMergeSlots is the maximum number of producers with which two neighbouring pages are merged. It is less than a full page, so
+// that the next insertion does not split them again.
 const spillMergeSlots = spillPageSlots * 3 / 4
 
-// expire takes one step of a pass that forgets the producers whose last write is not above limit, and shrinks the file. The pass
-// begins at the lowest id, and continues at next until it is done. It reads only pages that change.
+// expire runs one step of a scan that removes the producers whose last write is not after the time limit, and shrinks the file. from
+// is a producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true. It reads only pages that
+// change.
 func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error) {
 	if len(s.pages) == 0 {
 		return 0, true, nil
@@ -39,7 +43,7 @@ func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error
 			continue
 		}
 		err := s.merge(f, rank)
-		if IsFull(err) { // expiry goes on, and a later pass shrinks the file
+		if IsFull(err) { // continue to expire; a later scan shrinks the file
 			rank++
 		} else if err != nil {
 			return 0, false, err
@@ -79,7 +83,7 @@ func (s *spillTable) expirePage(f vfs.File, at int32, limit int64) error {
 	return nil
 }
 
-// mergeable reports whether a page should join the one before it.
+// mergeable reports whether the page at position rank of s.order should be merged into the previous one.
 func (s *spillTable) mergeable(rank int) bool {
 	if rank == 0 {
 		return false
@@ -88,7 +92,7 @@ func (s *spillTable) mergeable(rank int) bool {
 	return lower == 0 || upper == 0 || lower+upper <= spillMergeSlots
 }
 
-// merge moves the producers of a page to the one before it, and leaves a hole.
+// merge moves the producers of the page at position rank into the previous one, and adds the emptied page to s.holes.
 func (s *spillTable) merge(f vfs.File, rank int) error {
 	to, from := s.order[rank-1], s.order[rank]
 	if s.pages[from].used != 0 {
@@ -118,7 +122,7 @@ func (s *spillTable) merge(f vfs.File, rank int) error {
 	return nil
 }
 
-// shrink moves the last pages of the file into the holes, and cuts the file.
+// shrink moves the last pages of the file into the unused ones (s.holes), and truncates the file.
 func (s *spillTable) shrink(f vfs.File) error {
 	if len(s.holes) == 0 {
 		return nil

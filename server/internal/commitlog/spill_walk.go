@@ -5,16 +5,18 @@ import (
 	"slices"
 )
 
-// producerWalk visits the producers of a table as they were when it began, in steps between which the table may change. It goes through the
-// spill by id. A producer that leaves the spill ahead of it is visited at that moment, and one that enters ahead of it is left out.
+// producerWalk iterates over the producers of a log as they were when it began. It works in steps, between which the table may
+// change. The producers in memory are visited at once, and those in the spill file (spill.go) in the order of their pages. To keep
+// the view consistent, a producer that is removed from the file before the walk has reached it is visited at that moment, and one
+// that is inserted ahead of the walk is skipped.
 type producerWalk struct {
-	spill   *spillTable // nil once the walk has ended
-	next    int64       // lower ids are behind the walk
-	skipped map[int64]bool
+	spill   *spillTable    // nil once the walk has ended
+	next    int64          // the walk has passed all lower producer ids
+	skipped map[int64]bool // the producers that were inserted ahead of the walk
 	visit   func(SnapshotEntry)
 }
 
-// walk visits the producers in memory, by id, and returns the walk over the others.
+// walk visits the producers in memory, sorted by id, and returns the producerWalk that visits the spilled ones.
 func (ps *producerTable) walk(visit func(SnapshotEntry)) *producerWalk {
 	ids := make([]int64, 0, len(ps.resident))
 	for id := range ps.resident {
@@ -34,15 +36,17 @@ func (ps *producerTable) walk(visit func(SnapshotEntry)) *producerWalk {
 
 func (w *producerWalk) done() bool { return w.spill == nil }
 
-// ahead reports whether the walk has yet to visit a producer that is in the spill.
+// ahead reports whether the walk has yet to visit a producer that is in the spill file.
 func (w *producerWalk) ahead(id int64) bool { return id >= w.next && !w.skipped[id] }
 
+// onRemove is called before a producer is removed from the spill file. It visits the producer if the walk has not done so yet.
 func (w *producerWalk) onRemove(p *producer) {
 	if w.ahead(p.id) {
 		w.visit(p.entry())
 	}
 }
 
+// onInsert is called after a producer was inserted into the spill file. That producer is not part of the walk.
 func (w *producerWalk) onInsert(id int64) {
 	if id >= w.next {
 		w.skipped[id] = true

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// TimestampOffset is the answer to a search by time.
+// TimestampOffset is the result of a search by timestamp, as for ListOffsets.
 type TimestampOffset struct {
 	Offset    int64
 	Timestamp int64 // ms
@@ -56,12 +56,12 @@ func (l *Log) offsetForTimestamp(ts, limit int64) (at TimestampOffset, found boo
 	return at, false, nil
 }
 
-// searchTime looks for the first record of a segment at or above start with timestamp ts or later.
+// searchTime finds the first record of a segment at or above the offset start whose timestamp is ts or later.
 func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOffset, found bool, err error) {
 	fail := func(err error) (TimestampOffset, bool, error) {
 		return at, false, ioError(fmt.Errorf("%s: search for timestamp %d: %w", l.tp, ts, err))
 	}
-	// The last time entry below ts: nothing up to its batch is as young as ts.
+	// Begin at the last time index entry below ts: all records up to its batch have timestamps below ts.
 	before, err := seg.Times.Lookup(ts - 1)
 	if ts == math.MinInt64 {
 		before, err = segment.TimeEntry{Timestamp: -1, Offset: seg.Base}, nil
@@ -83,7 +83,8 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 	claimed := before.Timestamp >= 0 && before.Offset >= start
 	for {
 		b, err := sc.Next()
-		// No batch before the one that the entry names is younger.
+		// Verify the index entry: the first batch that reaches its offset, or the timestamp ts, must be the batch that the entry
+		// names.
 		if claimed && (err == io.EOF || err == nil && (b.LastOffset() >= before.Offset || b.MaxTimestamp >= ts)) {
 			if claimed = false; err != nil || !before.Matches(&b) {
 				return fail(&segment.CorruptIndexError{Base: seg.Base, Reason: fmt.Sprintf("a time entry says that %d is the timestamp at offset %d", before.Timestamp, before.Offset)})
@@ -113,9 +114,9 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 	}
 }
 
-// recordsOf iterates over the offsets and timestamps of a batch of any magic. A batch of an old format is one message, or several that
-// were compressed together; its header then has only the last offset.
-// The body of the loop holds a codecs.Lease.
+// recordsOf iterates over the offsets and timestamps of a batch of any magic. A batch of a legacy format is one message, or several
+// that were compressed together; its header then has only the last offset. The iteration holds a codecs.Lease while the body of the
+// loop runs.
 func recordsOf(b *segment.Batch, bytes []byte) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		lease := codecs.Acquire(b.Codec())
@@ -128,7 +129,7 @@ func recordsOf(b *segment.Batch, bytes []byte) iter.Seq2[record.Record, error] {
 	}
 }
 
-// firstOffset is the offset of the first record of a batch.
+// firstOffset returns the offset of the first record of a batch. A compressed legacy message must be decompressed for that.
 func firstOffset(seg *segment.Segment, b *segment.Batch) (int64, error) {
 	if b.Magic == 2 || b.Attributes&0x7 == 0 {
 		return b.BaseOffset, nil
@@ -169,7 +170,7 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 		}
 		times, err := l.timesOf(seg)
 		t := times.max
-		if err == nil && t.Offset >= limit { // in a busy log the greatest timestamp is often beyond what may be read
+		if err == nil && t.Offset >= limit { // in a busy log the greatest timestamp is often in a record beyond limit
 			t, err = maxTimeBelow(seg, limit)
 		}
 		if err != nil {
@@ -179,7 +180,7 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 			continue
 		}
 		here, ok, err := l.searchTime(seg, t.Timestamp, start)
-		if err == nil && (!ok || here.Offset >= limit) { // it was of a record below the start
+		if err == nil && (!ok || here.Offset >= limit) { // the timestamp belongs to a record below the log start offset
 			here, ok, err = l.greatestFrom(seg, start, limit)
 		}
 		if err != nil {
@@ -192,7 +193,7 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 	return at, found && at.Offset < limit, nil
 }
 
-// maxTimeBelow is what a segment's greatest timestamp was before an offset.
+// maxTimeBelow returns the greatest timestamp among the batches of a segment that end below the offset limit.
 func maxTimeBelow(seg *segment.Segment, limit int64) (segment.TimeEntry, error) {
 	greatest, err := seg.Times.Before(limit)
 	if err == nil {
@@ -206,11 +207,12 @@ func maxTimeBelow(seg *segment.Segment, limit int64) (segment.TimeEntry, error) 
 	return greatest, err
 }
 
-// greatestFrom looks at the batches of a segment below limit for the first record at or above start with the greatest timestamp.
+// greatestFrom scans the batches of a segment below limit, and returns the first record at or above start with the greatest
+// timestamp.
 func (l *Log) greatestFrom(seg *segment.Segment, start, limit int64) (at TimestampOffset, found bool, err error) {
 	greatest := int64(math.MinInt64)
 	err = eachHeaderIn(seg, start, limit, func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		if b.Count == 0 { // compaction has left its header alone
+		if b.Count == 0 { // compaction has left only the batch's header
 			return nil
 		}
 		if b.Magic == 2 && b.BaseOffset >= start {

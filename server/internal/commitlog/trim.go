@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Trim deletes from the directory of a closed log the segments that lie wholly below a start, and those that only wait to be unlinked.
+// Trim deletes files from the directory of a log that is not open: the segments that lie wholly below the offset start, except for
+// their producer snapshots, and all files that were renamed to .deleted.
 func Trim(fsys vfs.FS, dir string, start int64) error {
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// TruncateTo cuts the log so that it ends at an offset, or before the batch that contains it. Producers and epochs return to their
-// state at that point. A flush under way has no effect. An offset at or above the end cuts no record, but the log still forgets epochs
-// that began there.
+// TruncateTo truncates the log so that it ends at offset, or before the batch that contains it. The producer state and the leader
+// epochs return to their state at that point. A flush that is in progress has no effect. An offset at or above the log end offset
+// removes no record, but still removes the epochs that begin at or after it.
 func (l *Log) TruncateTo(offset int64) error {
 	return l.handles.RetryOnFDLimit(func() error { return l.truncateTo(offset, anyWriter) })
 }
@@ -63,18 +63,19 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 	defer l.beginRemoval()()
 	err = seg.WithOpenFiles(func() (err error) {
 		begun = true
-		// From the highest down, so that a kill in between leaves a log without a hole.
+		// Remove the newest segment first, so that a kill in between leaves a log without a hole.
 		for j := len(removed) - 1; j >= 0; j-- {
 			if err := removed[j].Remove(); err != nil {
 				return err
 			}
 		}
 		if ok {
-			l.segmentTruncations.Add(1) // before the bytes are removed, so that a reader of other bytes in their place notices
+			l.segmentTruncations.Add(1) // before the bytes are removed, so that a reader that gets other bytes notices
 			if err := seg.TruncateToPosition(b.Position, end); err != nil {
 				return err
 			}
-			// A power cut that undid this and kept a later segment would join the old records to the new ones without a trace.
+			// Fsync now. A power loss that undid the truncation and kept a later segment would join the old records to the new ones
+			// undetectably.
 			if err := seg.Log.Sync(); err != nil {
 				return err
 			}
@@ -101,7 +102,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 	}
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(removed, s) })
 	if ok {
-		l.segmentTruncations.Add(1) // a reader may have seen ends meanwhile that no longer exist
+		l.segmentTruncations.Add(1) // again, since a reader may have found positions meanwhile that no longer exist
 		h.noteDirty(seg)
 	}
 	h.producersStale = h.producers.used() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
@@ -113,7 +114,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 	return l.reloadStaleProducers(h)
 }
 
-// EndAfterTruncation returns where TruncateTo would let the log end. That is below the offset if a batch spans it.
+// EndAfterTruncation returns the log end offset that TruncateTo(offset) would leave. That is below offset if a batch spans it.
 func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 	err = l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
@@ -131,7 +132,8 @@ func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 	return end, err
 }
 
-// findTruncationPoint returns the log's end after a truncation at an offset of seg, and the first batch that goes from seg, if there is one. mu is held.
+// findTruncationPoint returns the log end offset after a truncation at offset, which lies in seg. b is the first batch to be removed
+// from seg, if ok is true. The caller holds mu.
 func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
 	b, ok, err = seg.Find(offset, seg.Size())
 	if err != nil {
@@ -153,14 +155,15 @@ func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int6
 	return min(offset, first), b, ok, nil
 }
 
-// setTruncatedEnd sets what a truncation sets in any case. mu and view are held.
+// setTruncatedEnd updates the in-memory state that every kind of truncation changes, for the new log end offset end. The caller holds
+// mu and viewMu.
 func (l *Log) setTruncatedEnd(h *hotState, end int64) {
 	l.generation++
 	l.end.Store(end)
 	l.heldEnd.Store(min(l.heldEnd.Load(), end))
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.recovery.Store(min(l.recovery.Load(), end))
-	if l.savedStart.Load() != math.MaxInt64 { // a start that was saved of what is gone lets no later segment go
+	if l.savedStart.Load() != math.MaxInt64 { // a saved start above the new end must not allow the deletion of new segments
 		l.savedStart.Store(min(l.savedStart.Load(), end))
 	}
 	l.lastEpoch.Store(h.epochs.latest())
@@ -175,7 +178,8 @@ func (l *Log) setTruncatedEnd(h *hotState, end int64) {
 	h.completedTxns = decided
 }
 
-// reloadStaleProducers makes sure that the producers are those of the log as it is, after it was cut. It may be tried again. mu is held.
+// reloadStaleProducers reloads the producer state if a truncation has made it stale. After an error it may be called again. The
+// caller holds mu.
 func (l *Log) reloadStaleProducers(h *hotState) error {
 	if !h.producersStale {
 		return nil
@@ -189,7 +193,7 @@ func (l *Log) reloadStaleProducers(h *hotState) error {
 	return nil
 }
 
-// reloadProducers restores the producers to their state at an offset, which is now the log's end. mu is held.
+// reloadProducers restores the producer state as it was at end, the new log end offset. The caller holds mu.
 func (l *Log) reloadProducers(h *hotState, end int64) error {
 	afterEnd := func(o int64) bool { return o > end }
 	if h.interimSnapshot > end {
@@ -211,7 +215,7 @@ func (l *Log) reloadProducers(h *hotState, end int64) error {
 	return nil
 }
 
-// TruncateFullyAndStartAt drops everything; the log is empty and continues at the offset.
+// TruncateFullyAndStartAt removes all records. The log is then empty, and begins at offset.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error { return l.truncateFully(offset, anyWriter) }
 
 func (l *Log) truncateFully(offset int64, w writerRole) error {
@@ -230,8 +234,8 @@ func (l *Log) truncateFully(offset int64, w writerRole) error {
 	})
 }
 
-// restartAt empties the log. It creates the new segment's file before it removes the old ones, since no descriptor may be free
-// afterwards. mu is held.
+// restartAt empties the log, and makes it begin at offset. It creates the new segment's file before it removes the old ones, since no
+// file descriptor may be free afterwards. The caller holds mu.
 func (l *Log) restartAt(h *hotState, offset int64) error {
 	c, made := l.Config(), l.path(restartFile)
 	if err := l.markUnflushed(h, 0); err != nil {
@@ -269,10 +273,11 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 	return nil
 }
 
-// replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it
-// has a successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the
-// rest. The producer snapshots go before it too, or a transaction in one of them would stay open in the new log for ever. Neither sync
-// can be given up halfway, so they wait for a descriptor. mu is held.
+// replaceAll removes all segments, and renames the empty file made to the segment with the base offset offset. The order protects
+// against a power loss. The first segment is removed last, and the new one is durable before it has a successor: a log that kept only
+// later segments would seem to begin there, as if retention had deleted the rest. The producer snapshots are also removed before the
+// first segment, or a transaction in one of them would stay open in the new log forever. The change cannot be abandoned halfway, so
+// both fsyncs wait for a free file descriptor. The caller holds mu.
 func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {
@@ -294,7 +299,8 @@ func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
 	return l.handles.RetryOnFDLimit(syncDir)
 }
 
-// restartFile is the file of a segment that takes the place of all others. A start removes one that a crash left.
+// restartFile is the temporary name of the empty segment that replaces all others in a full truncation. The next startup removes one
+// that a crash has left.
 const restartFile = "restart.tmp"
 
 func (l *Log) makeFile(name string, c *Config) error {
@@ -309,8 +315,9 @@ func (l *Log) makeFile(name string, c *Config) error {
 	return f.Preallocate(0, c.SegmentBytes)
 }
 
-// AdvanceStart moves the log's start up to an offset (DeleteRecords): the records below cannot be read any more, and
-// segments that lie wholly below go, with Options.SavesStart once that is saved. An offset above the end is OFFSET_OUT_OF_RANGE; one below the start does nothing.
+// AdvanceStart raises the log start offset, as for DeleteRecords. The records below offset cannot be read any more, and the segments
+// wholly below it are deleted; with Options.SavesStart that happens once the owner has saved the offset. An offset above the log end
+// offset is OFFSET_OUT_OF_RANGE, and one below the current start does nothing.
 func (l *Log) AdvanceStart(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,26 +12,27 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// txnAudit compares the transaction indexes with the batches of a walk from the log's start, and rebuilds those that differ. Kafka's
-// index has no checksum, and a segment without aborts has no index, so only the batches show that one is wrong or lost.
+// txnAudit compares the transaction indexes with the batches that a scrub or a compaction pass reads from the start of the log, and
+// rebuilds the indexes that differ. Kafka's transaction index has no checksum, and a segment without aborted transactions has no
+// index file. So only the batches can show that an index is wrong or lost.
 //
 // Each aborted transaction has one of three results:
 //
-//   - The index fits. The first batches of a transaction may be deleted or compacted away, so an entry may begin earlier than the
-//     batches say, and may have a lower last stable offset.
+//   - The index matches. The first batches of a transaction may have been deleted or compacted away, so an entry may begin earlier
+//     than the batches say, and may have a lower last stable offset.
 //   - The index is wrong, and is rebuilt.
-//   - They disagree across a gap in the offsets, where a marker may have been lost with its segment. Either may be right, so the index
-//     stays, and compaction stops (errUndecidable).
+//   - The index and the batches disagree across a gap in the offsets, where a marker may have been lost with its segment. Either may
+//     be right, so the index stays, and compaction stops (errUndecidable).
 type txnAudit struct {
 	log      *Log
 	version  logVersion
-	from, to int64 // the offsets of the walk
-	next     int64 // the offset behind the last batch
-	gapEnd   int64 // the offset behind the last gap
+	from, to int64 // the range of offsets to audit
+	next     int64 // the offset after the last batch so far
+	gapEnd   int64 // the offset after the last gap so far
 	open     openTxns
-	// markers has the offset of the last marker of each producer that an index names, or -1.
+	// markers has an entry for each producer that some index names: the offset of its last marker so far, or -1.
 	markers map[int64]int64
-	// invalid says why the batches cannot be trusted from here on.
+	// invalid, if not nil, says why the batches cannot be trusted from here on.
 	invalid error
 
 	auditedSegment
@@ -42,15 +43,16 @@ var errUndecidable = errors.New("either a marker was lost or the transaction ind
 // auditedSegment is the state of an audit within one segment.
 type auditedSegment struct {
 	seg         *segment.Segment
-	end         int64                // bounds its offsets
-	position    int64                // of the next batch
+	end         int64                // the base offset of the next segment
+	position    int64                // the file position of the next batch
 	pending     map[int64]AbortedTxn // the entries whose markers are still to come, by last offset
-	expected    []AbortedTxn         // what the index must have so far
+	expected    []AbortedTxn         // the entries that the index should have so far
 	problem     error                // why the index is wrong, or could not be read
-	undecidable error                // an errUndecidable
+	undecidable error                // an errUndecidable, if the index and the batches disagree across a gap
 }
 
-// logVersion changes when batches or transaction indexes are replaced, so that an earlier walk says nothing about them.
+// logVersion changes whenever batches or transaction indexes are replaced: by a truncation, by compaction or by the rebuild of an
+// index. The results of a scan that began at another version are stale.
 type logVersion struct{ generation, swaps, rebuilds uint32 }
 
 func (l *Log) version() logVersion {
@@ -59,14 +61,14 @@ func (l *Log) version() logVersion {
 	return logVersion{l.generation, l.swaps, l.rebuilds}
 }
 
-// TxnIndexRebuilds counts the transaction indexes that scrubs and compaction have begun to replace.
+// TxnIndexRebuilds counts the transaction indexes that the log has begun to rebuild while it was in use.
 func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
-// newTxnAudit begins an audit of the offsets [from, to). The caller has taken the version before the segments.
+// newTxnAudit begins an audit of the offsets [from, to). The caller must have read version before it listed segs.
 func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to int64) *txnAudit {
 	a := &txnAudit{log: l, version: version, from: from, to: to, open: openTxns{}, markers: map[int64]int64{}}
 	for _, seg := range segs {
-		entries, _ := seg.Txns.All() // enter handles the error
+		entries, _ := seg.Txns.All() // beginSegment handles the error
 		for _, e := range entries {
 			a.markers[e.ProducerID] = -1
 		}
@@ -74,7 +76,7 @@ func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to 
 	return a
 }
 
-// beginSegment begins the segment at i.
+// beginSegment begins the audit of segs[i], and loads its transaction index.
 func (a *txnAudit) beginSegment(segs []*segment.Segment, i int) {
 	entries, err := segs[i].Txns.Checked()
 	a.auditedSegment = auditedSegment{seg: segs[i], end: nextBase(segs, i, math.MaxInt64), pending: map[int64]AbortedTxn{}, problem: err}
@@ -87,20 +89,20 @@ func (a *txnAudit) beginSegment(segs []*segment.Segment, i int) {
 	}
 }
 
-// markWrong notes the first fault of the current index.
+// markWrong records that the current segment's index is wrong because of entry e. Only the first problem is kept.
 func (a *txnAudit) markWrong(e AbortedTxn, fault string) {
 	if a.problem == nil {
 		a.problem = fmt.Errorf("%w: the entry %+v %s", segment.ErrIndexCorrupt, e, fault)
 	}
 }
 
-// markUndecidable notes a transaction of which the index and the batches disagree across a gap.
+// markUndecidable records a transaction about which the index and the batches disagree across a gap in the offsets.
 func (a *txnAudit) markUndecidable(t AbortedTxn) {
 	a.undecidable = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; re-replicate the replica, or restore its directory",
 		ErrDamaged, t.FirstOffset, t.LastOffset, t.ProducerID, errUndecidable)
 }
 
-// step takes the next batch. The caller has checked its CRC, which does not cover its base offset.
+// step audits the next batch. The caller has checked its CRC; the base offset, which the CRC does not cover, is checked here.
 func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 	a.position = b.End()
 	switch {
@@ -114,7 +116,7 @@ func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 		a.gapEnd = b.BaseOffset
 	}
 	a.next = b.NextOffset()
-	if b.Magic == 2 && b.Count == 0 { // compaction writes such a batch in the place of others
+	if b.Magic == 2 && b.Count == 0 { // an empty batch stands for records that compaction has removed
 		a.gapEnd = a.next
 		return
 	}
@@ -128,7 +130,8 @@ func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 	}
 }
 
-// match takes the entry of an aborted transaction. One without batches needs none.
+// match compares want, an aborted transaction that the batches show, with its index entry. A transaction without data batches needs
+// no entry.
 func (a *txnAudit) match(want AbortedTxn) {
 	have, listed := a.pending[want.LastOffset]
 	delete(a.pending, want.LastOffset)
@@ -145,7 +148,7 @@ func (a *txnAudit) match(want AbortedTxn) {
 	}
 }
 
-// entryMatches reports whether an entry can be true of a transaction, as the batches show it.
+// entryMatches reports whether have, an index entry, is consistent with want, the transaction as the batches show it.
 func (a *txnAudit) entryMatches(have, want AbortedTxn) bool {
 	firstMax, stableMax := want.LastOffset-1, want.LastOffset+1
 	if want.FirstOffset >= 0 {
@@ -160,8 +163,8 @@ func (a *txnAudit) entryMatches(have, want AbortedTxn) bool {
 		0 <= have.LastStableOffset && have.LastStableOffset <= stableMax
 }
 
-// checkPending judges the entries whose markers a walk up to an offset has not met. mu is held, since an append writes its entry
-// before it moves the log's end.
+// checkPending checks the index entries whose markers the audit has not met, after it has read up to the offset walked. The caller
+// holds Log.mu, since an append writes its index entry before it raises the log end offset.
 func (a *txnAudit) checkPending(walked int64) {
 	end := min(a.end, a.log.end.Load())
 	for _, marker := range slices.Sorted(maps.Keys(a.pending)) {
@@ -176,8 +179,8 @@ func (a *txnAudit) checkPending(walked int64) {
 	}
 }
 
-// endSegment ends a segment, and rebuilds its index if that is wrong. The error is ErrReplaced if the log has changed so that the audit
-// cannot judge.
+// endSegment completes the audit of the current segment, and rebuilds its index if that is wrong. It returns ErrReplaced if the log
+// has changed meanwhile, so that the result is not reliable.
 func (a *txnAudit) endSegment() error {
 	if a.invalid == nil && a.problem == nil && a.undecidable == nil && len(a.pending) == 0 {
 		return nil
@@ -199,7 +202,7 @@ func (a *txnAudit) endSegment() error {
 	return a.rebuild()
 }
 
-// rebuild replaces the index of the current segment. mu is held.
+// rebuild replaces the transaction index of the current segment with the expected entries. The caller holds Log.mu.
 func (a *txnAudit) rebuild() error {
 	l := a.log
 	h, err := l.writable()
@@ -229,7 +232,8 @@ func (a *txnAudit) rebuild() error {
 	return nil
 }
 
-// walkRest takes the batches of the current segment that lie behind the caller's walk. mu is held.
+// walkRest audits the remaining batches of the current segment, after those that the caller has passed to step. The caller holds
+// Log.mu.
 func (a *txnAudit) walkRest() error {
 	f, err := a.seg.Log.Acquire()
 	if err != nil {

@@ -16,34 +16,37 @@ import (
 // transaction that would never end. NoGuard means that no verification is needed, or that none was begun.
 type Guard uint64
 
-// NoGuard is the guard of a producer whose transaction is under way in the partition already.
+// NoGuard is the guard of a producer whose transaction is already open in the partition.
 const NoGuard Guard = 0
 
-// lastGuard is shared by all logs. Without that: 1. a marker removes a guard, 2. the log is reopened or moved, 3. it gives the same guard
-// to the producer's next transaction, and accepts the late batch.
+// lastGuard is the last guard that was issued, and is shared by all logs. With a counter for each log, a log that was reopened or
+// moved after a marker had removed a guard could issue the same guard for the producer's next transaction, and accept the late batch.
 var lastGuard atomic.Uint64
 
-// verification is a producer that is being verified, or was and has not written yet.
+// verification is the state of a producer whose transaction is being verified, or was verified and has not written to the log yet.
 type verification struct {
 	guard Guard
 	epoch int16
-	// lowest is the lowest sequence of the batches that wait for it: one behind it must not be the first.
+	// lowest is the lowest sequence of the batches that wait for the verification. A batch with a higher one must not be appended
+	// first.
 	lowest int32
-	// implicit says that the producer adds partitions by writing to them (transaction.version 2): it begins with sequence 0.
+	// implicit says that the producer adds partitions to its transaction by writing to them (transaction.version 2). If the log does
+	// not know such a producer, its first sequence must be 0.
 	implicit bool
 	began    int64 // ms
 }
 
-// verifications are those of one log, by producer id. They are used under Log.mu, and no restart remembers them.
+// verifications has the verifications of one log, by producer id. They are guarded by Log.mu, and are not saved across restarts.
 type verifications struct {
 	open map[int64]*verification
 }
 
-// pending reports whether there are any. A cold log would forget them, and refuse the batches that they are for.
+// pending reports whether any verification is open. The log must then stay in memory: it would otherwise forget them, and refuse the
+// batches that they are for.
 func (v *verifications) pending() bool { return len(v.open) > 0 }
 
-// BeginVerification says that a producer is about to write the first batch of a transaction, or the next one. It returns
-// NoGuard when the transaction is under way here, and otherwise the guard that the append must present when the coordinator
+// BeginVerification is called before a producer's transactional batch, with the header h, is appended. It returns NoGuard if the
+// transaction is already open in this partition. Otherwise it returns the guard that the append must present after the coordinator
 // has confirmed the transaction. implicit says that the producer adds partitions to its transactions by writing to them.
 func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) (Guard, error) {
 	l.mu.Lock()
@@ -62,7 +65,7 @@ func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) 
 			return NoGuard, staleEpoch(h, p, l.tp)
 		case p.txnFirst >= 0 && h.ProducerEpoch == p.epoch:
 			return NoGuard, nil
-		case p.txnFirst >= 0 && implicit: // its marker is on the way
+		case p.txnFirst >= 0 && implicit: // the marker of its previous transaction has yet to arrive
 			return NoGuard, kafka.ConcurrentTransactions.Errorf("the last transaction of producer %d is still being completed in %s", h.ProducerID, l.tp)
 		}
 	}
@@ -85,7 +88,8 @@ func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) 
 	return one.guard, nil
 }
 
-// InheritVerifications takes over the open verifications of a log that has the same batches, and that this unused one replaces.
+// InheritVerifications moves the open verifications from original to l. l must be a copy with the same batches that is about to
+// replace original, and must not have been used yet.
 func (l *Log) InheritVerifications(original *Log) {
 	var inherited verifications
 	original.mu.Lock()
@@ -123,8 +127,9 @@ func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard Guar
 	return nil
 }
 
-// clearVerification drops the verification of a producer whose transactional batch or marker was appended. A verification for the next
-// transaction stays: the markers of producers that add partitions implicitly already have its epoch.
+// clearVerification drops the verification of a producer whose transactional batch or marker was appended. A verification for the
+// next transaction stays. With transaction.version 2, that is one which has the marker's epoch, since a marker carries the epoch of
+// the next transaction.
 func (ps *producerTable) clearVerification(h *record.Header) {
 	if v := ps.verifying.open[h.ProducerID]; v != nil && !(v.implicit && h.Control() && v.epoch == h.ProducerEpoch) {
 		delete(ps.verifying.open, h.ProducerID)
@@ -140,8 +145,9 @@ func (ps *producerTable) expireVerifications(limitMs int64) {
 	}
 }
 
-// checkMarker validates a marker. With transaction.version 2 (version) a marker has a higher epoch than the transaction that it ends.
-// A marker with the same epoch is late, and would cut the transaction that has begun since in two (KIP-1228).
+// checkMarker validates a transaction marker. version is the producer's transaction.version. From version 2 on, a marker has a higher
+// epoch than the transaction that it ends. A marker with the same epoch is then a late one, and would split the transaction that has
+// begun since (KIP-1228).
 func (p *producer) checkMarker(h *record.Header, m endMarker, version int8, tp kafka.TopicPartition) error {
 	late := version >= 2 && h.ProducerEpoch == p.epoch && p.txnFirst >= 0 && h.ProducerEpoch != math.MaxInt16
 	switch {
@@ -153,7 +159,7 @@ func (p *producer) checkMarker(h *record.Header, m endMarker, version int8, tp k
 	return nil
 }
 
-// LateTransaction is a transaction that is under way for longer than any may be.
+// LateTransaction is a transaction that has been open for longer than any transaction is allowed to be.
 type LateTransaction struct {
 	Partition   kafka.TopicPartition
 	ProducerID  int64
@@ -162,15 +168,15 @@ type LateTransaction struct {
 	Last        time.Time // when the producer last wrote
 }
 
-// String names it.
+// String describes the transaction for a message.
 func (t LateTransaction) String() string {
 	return fmt.Sprintf("producer %d epoch %d in %s from offset %d on", t.ProducerID, t.Epoch, t.Partition, t.FirstOffset)
 }
 
-// HasOpenTxn reports whether a transaction is under way, as far as that is known without a look at the disk.
+// HasOpenTxn reports whether a transaction is open. It does no I/O, so it does not load a cold log to find out.
 func (l *Log) HasOpenTxn() bool { return l.firstOpenTxn.Load() >= 0 }
 
-// LateTransactions lists the transactions under way whose producers last wrote before a time.
+// LateTransactions lists the open transactions whose producers last wrote before the given time.
 func (l *Log) LateTransactions(before time.Time) (late []LateTransaction) {
 	if !l.HasOpenTxn() {
 		return nil

@@ -7,22 +7,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A power cut may lose the end of one segment and keep the next, or undo the removal of some segments and not of others. The hole
-// looks like a gap that Apache Kafka's compaction leaves between segments, and a follower that kept it would never fetch those
-// records again. Our own appends and compaction leave no gap between segments.
+// A power loss may lose the end of one segment and keep the next, or undo the removal of some segments and not of others. The
+// resulting hole looks like a gap that Apache Kafka's compaction leaves between segments, and a follower that kept it would never
+// fetch those records again. Millrace's own appends and compaction leave no gap between segments.
 //
-// So before a change that a power cut could turn into a hole, the log makes an empty file <offset>.unflushed durable. From that
-// offset on, a gap between segments above the floor is the end of the log, whatever the topic's policy is. The file is removed
-// when the log is closed or cools, so it does not outlast a clean stop. A log without it may come from elsewhere, and keeps its
-// gaps.
+// So before a change that a power loss could turn into a hole, the log durably creates an empty file <offset>.unflushed. If recovery
+// finds a gap between segments at or above that offset, and above the durable floor (the offset up to which the log is known to be
+// fsynced), it truncates the log there, whatever the topic's cleanup.policy is. The file is removed when the log is closed or becomes
+// cold, so it does not outlast a clean shutdown. A log without the file may come from elsewhere, and keeps its gaps.
 const unflushedSuffix = ".unflushed"
 
-// markedUnflushed reports whether such a file covers an offset. mu is held, or the log is being opened.
+// markedUnflushed reports whether an .unflushed file covers offset. The caller holds Log.mu, or is opening the log.
 func (h *hotState) markedUnflushed(offset int64) bool {
 	return slices.ContainsFunc(h.unflushed, func(from int64) bool { return from <= offset })
 }
 
-// markUnflushed makes sure that a durable file covers the offsets from one on. mu is held.
+// markUnflushed makes sure that a durable .unflushed file covers the offsets at and above from. The caller holds mu.
 func (l *Log) markUnflushed(h *hotState, from int64) error {
 	if h.markedUnflushed(from) {
 		return nil
@@ -33,7 +33,7 @@ func (l *Log) markUnflushed(h *hotState, from int64) error {
 		err = l.syncDirNow(h)
 	}
 	if err != nil {
-		l.fs().Remove(name) // one that stays does no harm
+		l.fs().Remove(name) // a leftover file is harmless
 		return err
 	}
 	l.unmarkUnflushed(h)
@@ -41,7 +41,8 @@ func (l *Log) markUnflushed(h *hotState, from int64) error {
 	return nil
 }
 
-// unmarkUnflushed removes the file. That need not be durable: what the file says stays true. mu is held.
+// unmarkUnflushed removes the .unflushed files. The removal need not be durable, because what such a file says stays true. The caller
+// holds mu.
 func (l *Log) unmarkUnflushed(h *hotState) {
 	for _, from := range h.unflushed {
 		l.fs().Remove(l.path(segment.FileName(from, unflushedSuffix)))
@@ -49,7 +50,7 @@ func (l *Log) unmarkUnflushed(h *hotState) {
 	h.unflushed = nil
 }
 
-// syncDirNow makes the names in the log's directory durable. mu is held.
+// syncDirNow fsyncs the log's directory. The caller holds mu.
 func (l *Log) syncDirNow(h *hotState) error {
 	l.viewMu.Lock()
 	seq := h.dirSeq

@@ -13,19 +13,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// validatedAppend is what validation leaves for the append.
+// validatedAppend is the result of validating the records of an append.
 type validatedAppend struct {
 	batches      []byte // as they will be stored, except for offsets and epoch
 	maxTimestamp int64
 	records      int
-	producer     bool // a batch has a producer id
-	rebuilt      *[]byte
-	handles      *segment.Handles // of the directory, which bounds the rebuilt batches
+	producer     bool             // a batch has a producer id
+	rebuilt      *[]byte          // the pooled buffer of a re-encoded batch, or nil
+	handles      *segment.Handles // limits the number of re-encoded batches of the log directory
 	memory       *budget.Budget   // may be nil
-	charged      int64            // for rebuilt
+	charged      int64            // the bytes of rebuilt that are charged to memory
 }
 
-// release gives back the memory of rebuilt batches.
+// release frees the buffer of a re-encoded batch.
 func (v *validatedAppend) release() {
 	if v.rebuilt == nil {
 		return
@@ -43,8 +43,8 @@ func (v *validatedAppend) release() {
 
 var rebuilds = sync.Pool{New: func() any { return new([]byte) }}
 
-// validate validates the records of an append, without any lock. Clients send one batch; other callers may send several.
-// The caller releases the verdict, also after an error.
+// validate validates the records of an append into v, without holding a lock. Clients send one batch; other callers may send several.
+// The caller must release v, also after an error.
 func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Time, v *validatedAppend) error {
 	o := record.ValidateOptions{
 		Partition: l.tp, Internal: a.Origin != Client, ProduceVersion: a.ProduceVersion,
@@ -83,7 +83,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 	}
 }
 
-// validateBatch waits for a codec if the batch is compressed.
+// validateBatch validates one batch. If the batch is compressed, it may wait for a free decompressor.
 func validateBatch(batch []byte, o *record.ValidateOptions) (record.Valid, error) {
 	codec := record.CodecNone
 	if len(batch) >= record.HeaderLen {
@@ -110,7 +110,7 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 	if codec == b.Codec() && !valid.Renumber {
 		return nil
 	}
-	// Kafka's answer to both is UNKNOWN_SERVER_ERROR.
+	// Kafka responds to both of the following cases with UNKNOWN_SERVER_ERROR.
 	if b.ProducerID() >= 0 && b.ProducerEpoch() < 0 {
 		return fmt.Errorf("cannot rewrite a batch of producer %d that has no producer epoch", b.ProducerID())
 	}
@@ -132,7 +132,7 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 			return tooLarge(len(rebuilt), c.MaxMessageBytes)
 		}
 		*v.rebuilt, v.batches = rebuilt, rebuilt
-		if v.memory != nil { // it waits for the disk
+		if v.memory != nil { // the buffer is needed until the batch is written
 			v.charged = int64(cap(rebuilt))
 			v.memory.Charge(v.charged)
 		}
@@ -147,7 +147,7 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 //	       | version | type |                 | version | coordinator epoch |
 //	       +---------+------+                 +---------+-------------------+
 //
-// type 0 aborts, 1 commits; others are of the quorum. All big-endian.
+// Type 0 is an abort and 1 a commit; the other types are control records of the Raft quorum. All fields are big-endian.
 func markerOf(batch []byte, h *record.Header) endMarker {
 	if !h.Control() || h.Count == 0 {
 		return endMarker{}

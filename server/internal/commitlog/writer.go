@@ -7,14 +7,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A log has one writer at a time: the leader, or the fetcher that follows another leader, of one leader epoch. SetWriter says
-// which. It only stores a number, so that a change of role never waits for a write; every change of the log's end compares it
-// after it has got Log.mu. So once an append or a truncation of a newer epoch has had mu, none of an older epoch comes any more.
+// A log has one writer at a time, for one leader epoch: either the leader, or the fetcher that follows another leader. SetWriter
+// selects it. SetWriter only stores a number, so that a change of role never waits for a write. Every append and truncation compares
+// that number with its own after it has locked Log.mu. So once a writer of a newer epoch has held mu, no writer of an older epoch can
+// change the log.
 
-// ErrWriter says that the caller's role has ended: nothing was changed.
+// ErrWriter says that the caller is no longer the log's leader or follower in its epoch. Nothing was changed.
 var ErrWriter = kafka.NotLeaderOrFollower.Errorf("the log has another writer")
 
-// writerRole is a role in a leader epoch: twice the epoch, and one more for its leader.
+// writerRole encodes a role in a leader epoch: twice the epoch for a follower, and one more for the leader.
 type writerRole int64
 
 // anyWriter is the writer of a log until SetWriter is called: every caller may write.
@@ -23,7 +24,8 @@ const anyWriter writerRole = math.MinInt64
 func leaderOf(epoch int32) writerRole   { return 2*writerRole(epoch) + 1 }
 func followerIn(epoch int32) writerRole { return 2 * writerRole(epoch) }
 
-// SetWriter says in which role the log's end may change from now on. A write that is under way ends as it began.
+// SetWriter sets the leader epoch and the role that may append and truncate from now on. A write that is already in progress
+// completes in its old role.
 func (l *Log) SetWriter(epoch int32, leads bool) {
 	w := followerIn(epoch)
 	if leads {
@@ -32,7 +34,7 @@ func (l *Log) SetWriter(epoch int32, leads bool) {
 	l.writer.Store(int64(w))
 }
 
-// mayWrite returns ErrWriter unless w is the log's writer. mu is held.
+// mayWrite returns ErrWriter unless w is the log's current writer. The caller holds mu.
 func (l *Log) mayWrite(w writerRole) error {
 	if now := writerRole(l.writer.Load()); now != w && now != anyWriter && w != anyWriter {
 		return ErrWriter
@@ -40,15 +42,16 @@ func (l *Log) mayWrite(w writerRole) error {
 	return nil
 }
 
-// Bounds returns the offsets of the first record and of the next one to come. It waits for a write that is under way: once SetWriter was called
-// for a new leader epoch, none comes after it that began in the one before.
+// Bounds returns the log start offset and the log end offset. It waits for a write that is in progress. So after SetWriter was called
+// for a new leader epoch, no write of the previous epoch can change the log once Bounds has returned.
 func (l *Log) Bounds() (start, end int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.start.Load(), l.end.Load()
 }
 
-// BeginEpoch notes that this node leads from the log's end on, unless the epoch has begun already, and returns where it began.
+// BeginEpoch records that this node's leader epoch begins at the log end offset, unless the epoch has begun already. It returns the
+// epoch's start offset.
 func (l *Log) BeginEpoch(epoch int32) (start int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,17 +68,18 @@ func (l *Log) BeginEpoch(epoch int32) (start int64, err error) {
 	return h.epochs.entries[len(h.epochs.entries)-1].Start, nil
 }
 
-// Follower is a log as the fetcher of one leader epoch changes it. Its methods return ErrWriter when the epoch is over.
+// Follower is the handle through which the fetcher of one leader epoch changes a log. Its methods return ErrWriter once SetWriter has
+// selected another epoch or role.
 type Follower struct {
 	log    *Log
 	writer writerRole
 	hold   bool
 }
 
-// Follow returns the log for the fetcher of a leader epoch.
+// Follow returns the Follower for the fetcher of a leader epoch.
 func (l *Log) Follow(epoch int32) Follower { return Follower{log: l, writer: followerIn(epoch)} }
 
-// Holding returns a follower whose appends have that value of AppendOptions.Hold.
+// Holding returns a copy of f whose appends may be buffered in memory if hold is true (see AppendOptions.Hold).
 func (f Follower) Holding(hold bool) Follower {
 	f.hold = hold
 	return f

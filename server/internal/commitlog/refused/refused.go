@@ -1,12 +1,18 @@
 // Package refused remembers the batches that a connection has refused, so that no later batch of an idempotent producer overtakes one.
 //
-// A producer has up to five batches of a partition in flight. Without this package: 1. a leader refuses the first batch with a retriable
-// error, for example because its metadata lags, 2. the cause ends, 3. the log accepts the second batch, because an unknown producer may
-// begin at any sequence, 4. librdkafka infers that the first batch was stored too, and reports it as delivered. If the log knows the
-// producer, step 3 is OUT_OF_ORDER_SEQUENCE_NUMBER instead, and librdkafka then writes unacknowledged batches again with a new epoch.
+// A producer has up to five batches of a partition in flight. Without this package, a batch could be lost:
 //
-// The last refused batch is remembered, not the first. A batch that is not later than it is a retry, so its producer has seen the
-// refusals. Waiting for the first one would block a producer that has abandoned that batch, or has written it to another leader.
+//  1. A leader refuses the first batch with a retriable error, for example because its metadata lags.
+//  2. The cause of the error ends.
+//  3. The log accepts the second batch, because an unknown producer may begin at any sequence.
+//  4. librdkafka infers that the first batch was stored too, and reports it as delivered.
+//
+// If the log knows the producer, step 3 is OUT_OF_ORDER_SEQUENCE_NUMBER instead, and librdkafka then writes unacknowledged batches
+// again with a new epoch.
+//
+// The last refused batch is remembered, not the first. A batch whose sequence is not later than that one is a retry, so its producer
+// has seen the refusals. Waiting for the first one would block a producer that has abandoned that batch, or has written it to another
+// leader.
 package refused
 
 import (
@@ -17,10 +23,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// MaxBatches limits the memory of a connection to about 200 KiB.
+// MaxBatches is how many refused batches one connection remembers. It limits their memory to about 200 KiB.
 const MaxBatches = 4096
 
-// Batch is the position of a batch among those that its producer sends to a partition.
+// Batch identifies a batch by its producer, its partition, the producer epoch and its first sequence number.
 type Batch struct {
 	stream   stream
 	epoch    int16
@@ -35,7 +41,7 @@ type stream struct {
 	producerID int64
 }
 
-// BatchOf returns the position of the first batch in records. It returns false unless that batch is from an idempotent producer.
+// BatchOf identifies the first batch in records. It returns false unless that batch is from an idempotent producer.
 func BatchOf(topic string, id kafka.TopicID, partition int32, records []byte) (Batch, bool) {
 	first, err := record.First(records)
 	if err != nil || len(first) < record.HeaderLen || first.Magic() != 2 || first.ProducerID() < 0 || first.BaseSequence() < 0 {
@@ -52,13 +58,14 @@ func (b *Batch) Sequence() int32 { return b.sequence }
 
 var seed = maphash.MakeSeed()
 
-// key is a hash, so that long names of unknown topics take no memory.
+// key returns the map key for the batch's producer and partition. It is a hash, so that long names of unknown topics take no memory.
 func (b *Batch) key() uint64 { return maphash.Comparable(seed, b.stream) }
 
 type refusal struct {
 	epoch    int16
 	sequence int32
-	// leaderEpoch is the leadership that refused the batch as overtaking, or kafka.NoEpoch for any other reason.
+	// leaderEpoch is the epoch of the leader that held the batch back (HoldBack), or kafka.NoEpoch if it was refused for another
+	// reason.
 	leaderEpoch int32
 }
 
@@ -86,13 +93,13 @@ func (bs *Batches) Overtakes(b *Batch) bool {
 	return found && IsLater(b.sequence, last.sequence)
 }
 
-// IsLater compares two sequences, which wrap around from math.MaxInt32 to 0.
+// IsLater reports whether sequence comes after than. Sequence numbers wrap around from math.MaxInt32 to 0.
 func IsLater(sequence, than int32) bool {
 	distance := (sequence - than) & math.MaxInt32
 	return distance > 0 && distance <= math.MaxInt32/2
 }
 
-// WasHeldBack reports whether the last refusal for the producer and partition of b was a HoldBack in this leadership.
+// WasHeldBack reports whether the last refusal for the producer and partition of b was a HoldBack in this leader epoch.
 func (bs *Batches) WasHeldBack(b *Batch, leaderEpoch int32) bool {
 	last, found := bs.find(b)
 	return found && last.leaderEpoch == leaderEpoch
@@ -101,7 +108,8 @@ func (bs *Batches) WasHeldBack(b *Batch, leaderEpoch int32) bool {
 // HoldBack records that a leader has refused b only because an earlier batch may be missing.
 func (bs *Batches) HoldBack(b *Batch, leaderEpoch int32) { bs.remember(b, leaderEpoch) }
 
-// Record records any other outcome of b: nil if the log has the batch, or the reason why it was not appended.
+// Record records the outcome of appending b, other than a HoldBack. err is nil if the log has the batch, and otherwise the reason why
+// it was not appended.
 func (bs *Batches) Record(b *Batch, err error) {
 	switch {
 	case err != nil && isRetried(kafka.CodeOf(err)):

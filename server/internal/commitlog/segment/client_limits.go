@@ -1,12 +1,13 @@
 package segment
 
-// What the requests of clients may hold of one directory. The bounds are not shared between directories, so that a disk that hangs does
-// not stop the others.
+// This file limits two resources of a log directory that client requests can occupy: the file descriptors that fetch responses keep
+// open, and the memory for re-encoded batches. Each directory has its own limits, so that a disk that hangs does not stop the others.
 
-// responsePinDivisor is the part of the limit of Handles that responses may pin. Tails may pin half of it.
+// responsePinDivisor limits the files that responses may pin to a quarter of Handles.limit. In-memory tails may pin half of it.
 const responsePinDivisor = 4
 
-// BeginResponsePin reports whether a response may keep the file pinned until EndResponsePin. All loans of one file count as one.
+// BeginResponsePin reports whether a response may keep the file pinned (open) until EndResponsePin. All responses that pin the same
+// file count as one towards the limit.
 func (h *Handle) BeginResponsePin() bool {
 	hs := h.cache
 	hs.mu.Lock()
@@ -21,7 +22,7 @@ func (h *Handle) BeginResponsePin() bool {
 	return true
 }
 
-// EndResponsePin ends what BeginResponsePin has granted.
+// EndResponsePin undoes a successful BeginResponsePin.
 func (h *Handle) EndResponsePin() {
 	hs := h.cache
 	hs.mu.Lock()
@@ -32,9 +33,9 @@ func (h *Handle) EndResponsePin() {
 	}
 }
 
-// BeginRebuild waits until one more batch may be re-encoded for the directory. Its memory is needed until it is written, and can be many
-// times that of its request.
+// BeginRebuild waits until one more produced batch may be re-encoded for the directory, for example with another codec. The number is
+// limited because such a batch stays in memory until it is written, and can be many times as large as its request.
 func (hs *Handles) BeginRebuild() { hs.rebuilds <- struct{}{} }
 
-// EndRebuild says that such a batch was written or dropped.
+// EndRebuild undoes BeginRebuild, once the re-encoded batch was written or dropped.
 func (hs *Handles) EndRebuild() { <-hs.rebuilds }

@@ -8,9 +8,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// reclaimingFS is the file system of a log directory whose files may use up all descriptors. When none is left, it closes idle files. If that does
-// not help, the operation fails with an error that is not the disk's. It never waits, because its callers hold locks. Work that can be
-// restarted waits outside of the locks (Patiently); other work opens its files before it begins (Segment.WithOpenFiles).
+// reclaimingFS wraps the file system of a log directory, whose files may use up all file descriptors of the process. When none is
+// left, it closes idle files and retries. If that does not help, the operation fails with an error that is not a failure of the disk
+// (vfs.IsOutOfFiles). It never waits, because its callers hold locks. Work that can be restarted waits outside of the locks
+// (Handles.RetryOnFDLimit); other work opens its files before it begins (Segment.WithOpenFiles).
 type reclaimingFS struct {
 	vfs.FS
 	handles *Handles
@@ -41,18 +42,19 @@ func (f reclaimingFS) RemoveAll(name string) error {
 }
 
 const (
-	// idleFilesToClose is how many idle files are closed when no descriptor is left. It is more than one because other code needs descriptors too.
+	// idleFilesToClose is how many idle files are closed when no descriptor is left. It is more than one because other code needs
+	// descriptors too.
 	idleFilesToClose = 16
-	// descriptorRetryInterval is how often RetryOnFDLimit tries again.
+	// descriptorRetryInterval is how long RetryOnFDLimit waits between two attempts.
 	descriptorRetryInterval = 100 * time.Millisecond
-	// shortageReportInterval is how often a lack of descriptors is reported.
+	// shortageReportInterval is the minimum time between two reports of a lack of descriptors.
 	shortageReportInterval = time.Minute
 )
 
 // OnShortage sets the function that reports a lack of descriptors, at most once a minute. Call it before the first file is used.
 func (hs *Handles) OnShortage(f func(err error)) { hs.shortage.report = f }
 
-// shortage limits the reports of a lack of descriptors.
+// shortage rate-limits the reports that no file descriptor is free.
 type shortage struct {
 	report func(err error)
 	last   atomic.Pointer[time.Time]
@@ -65,8 +67,8 @@ func (s *shortage) note(err error) {
 	}
 }
 
-// RetryOnFDLimit runs f until it no longer fails for lack of a descriptor. f must be restartable, and the caller must hold no lock that others
-// wait for.
+// RetryOnFDLimit runs f, and repeats it after a pause for as long as it fails for lack of a file descriptor. f must be restartable,
+// and the caller must hold no lock that others wait for.
 func (hs *Handles) RetryOnFDLimit(f func() error) error {
 	for {
 		err := f()

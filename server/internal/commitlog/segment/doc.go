@@ -1,5 +1,4 @@
-// Package segment owns one segment of a log: a file of record batches and its three indexes, as positions and
-// bytes.
+// Package segment implements one segment of a log: a file of record batches and its three indexes.
 //
 // Four files share a name, the 20 digits of the base offset (the offset of the first record):
 //

@@ -12,13 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Handles keeps the files of one log directory open that are in use or were used last, so that a node with a
-// million files needs no million descriptors. At most limit files stay open while some of them can be closed:
+// Handles is the cache of open files of one log directory, so that a node with a million files does not need a million file
+// descriptors. It keeps at most limit files open, and closes the least recently used ones first, with two exceptions:
 //
-//   - a pinned one (between Acquire and Release) is never closed;
-//   - a dirty one (written to, not yet synced) is closed only after it was synced, and only when no clean one is
-//     left to close;
-//   - of the others, the least recently used goes first.
+//   - A pinned file (between Acquire and Release) is never closed.
+//   - A dirty file (written to, and not yet fsynced) is closed only if no clean one is left, and only after an fsync.
 //
 // When every open file is pinned, the limit is exceeded instead of failing a request. Open shows by how much.
 type Handles struct {
@@ -27,12 +25,13 @@ type Handles struct {
 	holder tailManager
 
 	shortage shortage
-	rebuilds chan struct{} // a semaphore (client_limits.go)
+	rebuilds chan struct{} // a semaphore for BeginRebuild
 
 	mu            sync.Mutex
 	open          int
-	responseFiles int // files with loans
-	// Rings of the open, unpinned handles, most recently used first. A pinned handle is on neither.
+	responseFiles int // the number of files that responses have pinned (BeginResponsePin)
+	// clean and dirty are the sentinels of two LRU lists of the open, unpinned handles, most recently used first. A pinned handle is
+	// on neither.
 	clean, dirty Handle
 }
 
@@ -62,23 +61,24 @@ func (hs *Handles) Limit() int { return hs.limit }
 type Handle struct {
 	cache *Handles
 
-	// openMu is locked while the file is opened, so that it is opened once, and while its tail is extended or written.
+	// openMu is held while the file is opened, so that it is opened only once. It is also held while tail is extended or written.
 	openMu sync.Mutex
-	listed bool // by the holder, whose mu guards it
-	// views counts the pins that are views. It rises after pins and falls before it.
+	listed bool // the handle is in tailManager.listed; tailManager.mu guards this field
+	// views counts the pins that belong to a View. It is incremented after pins, and decremented before it.
 	views atomic.Int32
-	// tail is nil while the file is acquired. Changing it needs opening, and beginning one also cache.mu.
+	// tail has the appended bytes that are held in memory and not yet in the file (held_appends.go). It is nil while the file is
+	// acquired. Changing it needs openMu, and beginning a tail also needs cache.mu.
 	tail atomic.Pointer[tail]
 
 	// Guarded by cache.mu.
 	path           string
 	file           vfs.File // nil while closed
 	pins           int32
-	responsePins   int32 // the pins of responses
+	responsePins   int32 // how many of pins belong to fetch responses
 	isDirty        bool
-	writes         uint32 // how often MarkDirty was called, so that a sync can detect later writes
+	writes         uint32 // how often MarkDirty was called, so that an fsync can detect later writes
 	closeOnRelease bool   // close the file when the last pin is released
-	err            error  // from a sync that failed when the file was evicted; it is final
+	err            error  // the error of a failed fsync or write of the tail; it is final
 	prev, next     *Handle
 }
 
@@ -127,7 +127,7 @@ func (h *Handle) acquire(flag int) (vfs.File, error) {
 	return h.acquireLocked(flag)
 }
 
-// acquireLocked is acquire for a caller that has locked opening.
+// acquireLocked is acquire for a caller that holds openMu. It writes the in-memory tail to the file.
 func (h *Handle) acquireLocked(flag int) (vfs.File, error) {
 	f, err := h.pinOrOpen(flag)
 	if err != nil {
@@ -140,7 +140,7 @@ func (h *Handle) acquireLocked(flag int) (vfs.File, error) {
 	return f, nil
 }
 
-// pinOrOpen pins the file, and leaves its tail in memory. The caller has opening locked.
+// pinOrOpen pins the file, and opens it if necessary. It leaves the tail in memory. The caller holds openMu.
 func (h *Handle) pinOrOpen(flag int) (vfs.File, error) {
 	if f, err := h.pin(true); f != nil || err != nil {
 		return f, err
@@ -158,7 +158,8 @@ func (h *Handle) pinOrOpen(flag int) (vfs.File, error) {
 	return f, nil
 }
 
-// pin pins the file if it is open and has no tail, or if the caller will write or read the tail.
+// pin pins the file if it is open, and otherwise returns nil. It also returns nil if the file has an in-memory tail, unless withTail
+// says that the caller will write or read that tail.
 func (h *Handle) pin(withTail bool) (vfs.File, error) {
 	hs := h.cache
 	hs.mu.Lock()
@@ -176,7 +177,7 @@ func (h *Handle) pin(withTail bool) (vfs.File, error) {
 	return h.file, nil
 }
 
-// Release gives a pin back.
+// Release undoes one Acquire. The file may be closed afterwards.
 func (h *Handle) Release() {
 	hs := h.cache
 	hs.mu.Lock()
@@ -207,7 +208,7 @@ func (h *Handle) Release() {
 	}
 }
 
-// MarkDirty says that the file was written to. The caller has it pinned.
+// MarkDirty records that the file was written to, so that it is fsynced before the cache closes it. The caller has it pinned.
 func (h *Handle) MarkDirty() {
 	h.cache.mu.Lock()
 	h.isDirty = true
@@ -215,7 +216,7 @@ func (h *Handle) MarkDirty() {
 	h.cache.mu.Unlock()
 }
 
-// MarkClean says that all that was written is synced.
+// MarkClean records that all writes to the file are fsynced.
 func (h *Handle) MarkClean() {
 	hs := h.cache
 	hs.mu.Lock()
@@ -227,7 +228,7 @@ func (h *Handle) MarkClean() {
 	hs.mu.Unlock()
 }
 
-// WriteBack writes the tail, and starts the write-back of the file if it is open.
+// WriteBack writes the in-memory tail to the file. If the file is open, it also starts writing it to the disk, without waiting.
 func (h *Handle) WriteBack() {
 	h.WriteHeld() // Sync will return the same error
 	if f, _ := h.pin(false); f != nil {
@@ -236,7 +237,7 @@ func (h *Handle) WriteBack() {
 	}
 }
 
-// Sync makes what was written durable. A failed sync is final for the handle.
+// Sync fsyncs the file. After a failed fsync, every later use of the handle returns that error.
 func (h *Handle) Sync() error {
 	f, err := h.Acquire()
 	if err != nil {
@@ -263,12 +264,12 @@ func (h *Handle) Rename(path string) error {
 	return nil
 }
 
-// truncate shortens the pinned file. That takes space on a file system that copies on write.
+// truncate shortens the pinned file. That needs free space on a copy-on-write file system, so it may use the directory's reserve.
 func (h *Handle) truncate(f vfs.File, size int64) error {
 	return h.cache.withReserve(func() error { return f.Truncate(size) })
 }
 
-// Moved says that the file has another path now, because its directory was renamed.
+// Moved records that the file has another path now, for example because its directory was renamed. It does not touch the file.
 func (h *Handle) Moved(path string) {
 	h.cache.mu.Lock()
 	h.path = path
@@ -277,8 +278,8 @@ func (h *Handle) Moved(path string) {
 
 // Remove unlinks the file. Readers that have pinned it can continue. A missing file is not an error.
 func (h *Handle) Remove() error {
-	if h.views.Load() > 1 { // one is that of the tail
-		h.WriteHeld() // if it fails, so do their reads
+	if h.views.Load() > 1 { // the tail holds one view itself, so there are readers
+		h.WriteHeld() // they need the tail's bytes in the file; if this fails, their reads fail
 	}
 	err := h.cache.fsys.Remove(h.Path())
 	if isNotExist(err) {
@@ -288,7 +289,8 @@ func (h *Handle) Remove() error {
 	return err
 }
 
-// Close closes the descriptor, now or when the last pin is released, and drops the tail; sync first to keep that. The handle stays usable.
+// Close closes the file descriptor, now or when the last pin is released. It discards the in-memory tail, so call Sync first to keep
+// those bytes. The handle stays usable.
 func (h *Handle) Close() {
 	hs := h.cache
 	if h.tail.Load() != nil {
@@ -314,8 +316,8 @@ func (h *Handle) Close() {
 	}
 }
 
-// closeIdle closes unpinned files until at most that many files are open, and returns how many it closed. The error of a sync stays with its
-// handle.
+// closeIdle closes unpinned files until at most maxOpen files are open, and returns how many it closed. It fsyncs a dirty file first.
+// If that fails, the error is stored in the file's handle, whose next user gets it.
 func (hs *Handles) closeIdle(maxOpen int) (closed int) {
 	for {
 		hs.mu.Lock()
@@ -348,7 +350,7 @@ func (hs *Handles) closeIdle(maxOpen int) (closed int) {
 			h.err = fmt.Errorf("sync %s: %w", h.path, err)
 		}
 		h.pins--
-		if h.pins > 0 || h.writes != writes && err == nil { // in use again: it is not the one to close
+		if h.pins > 0 || h.writes != writes && err == nil { // the file was used again during the fsync, so it stays open
 			if h.pins == 0 {
 				h.pushTo(&hs.dirty)
 			}

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// Holding lets the files of a directory keep their tails in memory, so that a small batch needs no write or read of its own. It is for
-// logs that are durable by other means than their files: the journal of package logdir.
+// Holding configures the buffering of appends in memory. A file may hold its last bytes, its tail, in memory instead of writing them,
+// so that a small batch needs no write or read system call of its own. This is for logs that are made durable by other means than
+// their files: by the journal, the write-ahead log of package logdir.
 //
 //	file    ┌──────────────────────────────┐
 //	        │ written                      │
@@ -22,32 +23,35 @@ import (
 //	                                       │ page │ page │ ..│       up to maxTailBytes
 //	                                       └──────┴──────┴───┴ ─ ┘
 //
-// A View reads both. A tail is written, with one call, and freed
+// A View reads both the file and its tail. A tail is written with one system call, and then freed:
 //
-//   - by an append that finds it full, gets no memory, or is not held;
-//   - by Acquire, and so by a sync and a truncation. An acquired file holds nothing;
-//   - by a sweep, when it is old, when the directory has become quiet, or when memory is short.
+//   - by an append that finds it full, gets no memory, or may not be held;
+//   - by Acquire, and therefore by an fsync and a truncation. An acquired file has no tail;
+//   - by a periodic sweep, when the tail is old, when the directory has become idle, or when memory is short.
 type Holding struct {
-	// Budget pays for the memory. Without one nothing is held.
+	// Budget is the memory budget that the tails are charged to. If it is nil, nothing is held.
 	Budget *budget.Budget
-	// Limit is how many bytes all files of the directory hold together, at most, until LimitHeld changes it.
+	// Limit is the maximum number of bytes that all files of the directory hold together. LimitHeld changes it.
 	Limit int64
-	// AtLimit is called by a sweep if appends have met the limit since the last one. It may be nil.
+	// AtLimit is called by a sweep if an append has reached Limit since the previous sweep. It may be nil.
 	AtLimit func()
-	// WithReserve runs a rename, a cut, or a write for which there was space when its bytes were accepted, and makes space for it if it
-	// can. With nil the call runs once.
+	// WithReserve runs an operation that should succeed on a full disk: a rename, a truncation, or the write of bytes for which there
+	// was space when they were accepted. If the disk is full, it frees reserved space if it can, and retries. If it is nil, the
+	// operation runs once.
 	WithReserve func(write func() error) error
 	// Later runs f once, after a delay, unless the directory closes before.
 	Later func(delay time.Duration, f func())
 }
 
 const (
-	// maxTailBytes is the largest tail. maxHeldAppendBytes is the largest append that is held: for a larger one the system call is not the main cost.
+	// maxTailBytes is the size of the largest tail. maxHeldAppendBytes is the largest append that is held: for a larger one the
+	// system call is not the main cost.
 	maxTailBytes       = 128 << 10
 	maxHeldAppendBytes = 32 << 10
 
 	sweepEvery = 200 * time.Millisecond
-	// A tail is written after oldSweeps. All are written quietSweeps after the last held append of the directory.
+	// A tail is written once it is oldSweeps sweeps old. All tails are written quietSweeps sweeps after the directory's last held
+	// append.
 	oldSweeps   = 25
 	quietSweeps = 3
 )
@@ -58,30 +62,30 @@ func (hs *Handles) Budget() *budget.Budget { return hs.holder.Budget }
 // ErrHeld is wrapped by the error for a file whose tail could not be written because the disk is full. The bytes stay in memory.
 var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 
-// tailManager is the part of Handles that manages the tails.
+// tailManager is the part of Handles that accounts for the in-memory tails of all files, and runs the sweeps that write them.
 type tailManager struct {
 	Holding
-	bytes, limit atomic.Int64 // of all pages
-	tails        atomic.Int64 // each pins a descriptor; together at most half of the limit of Handles
-	metLimit     atomic.Bool  // since the last sweep
-	// sweeps counts the sweeps, and is the clock of the tails. lastHeld is its value at the last held append.
+	bytes, limit atomic.Int64 // the memory of all tails, and its maximum
+	tails        atomic.Int64 // the number of tails; each pins a descriptor, so at most half of Handles.limit
+	metLimit     atomic.Bool  // an append has reached limit since the last sweep
+	// sweeps counts the sweeps, and serves as the clock for the age of tails. lastHeld is its value at the last held append.
 	sweeps, lastHeld atomic.Int64
 
 	mu       sync.Mutex
-	listed   []*Handle // each file with a tail, once, and some whose tail was written since
+	listed   []*Handle // every file with a tail, once, and some whose tail was written since the last sweep
 	sweeping bool      // a sweep is scheduled
 }
 
-// SetHolding is called before the first file is used.
+// SetHolding enables the holding of appends in memory. Call it before the first file is used.
 func (hs *Handles) SetHolding(h Holding) {
 	hs.holder.Holding = h
 	hs.LimitHeld(h.Limit)
 }
 
-// LimitHeld changes Holding.Limit. If more is held, the next sweep writes it.
+// LimitHeld changes Holding.Limit. If more than that is held, the next sweep writes the excess to the files.
 func (hs *Handles) LimitHeld(bytes int64) { hs.holder.limit.Store(bytes) }
 
-// Held returns how many bytes of memory the files hold. They need at most as much space on the disk.
+// Held returns how many bytes of memory the tails take. Writing them needs at most as much space on the disk.
 func (hs *Handles) Held() int64 { return hs.holder.bytes.Load() }
 
 func (hs *Handles) withReserve(write func() error) error {
@@ -91,7 +95,8 @@ func (hs *Handles) withReserve(write func() error) error {
 	return write()
 }
 
-// reserve pays for n bytes of pages, unless they exceed the limit or requests need the memory.
+// reserve takes n bytes for a tail from the memory budget. It returns false if that would exceed the limit, or if the budget is so
+// low that requests need the memory.
 func (o *tailManager) reserve(n int64) bool {
 	switch {
 	case n == 0:
@@ -110,7 +115,7 @@ func (o *tailManager) release(n int64) {
 	o.Budget.Release(n)
 }
 
-// note puts a file on the list of the sweeps.
+// note adds a file to the list that sweeps visit, and schedules a sweep if none is scheduled.
 func (o *tailManager) note(h *Handle) {
 	o.mu.Lock()
 	first := !o.sweeping
@@ -125,7 +130,7 @@ func (o *tailManager) note(h *Handle) {
 	}
 }
 
-// sweep writes the tails that are due. One that cannot be written stays, and the next sync of its file gets the error.
+// sweep writes the tails that are due. A tail that cannot be written stays in memory, and the next fsync of its file gets the error.
 func (o *tailManager) sweep() {
 	if o.metLimit.Swap(false) && o.AtLimit != nil {
 		o.AtLimit()
@@ -139,7 +144,7 @@ func (o *tailManager) sweep() {
 	for _, h := range listed {
 		t := h.tail.Load()
 		due := t != nil && (all || now-t.since >= oldSweeps || o.bytes.Load() > o.limit.Load())
-		// A file that is in use may hang, which must not delay the others.
+		// Skip a file that is locked: its write may hang, which must not delay the other files.
 		if due && h.openMu.TryLock() {
 			h.writeLocked()
 			h.openMu.Unlock()
@@ -150,7 +155,7 @@ func (o *tailManager) sweep() {
 	}
 }
 
-// unlistWritten ends a sweep, and reports whether another one must follow.
+// unlistWritten ends a sweep by removing the files without a tail from the list. It reports whether another sweep must follow.
 func (o *tailManager) unlistWritten() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -165,8 +170,8 @@ func (o *tailManager) unlistWritten() bool {
 	return o.sweeping
 }
 
-// Hold keeps b in memory for position at, the end of the file. It returns false if b must be written now. An error means that the
-// earlier tail could not be written, and b was not taken.
+// Hold appends b to the in-memory tail; at is its position, the current end of the file. It returns false if b cannot be held, and
+// the caller must write it now. An error means that the earlier tail could not be written, and that b was not appended.
 func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	o := &h.cache.holder
 	if o.Budget == nil || len(b) > maxHeldAppendBytes {
@@ -182,7 +187,8 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	}
 	t, end := h.tail.Load(), at+int64(len(b))
 	if t == nil || end-t.at > int64(invariants.Threshold(maxTailBytes, 256)) || !o.reserve(t.bytesNeeded(end)) {
-		// b begins the next tail instead of being written with this one, since the journal and the readers have yet to copy it.
+		// b begins the next tail instead of being written with this one, since the journal and the readers are about to copy it, and
+		// can then do so from memory.
 		if err := h.writeLocked(); err != nil {
 			return false, err
 		}
@@ -195,7 +201,8 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	return true, nil
 }
 
-// beginTail gives the file a tail that is paid for up to end. It returns nil without memory or a descriptor, or if the file is acquired.
+// beginTail gives the file a tail, with memory reserved for the positions from at to end. It returns nil if there is no memory or no
+// file descriptor for it, or if the file is acquired.
 func (h *Handle) beginTail(at, end int64) *tail {
 	o := &h.cache.holder
 	t := &tail{at: at, since: o.sweeps.Load()}
@@ -211,7 +218,8 @@ func (h *Handle) beginTail(at, end int64) *tail {
 	return t
 }
 
-// attach makes t the tail, unless the file is acquired or cannot be opened. The write that follows then reports the error.
+// attach makes t the file's tail. It returns false if the file is acquired or cannot be opened. The caller then writes directly, and
+// that write reports any error.
 func (h *Handle) attach(t *tail) bool {
 	var err error
 	if t.view, err = h.asView(h.pinOrOpen(openExisting)); err != nil {
@@ -229,14 +237,14 @@ func (h *Handle) attach(t *tail) bool {
 	return !acquired
 }
 
-// WriteHeld writes the tail.
+// WriteHeld writes the in-memory tail to the file, if there is one. It does not fsync.
 func (h *Handle) WriteHeld() error {
 	h.openMu.Lock()
 	defer h.openMu.Unlock()
 	return h.writeLocked()
 }
 
-// writeLocked is WriteHeld for a caller that has locked opening.
+// writeLocked is WriteHeld for a caller that holds openMu.
 func (h *Handle) writeLocked() error {
 	if h.tail.Load() == nil {
 		return nil
@@ -248,10 +256,10 @@ func (h *Handle) writeLocked() error {
 	return err
 }
 
-// wholeTails are buffers in which the pages of a tail are joined for their write.
+// wholeTails is a pool of buffers in which the pages of a tail are joined, so that one system call can write them.
 var wholeTails = sync.Pool{New: func() any { return new([maxTailBytes]byte) }}
 
-// writeTail writes the tail into the file, which the caller has pinned, with opening locked.
+// writeTail writes the tail to the file, and frees it. The caller has pinned the file, and holds openMu.
 func (h *Handle) writeTail() error {
 	hs, t := h.cache, h.tail.Load()
 	if t == nil {
@@ -281,7 +289,7 @@ func (h *Handle) writeTail() error {
 	return nil
 }
 
-// endTail frees the tail, written or not. The caller has opening locked.
+// endTail frees the tail, whether or not it was written. The caller holds openMu.
 func (h *Handle) endTail() {
 	if t := h.tail.Swap(nil); t != nil {
 		h.cache.holder.release(t.end())

@@ -9,12 +9,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// ErrIndexCorrupt is wrapped by what reading an index returns when its bytes cannot be those of an index. The
-// remedy is to rebuild it from the log.
+// ErrIndexCorrupt is wrapped by the error for an index file with invalid contents. The remedy is to rebuild the index from the log.
 var ErrIndexCorrupt = errors.New("corrupt index")
 
-// CorruptIndexError says that an index of the segment with that base contradicts its batches. It is an ErrIndexCorrupt;
-// Reindex makes the indexes anew.
+// CorruptIndexError says that an index of the segment with the base offset Base contradicts its batches. It wraps ErrIndexCorrupt.
+// Segment.Reindex rebuilds the indexes.
 type CorruptIndexError struct {
 	Base   int64
 	Reason string
@@ -24,7 +23,7 @@ func (e *CorruptIndexError) Error() string {
 	return fmt.Sprintf("segment %d: %v: %s", e.Base, ErrIndexCorrupt, e.Reason)
 }
 
-// Unwrap makes it an ErrIndexCorrupt.
+// Unwrap returns ErrIndexCorrupt.
 func (e *CorruptIndexError) Unwrap() error { return ErrIndexCorrupt }
 
 // pageBytes is how much of an index is read or written at once.
@@ -46,16 +45,16 @@ type index struct {
 	width int // bytes of an entry
 
 	mu     sync.Mutex
-	loaded bool // stored is known
-	stored int  // entries in the file
-	tail   []byte
-	dirty  bool // the file was written to since the last sync
+	loaded bool   // load has read the file, so stored and last are valid
+	stored int    // entries in the file
+	tail   []byte // the entries that are not in the file yet
+	dirty  bool   // the file was written to since the last fsync
 	// last is a copy of the newest entry, when there is one and loaded is true.
 	last [16]byte
 }
 
-// load finds out how many entries the file has. Zeros at the end are not entries: Kafka preallocates the file and trims it when the segment
-// is sealed, so a crash of Kafka leaves them. x.mu is held.
+// load finds out how many entries the file has. Zeros at the end are not entries: Kafka preallocates the file and trims it when the
+// segment is sealed, so a crash of Kafka leaves them. The caller holds x.mu.
 func (x *index) load() error {
 	if x.loaded {
 		return nil
@@ -128,7 +127,7 @@ func (x *index) lastEntry() (e [16]byte, ok bool, err error) {
 	return x.last, x.stored > 0 || len(x.tail) > 0, nil
 }
 
-// push appends an entry. A full page is written out; an error is that of the write.
+// push appends an entry in memory, and writes the entries to the file once they fill a page.
 func (x *index) push(entry []byte) error {
 	x.mu.Lock()
 	if err := x.load(); err != nil {
@@ -178,8 +177,8 @@ func (x *index) store() error {
 	return nil
 }
 
-// seal writes all entries and cuts off the rest of the file: Kafka's zeros, or entries from before a truncation. Like Kafka, it leaves a
-// file even if there is no entry.
+// seal writes all entries, and truncates the file after them, which removes Kafka's preallocated zeros or entries from before a
+// truncation. Like Kafka, it creates the file even if there is no entry.
 func (x *index) seal() error {
 	if err := x.store(); err != nil {
 		return err
@@ -206,7 +205,7 @@ func (x *index) seal() error {
 	return nil
 }
 
-// sync makes what was stored durable.
+// sync fsyncs the file if it has changed. It does not write the entries that are in memory; store does that.
 func (x *index) sync() error {
 	x.mu.Lock()
 	dirty := x.dirty
@@ -216,7 +215,7 @@ func (x *index) sync() error {
 		return nil
 	}
 	if err := x.h.Sync(); err != nil && !isNotExist(err) {
-		x.markUnsynced() // it may not even have been opened
+		x.markUnsynced() // still dirty: the file may not even have been opened
 		return fmt.Errorf("sync %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkClean()
@@ -269,7 +268,7 @@ func (x *index) truncate(n int) error {
 	return nil
 }
 
-// reset forgets every entry, those in the file too, whatever state that is in.
+// reset removes all entries, in memory and in the file. It works on a corrupt file too.
 func (x *index) reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -290,7 +289,8 @@ func (x *index) reset() error {
 	return nil
 }
 
-// search returns the last entry that is not after what is looked for, and its number: -1 when all are after.
+// search does a binary search. after reports whether an entry lies after the target. search returns the last entry that does not, and
+// its index, which is -1 if all entries lie after the target.
 func (x *index) search(after func(entry []byte) bool) (e [16]byte, at int, err error) {
 	x.mu.Lock()
 	if err := x.load(); err != nil {
@@ -298,7 +298,7 @@ func (x *index) search(after func(entry []byte) bool) (e [16]byte, at int, err e
 		return e, -1, err
 	}
 	if n := len(x.tail) / x.width; n > 0 && !after(x.tail[:x.width]) {
-		lo, hi := 0, n // entry lo is not after, entry hi is
+		lo, hi := 0, n // invariant: after is false for entry lo, and true for entry hi
 		for hi-lo > 1 {
 			if mid := (lo + hi) / 2; after(x.tail[mid*x.width : (mid+1)*x.width]) {
 				hi = mid
@@ -326,14 +326,14 @@ func (x *index) search(after func(entry []byte) bool) (e [16]byte, at int, err e
 	defer releasePage(page)
 	per := pageBytes / x.width
 	at = -1
-	for lo, hi := 0, stored; lo < hi; { // what is looked for is at lo-1 or in [lo, hi)
+	for lo, hi := 0, stored; lo < hi; { // invariant: the result is entry lo-1, or lies in [lo, hi)
 		from := min(max(lo, (lo+hi-per)/2), hi)
 		n := min(per, hi-from)
 		got, err := f.ReadAt(page[:n*x.width], int64(from)*int64(x.width))
 		if err != nil && err != io.EOF {
 			return e, -1, fmt.Errorf("read %s: %w", x.h.Path(), err)
 		}
-		if got/x.width < n { // cut meanwhile
+		if got/x.width < n { // the file was truncated meanwhile
 			if n = got / x.width; n == 0 {
 				hi = from
 				continue

@@ -15,7 +15,7 @@ const (
 	SnapshotSuffix  = ".snapshot"
 )
 
-// The suffixes of transient files. They follow the kind.
+// The suffixes of transient files. They are appended to one of the suffixes above, as in .log.deleted.
 const (
 	DeletedSuffix = ".deleted" // renamed, to be unlinked after file.delete.delay.ms
 	CleanedSuffix = ".cleaned" // output of a compaction that is still being written

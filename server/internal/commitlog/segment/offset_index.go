@@ -41,7 +41,7 @@ func (x *OffsetIndex) decode(e []byte) OffsetEntry {
 	}
 }
 
-// Append adds an entry, which must lie behind the last one.
+// Append adds an entry, whose offset and position must be greater than those of the last one.
 func (x *OffsetIndex) Append(e OffsetEntry) error {
 	var b [offsetEntryBytes]byte
 	binary.BigEndian.PutUint32(b[:], uint32(e.Offset-x.base))
@@ -71,7 +71,7 @@ func (x *OffsetIndex) LookupPosition(position int64) (OffsetEntry, error) {
 	return x.find(func(e []byte) bool { return x.decode(e).Position > position })
 }
 
-// FirstAfter returns the first entry whose batch begins after a position. ok is false if no batch does.
+// FirstAfter returns the first entry whose batch begins after a position. ok is false if there is none.
 func (x *OffsetIndex) FirstAfter(position int64) (e OffsetEntry, ok bool, err error) {
 	err = x.Each(func(_ int, at OffsetEntry) bool {
 		if ok = at.Position > position; ok {
@@ -90,7 +90,7 @@ func (x *OffsetIndex) find(after func([]byte) bool) (OffsetEntry, error) {
 	return x.decode(e[:]), nil
 }
 
-// TruncateToPosition drops the entries of batches that begin at or behind a position.
+// TruncateToPosition drops the entries of batches that begin at or after a position.
 func (x *OffsetIndex) TruncateToPosition(position int64) error {
 	_, at, err := x.search(func(e []byte) bool { return x.decode(e).Position >= position })
 	if err != nil {

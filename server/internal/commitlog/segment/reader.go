@@ -21,7 +21,7 @@ type Batch struct {
 	Position int64 // where it begins in the file
 }
 
-// End is the position behind the batch.
+// End returns the file position after the batch.
 func (b *Batch) End() int64 { return b.Position + int64(b.Length) }
 
 // An old message (magic 0 and 1) has the same first fields, so a file can mix all three:
@@ -82,24 +82,25 @@ func CheckCRC(batch []byte) error {
 	return record.Batch(batch).CheckCRC()
 }
 
-// Scanner walks over the batches of a file. It reads in windows, so that small batches cost no read each and the
-// bytes of large ones are not read when only headers are wanted.
+// Scanner iterates over the batches of a file. It reads a window of bytes at a time, so that small batches do not cost a read each,
+// and the bodies of large ones are not read when only headers are wanted.
 type Scanner struct {
 	r       io.ReaderAt
-	pos     int64 // of the next batch
-	end     int64 // where the file, or the part of it that counts, ends
+	pos     int64 // the position of the next batch
+	end     int64 // the position at which the scan ends
 	window  int
 	buf     []byte
-	pooled  *[]byte // where buf came from
+	pooled  *[]byte // the entry of scanBuffers that buf came from
 	bufPos  int64
 	current Batch
-	// indexEntry is the index entry that led here, until the batch there has borne it out.
+	// indexEntry is the offset index entry at which the scan begins. verifyEntry is true until Next has compared it with the batch
+	// there.
 	indexEntry  OffsetEntry
 	verifyEntry bool
-	base        int64 // of the segment whose index it is
+	base        int64 // the base offset of the segment, for a CorruptIndexError
 }
 
-// Windows for the two ways of reading.
+// The window sizes for a Scanner.
 const (
 	HeaderWindow = 4 << 10   // headers only
 	BatchWindow  = 256 << 10 // whole batches
@@ -126,9 +127,8 @@ func (s *Scanner) seek(e OffsetEntry, base int64) {
 // Position is where the next batch begins.
 func (s *Scanner) Position() int64 { return s.pos }
 
-// Next returns the header of the next batch and steps over it. At the end it returns io.EOF. A batch that ends
-// beyond the end of the file is record.ErrTorn, a header that cannot be true record.ErrCorrupt; the scanner stays
-// where it was.
+// Next returns the header of the next batch, and advances past it. At the end it returns io.EOF. The error is record.ErrTorn for a
+// batch that extends beyond the end, and record.ErrCorrupt for an invalid header; the scanner then does not advance.
 func (s *Scanner) Next() (Batch, error) {
 	if s.verifyEntry {
 		s.verifyEntry = false
@@ -169,10 +169,11 @@ func (s *Scanner) Bytes() ([]byte, error) {
 	return s.at(s.current.Position, s.current.Length)
 }
 
-// maxUnverifiedLength is the most memory that a batch gets before its checksum is verified. A flipped length may claim the whole segment.
+// maxUnverifiedLength is the largest buffer that is allocated for a batch before its checksum is verified. A corrupt length field may
+// claim the whole segment.
 const maxUnverifiedLength = 16 << 20
 
-// checkInPieces verifies the checksum of the current batch with little memory.
+// checkInPieces verifies the checksum of the current batch without loading the whole batch into memory.
 func (s *Scanner) checkInPieces() error {
 	const attributesAt, magicAt = 21, 16
 	b := &s.current
@@ -186,7 +187,7 @@ func (s *Scanner) checkInPieces() error {
 	return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("it claims %d bytes, which do not match its checksum", b.Length)}
 }
 
-// Close gives the buffer back.
+// Close returns the scanner's buffer to the pool.
 func (s *Scanner) Close() {
 	invariants.Poison(s.buf)
 	if s.pooled != nil && cap(s.buf) <= maxPooledBuffer {
@@ -224,8 +225,7 @@ func (s *Scanner) at(pos int64, n int) ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// IsBad reports whether an error says that the bytes of a batch are wrong or missing, rather than that they could
-// not be read.
+// IsBad reports whether an error says that a batch is corrupt or incomplete, as opposed to an I/O error.
 func IsBad(err error) bool {
 	return errors.Is(err, record.ErrTorn) || errors.Is(err, record.ErrCorrupt)
 }

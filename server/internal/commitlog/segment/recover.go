@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// Recovery is what a scan of a segment after an unclean stop found.
+// Recovery is the result of Recover, which scans a segment after an unclean shutdown.
 type Recovery struct {
-	Size int64 // where the good batches end
+	Size int64 // the position at which the good batches end
 	Next int64 // the offset after the last good batch, or else the base offset
 	// Bad says what is wrong with the batch at Size; nil when the file ends there.
 	Bad error
@@ -15,9 +15,10 @@ type Recovery struct {
 	FileSize int64
 }
 
-// Recover scans the segment and rebuilds its indexes. trusted is an offset that is known to be durable with its index entries; below it,
-// only what the index does not cover is read. check is called for every batch that is read, and an error that IsBad ends the scan before
-// that batch. Recover changes only index files. The caller decides whether to cut off what is bad.
+// Recover scans the segment and rebuilds its indexes. The batches below the offset trusted are known to be durable with their index
+// entries, so of them only those from the last index entry on are read. check is called for every batch that is read, and an error
+// for which IsBad is true ends the scan before that batch. Recover changes only index files. The caller decides whether to truncate
+// the bad part.
 func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) (Recovery, error) {
 	f, err := s.Log.Acquire()
 	if err != nil {
@@ -75,7 +76,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	}
 	s.mu.Lock()
 	s.size = r.Size
-	s.synced, s.journalable = 0, false // its bytes, and a cut by the last process, may be only in the page cache
+	s.synced, s.journalable = 0, false // its bytes, and a truncation by the last process, may be only in the page cache
 	s.mu.Unlock()
 	if rebuilding {
 		return r, s.CommitIndexRebuild()
@@ -83,8 +84,8 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	return r, nil
 }
 
-// trustIndex keeps the index entries of batches that end below the trusted offset, and returns the last of them;
-// its batch is where scanning begins. When the index turns out not to fit the log, it is thrown away.
+// trustIndex keeps the index entries of batches that end below the offset trusted, and returns the last of them; the scan begins at
+// its batch. If the index does not match the log, all entries are discarded.
 func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
 	forget := func() (OffsetEntry, error) {

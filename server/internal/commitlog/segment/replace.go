@@ -28,8 +28,8 @@ func CreateCleaned(handles *Handles, dir string, base int64) (*Segment, error) {
 	return s, nil
 }
 
-// Finish seals a segment that compaction has filled, and makes all of it durable but its name. modified is when its records
-// were written.
+// Finish seals a segment that compaction has filled, and fsyncs its files, but not their directory. modified is the time at which its
+// records were originally written.
 func (s *Segment) Finish(modified time.Time) error {
 	if err := s.Seal(); err != nil {
 		return err
@@ -45,15 +45,15 @@ func (s *Segment) Finish(modified time.Time) error {
 	return s.SyncIndexes()
 }
 
-// Modified is when the segment was written to last.
+// Modified returns the time of the last write to the segment.
 func (s *Segment) Modified() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.UnixMilli(s.modified)
 }
 
-// ChangeSuffix renames the files of a segment to another state: from CleanedSuffix to SwapSuffix, or from that to "". The log file is renamed
-// last, because a start decides by its name.
+// ChangeSuffix renames the files of a segment from one transient suffix to another: from CleanedSuffix to SwapSuffix, or from that to
+// "". The .log file is renamed last, because recovery decides by its name.
 func (s *Segment) ChangeSuffix(from, to string) error {
 	handles := s.handles()
 	for i := range handles {

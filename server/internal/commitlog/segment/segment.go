@@ -23,38 +23,41 @@ type Segment struct {
 	Times   *TimeIndex
 	Txns    *TxnIndex
 
-	// Jitter is taken off segment.ms for this segment.
+	// Jitter is subtracted from segment.ms for this segment.
 	Jitter time.Duration
 
-	// reindexMu is held by Reindex, and for reading by MaxTime; before mu. Without it: 1. a rebuild has covered the first batches, 2. a
-	// reader takes their timestamp for the greatest, 3. tiered storage records it, and deletes the segment too early.
+	// reindexMu is held by Reindex, and for reading by MaxTime. It is taken before mu. Without it, a reader could take the greatest
+	// timestamp of a half-finished rebuild for that of the whole segment. Tiered storage would record it, and delete the segment too
+	// early.
 	reindexMu sync.RWMutex
-	// reindexFailed has the same purpose after a rebuild that an I/O error has ended. It is guarded by reindexing.
+	// reindexFailed says that an I/O error has ended the last rebuild halfway. MaxTime then fails, for the same reason. It is guarded
+	// by reindexMu.
 	reindexFailed bool
 
 	mu   sync.Mutex
 	size int64
-	// maxTime is the greatest timestamp with the last offset of its batch; known once timeKnown is set, before
-	// that it is the last entry of the time index.
+	// maxTime is the greatest timestamp, with the last offset of its batch. It is valid once timeKnown is set; until then MaxTime
+	// reads it from the last entry of the time index.
 	maxTime   TimeEntry
 	timeKnown bool
 	// firstTime is the max timestamp of the first batch, which the age of a segment counts from.
 	firstTime      int64
 	firstTimeKnown bool
-	// modified is wall time (ms) of the last write, or of the file when it was opened: what age means for a
-	// segment without timestamps.
+	// modified is the wall time (ms) of the last write, or the file's modification time when it was opened. Retention uses it for a
+	// segment whose records have no timestamps.
 	modified int64
-	created  int64 // wall time (ms) when this process made or opened it; 0: at the first append
+	created  int64 // wall time (ms) when this process created or opened it; if 0, the first append sets it
 	// sinceEntry counts the bytes appended since the last index entry.
 	sinceEntry int64
 	synced     int64 // bytes of the log file that are durable. Invariant: synced <= size
-	// journaled is the position up to which the bytes after synced are durable in a journal, which is kept until the file is synced. Only a
-	// file that was synced since it was created or truncated (settled) may depend on a journal, because replaying one cannot undo a
-	// truncation.
+	// journaled is the position up to which the bytes after synced are durable in the journal, the write-ahead log of the log
+	// directory. The journal keeps them until the file is fsynced. journalable says that the file was fsynced since it was created or
+	// truncated. Only such a file may depend on the journal, because a replay of the journal cannot repeat a truncation.
 	journaled   int64
 	journalable bool
-	rollbacks   uint32 // counts the failed writes that were cut off
-	// uncheckedFrom and uncheckedTo enclose the bytes that no reader of this process has checked (unchecked.go).
+	rollbacks   uint32 // counts the failed writes that were undone by a truncation
+	// uncheckedFrom and uncheckedTo enclose the bytes that an earlier process wrote, and that no read has verified yet
+	// (unchecked.go).
 	uncheckedFrom, uncheckedTo int64
 }
 
@@ -105,10 +108,12 @@ func Create(handles *Handles, dir string, base int64, preallocate int64, now tim
 	return s, nil
 }
 
-// Open takes the segment as it is: size bytes that end with a whole batch, last written at modified.
+// Open initializes the segment for an existing file, without reading it. The file has size bytes, ends with a whole batch, and was
+// last written at modified.
 func (s *Segment) Open(size int64, modified, now time.Time) {
 	s.mu.Lock()
-	s.size, s.synced, s.journaled, s.journalable = size, size, 0, size > 0 // a start syncs no empty log, which may have been cut
+	// An empty file is not journalable: it may have been truncated, and a startup does not fsync empty logs.
+	s.size, s.synced, s.journaled, s.journalable = size, size, 0, size > 0
 	s.uncheckedFrom, s.uncheckedTo = 0, size
 	s.modified, s.created = modified.UnixMilli(), modified.UnixMilli()
 	if !now.IsZero() {
@@ -124,31 +129,32 @@ func (s *Segment) Size() int64 {
 	return s.size
 }
 
-// Resize says that there is more in the file than a recovery took for good.
+// Resize sets the segment's size. It lets the caller keep the bytes after the point at which Recover has stopped.
 func (s *Segment) Resize(size int64) {
 	s.mu.Lock()
 	s.size = size
 	s.mu.Unlock()
 }
 
-// Synced is how much of it is durable.
+// Synced returns how many bytes of the log file are fsynced.
 func (s *Segment) Synced() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.synced
 }
 
-// MarkSynced says that the first n bytes are durable, and reports whether these are all.
+// MarkSynced records that the first n bytes of the log file are fsynced, and reports whether that is the whole file.
 func (s *Segment) MarkSynced(n int64) (all bool) { return s.MarkSyncedSince(n, s.Rollbacks()) }
 
-// Rollbacks counts the failed writes that were cut off.
+// Rollbacks returns how many failed writes were undone by truncating the file.
 func (s *Segment) Rollbacks() uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.rollbacks
 }
 
-// MarkSyncedSince is MarkSynced for a sync beside appends. undone is what Rollbacks returned before it: a later cut needs another sync.
+// MarkSyncedSince is MarkSynced for an fsync that ran concurrently with appends. rollbacks is what Rollbacks returned before the
+// fsync. If a write was undone since, nothing is recorded, because that truncation needs another fsync.
 func (s *Segment) MarkSyncedSince(n int64, rollbacks uint32) (all bool) {
 	s.mu.Lock()
 	if rollbacks == s.rollbacks {
@@ -162,8 +168,8 @@ func (s *Segment) MarkSyncedSince(n int64, rollbacks uint32) (all bool) {
 	return all
 }
 
-// SyncState returns the size, and the position after which the bytes are not durable anywhere. settled reports whether a journal may make them
-// durable instead of the file.
+// SyncState returns the size of the log file, and the position from which its bytes are durable neither in the file nor in the
+// journal. journalable reports whether the journal may make those bytes durable instead of an fsync of the file.
 func (s *Segment) SyncState() (size, from int64, journalable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,15 +183,15 @@ func (s *Segment) NeedsJournal() bool {
 	return s.journaled > s.synced
 }
 
-// MarkJournaled says that the first n bytes are durable: those that are not in the file are in a journal.
+// MarkJournaled records that the first n bytes are durable: those that are not fsynced in the file are in the journal.
 func (s *Segment) MarkJournaled(n int64) {
 	s.mu.Lock()
 	s.journaled = max(s.journaled, min(n, s.size))
 	s.mu.Unlock()
 }
 
-// MarkUnsynced records a change that only a sync of the file itself makes durable: a journal cannot keep truncated bytes from reappearing after
-// its own.
+// MarkUnsynced records a truncation, which only an fsync of the file itself makes durable. The journal cannot do that: after a crash
+// the truncated bytes could reappear after those that the journal restores.
 func (s *Segment) MarkUnsynced() {
 	s.mu.Lock()
 	s.synced = min(s.synced, max(s.size-1, 0))
@@ -352,12 +358,12 @@ func (s *Segment) checkSpan(batches []byte) error {
 	return nil
 }
 
-// ErrPartial says that a write failed and that what it left behind could not be taken back.
+// ErrPartial says that a write has failed, and that the truncation which should remove its partial bytes has failed too.
 var ErrPartial = errors.New("the segment ends with the incomplete bytes of a failed write")
 
-// Append writes batches with one write, and adds to the indexes. If the write fails, the file is truncated to its old size; ErrPartial means
-// that this failed too. Index entries that cannot be written for lack of space or of a descriptor stay in memory, and are retried with the
-// next entry. With hold, the batches may be buffered, at most until the file is synced.
+// Append writes batches with one write, and adds them to the indexes. If the write fails, the file is truncated to its old size;
+// ErrPartial means that this failed too. Index entries that cannot be written for lack of disk space or of a file descriptor stay in
+// memory, and are retried with the next entry. With hold, the batches may be buffered in memory, at most until the file is fsynced.
 func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.Time) error {
 	if _, err := s.MaxTime(); err != nil { // so that timeKnown is set
 		return err
@@ -388,7 +394,7 @@ func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.
 	for rest := batches; len(rest) > 0; {
 		b, err := parseBatch(rest, position)
 		if err != nil {
-			return err // the log looked at them before
+			return err // not expected: the batches were parsed before
 		}
 		if err := s.index(&b, int64(indexInterval)); err != nil {
 			return err
@@ -399,7 +405,7 @@ func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.
 	return nil
 }
 
-// write writes bytes at the end of the file, at.
+// write writes b at position at, the end of the file. If that fails, it truncates the file to its old size.
 func (s *Segment) write(b []byte, at int64) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
@@ -408,7 +414,7 @@ func (s *Segment) write(b []byte, at int64) error {
 	defer s.Log.Release()
 	s.Log.MarkDirty()
 	if _, err := f.WriteAt(b, at); err != nil {
-		defer s.MarkUnsynced() // after the cut, which a sync that begins earlier may miss
+		defer s.MarkUnsynced() // after the truncation, which an fsync that began earlier may miss
 		if truncateErr := s.Log.truncate(f, at); truncateErr != nil {
 			return fmt.Errorf("%w: %w (then: %w)", ErrPartial, err, truncateErr)
 		}
@@ -417,7 +423,7 @@ func (s *Segment) write(b []byte, at int64) error {
 	return nil
 }
 
-// index notes a batch that is about to become part of the segment.
+// index accounts for an appended batch: it updates the segment's timestamps, and adds index entries if they are due.
 func (s *Segment) index(b *Batch, interval int64) error {
 	s.mu.Lock()
 	if b.Position == 0 {
@@ -445,13 +451,13 @@ func (s *Segment) index(b *Batch, interval int64) error {
 	return err
 }
 
-// isShortage reports whether an error says that space or a descriptor is lacking.
+// isShortage reports whether an error says that the disk is full, or that no file descriptor is free.
 func isShortage(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || vfs.IsOutOfFiles(err)
 }
 
-// Seal writes the indexes out as a segment that is no longer appended to has them: with a final time entry.
-// Appending again is allowed, as it is after a restart.
+// Seal writes the indexes in the form that a closed segment has, with a final time index entry for the greatest timestamp. The
+// segment may still be appended to afterwards, as it is after a restart.
 func (s *Segment) Seal() error {
 	t, err := s.MaxTime()
 	if err != nil {
@@ -482,14 +488,14 @@ func (s *Segment) StoreIndexes() error {
 	return s.Txns.Store()
 }
 
-// MarkIndexesUnsynced records that a crashed process may have changed the index files, so that they need a sync to be durable as they are.
+// MarkIndexesUnsynced records that a crashed process may have changed the index files, so that the next SyncIndexes fsyncs them.
 func (s *Segment) MarkIndexesUnsynced() {
 	s.Offsets.markUnsynced()
 	s.Times.markUnsynced()
 	s.Txns.markUnsynced()
 }
 
-// SyncIndexes makes durable what is in the index files.
+// SyncIndexes fsyncs the index files. It does not write the entries that are in memory; StoreIndexes does that.
 func (s *Segment) SyncIndexes() error {
 	if err := s.Offsets.sync(); err != nil {
 		return err
@@ -500,8 +506,8 @@ func (s *Segment) SyncIndexes() error {
 	return s.Txns.Sync()
 }
 
-// WithOpenFiles runs f with the log file and its indexes open, so that f cannot fail half-way for lack of a descriptor, or of space for the
-// tail. An error that is not f's means that f did not run.
+// WithOpenFiles opens the log file and its indexes, and runs f while they stay open. So f cannot fail halfway for lack of a file
+// descriptor, or of disk space for appends that are held in memory. An error that is not f's means that f did not run.
 func (s *Segment) WithOpenFiles(f func() error) error {
 	for _, h := range []*Handle{s.Log, s.Offsets.index.h, s.Times.index.h, s.Txns.h} {
 		_, err := h.Acquire()
@@ -514,13 +520,13 @@ func (s *Segment) WithOpenFiles(f func() error) error {
 		case vfs.IsOutOfFiles(err), errors.Is(err, ErrHeld):
 			return err
 		}
-		// f meets any other error itself, if it needs the file.
+		// Any other error is ignored here: f gets it too if it needs that file.
 	}
 	return f()
 }
 
-// Scan walks over the batches of the first size bytes from the one that an entry of the offset index points at. f is the
-// log file.
+// Scan returns a Scanner over the first size bytes of f, the log file. It begins at the batch that the offset index entry from points
+// to.
 func (s *Segment) Scan(f io.ReaderAt, from OffsetEntry, size int64, window int) *Scanner {
 	sc := NewScanner(f, 0, size, window)
 	sc.seek(from, s.Base)
@@ -554,8 +560,9 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 	}
 }
 
-// Boundary returns the last batch boundary between the positions from and max such that all batches before it end below offset limit. from
-// must be a boundary. next is the offset after the last batch in between, or -1. first is the batch at from, if any.
+// Boundary finds where a read that begins at the batch boundary from must end. It returns the last batch boundary up to the position
+// max such that all batches before it end below the offset limit. next is the offset after the last of those batches, or -1 if there
+// is none. first is the batch at from, if any.
 func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, first Batch, err error) {
 	f, err := s.Log.View()
 	if err != nil {
@@ -576,7 +583,7 @@ func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, 
 	}
 	position, next = first.End(), first.LastOffset()+1
 
-	// Skip most of the way by the index: every entry is where a batch begins.
+	// Use the offset index to skip most of the batches: every entry points to a batch boundary.
 	skip, err := s.Offsets.LookupPosition(max)
 	if err != nil {
 		return from, -1, first, err
@@ -598,7 +605,7 @@ func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, 
 			return from, -1, first, fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.Position(), err)
 		}
 		if b.Position > position {
-			// The index led here, and the batches before it fit: they end below the entry's offset.
+			// The index has skipped ahead to this batch. The skipped batches fit, because they end below the entry's offset.
 			position, next = b.Position, b.BaseOffset
 		}
 		if b.End() > max || b.LastOffset() >= limit {
@@ -608,7 +615,7 @@ func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, 
 	}
 }
 
-// TruncateToPosition cuts the segment at a batch boundary; offset is that of the first record that goes.
+// TruncateToPosition truncates the segment and its indexes at a batch boundary. offset is that of the first removed record.
 func (s *Segment) TruncateToPosition(position, offset int64) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
@@ -637,8 +644,8 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 		s.firstTimeKnown = false
 	}
 	s.mu.Unlock()
-	// The last time entry says what the greatest timestamp was up to the last offset entry; the batches from
-	// there on tell the rest.
+	// Recompute the greatest timestamp. The last time index entry has it up to the last offset index entry, and the batches from
+	// there on must be read.
 	return s.rescanTime(f, position)
 }
 
@@ -658,7 +665,7 @@ func (s *Segment) rescanTime(f io.ReaderAt, size int64) error {
 		if err == io.EOF {
 			break
 		}
-		if errors.Is(err, ErrIndexCorrupt) { // from the beginning, then
+		if errors.Is(err, ErrIndexCorrupt) { // the index entry is wrong, so scan from the beginning
 			sc.pos, at.Position, t = 0, 0, TimeEntry{Timestamp: -1, Offset: s.Base}
 			continue
 		}
@@ -687,7 +694,7 @@ func (s *Segment) Retire() error {
 		if err := h.Rename(retired); err != nil && !isNotExist(err) {
 			return err
 		}
-		h.Moved(retired) // also without a file, or Remove would unlink that of the next segment with this base
+		h.Moved(retired) // even if no file exists, or Remove would unlink that of a later segment with this base offset
 	}
 	return nil
 }
@@ -702,14 +709,14 @@ func (s *Segment) Remove() error {
 	return nil
 }
 
-// Moved says that the directory of the segment was renamed.
+// Moved records that the segment's directory was renamed to dir.
 func (s *Segment) Moved(dir string) {
 	for _, h := range s.handles() {
 		h.Moved(path.Join(dir, path.Base(h.Path())))
 	}
 }
 
-// Close gives the descriptors up.
+// Close closes the segment's file descriptors. The files are reopened at their next use.
 func (s *Segment) Close() {
 	for _, h := range s.handles() {
 		h.Close()

@@ -7,25 +7,25 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// tail is the end of a file that is in memory and not yet written. A change needs the handle's opening lock and mu; a read needs one of
-// them. mu is never held over I/O, so a write that hangs stops no reader.
+// tail has the last appended bytes of a file, which are held in memory and not yet written (held_appends.go). A change needs both
+// Handle.openMu and mu; a read needs one of them. mu is never held during I/O, so a write that hangs stops no reader.
 type tail struct {
-	at    int64 // where in the file it belongs
-	since int64 // tailManager.sweeps when it began
-	view  View  // keeps the file open: one that was moved away could not be opened again
+	at    int64 // the file position of its first byte
+	since int64 // tailManager.sweeps when it was created
+	view  View  // keeps the file open, since it could not be reopened if it were moved away
 
 	mu    sync.Mutex
-	n     int
+	n     int                // its length in bytes
 	pages []*[pageBytes]byte // nil once the tail has ended
 }
 
-// bytesNeeded returns how many bytes of new pages the tail needs to reach a position of the file.
+// bytesNeeded returns how many bytes of new pages the tail needs to reach the file position end.
 func (t *tail) bytesNeeded(end int64) int64 {
 	needed := (end - t.at + pageBytes - 1) / pageBytes
 	return max(needed-int64(len(t.pages)), 0) * pageBytes
 }
 
-// put makes b the last bytes, from a position of the file on. The caller has paid for the pages.
+// put copies b into the tail at a file position, and ends the tail after it. The caller has reserved the memory for new pages.
 func (t *tail) put(b []byte, position int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,8 +40,8 @@ func (t *tail) put(b []byte, position int64) {
 	}
 }
 
-// read copies what the tail has of a read at a position into p[from:to]. p[:from] must come from the file, and p[to:] lies beyond its
-// end. t may be nil.
+// read serves a read of p at a file position from the tail, as far as it can. It fills p[from:to]. The caller must read p[:from] from
+// the file, and p[to:] lies beyond the end of the data. t may be nil.
 func (t *tail) read(p []byte, position int64) (from, to int) {
 	if t == nil || position+int64(len(p)) <= t.at {
 		return len(p), len(p)
@@ -72,14 +72,15 @@ func (t *tail) end() int64 {
 	return size
 }
 
-// View reads a file together with its tail. It pins the descriptor and no memory: each read copies from the tail what is there at that
-// moment, and takes the rest from the file.
+// View reads a file together with its in-memory tail. It keeps the file descriptor open, but pins no memory: each read copies from
+// the tail what is there at that moment, and takes the rest from the file.
 type View struct {
 	handle *Handle
 	file   vfs.File
 }
 
-// View is Acquire for a reader. It writes nothing, and the file may hold appends meanwhile.
+// View is Acquire for a reader. Unlike Acquire it does not write the tail, and appends can still be held in memory while it is in
+// use.
 func (h *Handle) View() (View, error) {
 	if f, err := h.pin(true); f != nil || err != nil {
 		return h.asView(f, err)
@@ -89,7 +90,7 @@ func (h *Handle) View() (View, error) {
 	return h.asView(h.pinOrOpen(openExisting))
 }
 
-// asView makes a view of a new pin.
+// asView wraps a file that was just pinned in a View.
 func (h *Handle) asView(f vfs.File, err error) (View, error) {
 	if err != nil {
 		return View{}, err
@@ -121,7 +122,8 @@ func (v View) ReadAt(p []byte, position int64) (int, error) {
 	return to, nil
 }
 
-// Fd returns a descriptor that has the bytes before a position, and writes the tail if that takes it.
+// Fd returns a file descriptor from which the bytes before the position end can be sent. If some of them are still in the tail, it
+// writes the tail first.
 func (v View) Fd(end int64) (fd uintptr, ok bool) {
 	if t := v.handle.tail.Load(); t != nil && t.at < end && v.handle.WriteHeld() != nil {
 		return 0, false

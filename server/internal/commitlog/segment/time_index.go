@@ -17,13 +17,13 @@ import (
 // with an entry of the offset index when the timestamp has grown, and a final one when the segment is sealed.
 const timeEntryBytes = 12
 
-// TimeEntry says: up to here no record is younger than Timestamp.
+// TimeEntry says that no record of the segment up to Offset has a timestamp greater than Timestamp.
 type TimeEntry struct {
 	Timestamp int64 // ms; -1 none
-	Offset    int64 // last offset of the batch that holds it
+	Offset    int64 // the last offset of the batch that has this timestamp
 }
 
-// Matches reports whether the entry was made for a batch, which is the first one that ends at or after the entry's offset.
+// Matches reports whether the entry agrees with b, which must be the first batch that ends at or after the entry's offset.
 func (e TimeEntry) Matches(b *Batch) bool {
 	return b.MaxTimestamp == e.Timestamp && (b.BaseOffset <= e.Offset || b.Magic < 2)
 }
@@ -88,7 +88,7 @@ func (x *TimeIndex) Before(offset int64) (TimeEntry, error) {
 	return x.decode(e[:]), nil
 }
 
-// TruncateTo drops the entries of batches that end at or behind an offset.
+// TruncateTo drops the entries of batches that end at or after an offset.
 func (x *TimeIndex) TruncateTo(offset int64) error {
 	_, at, err := x.search(func(e []byte) bool { return x.decode(e).Offset >= offset })
 	if err != nil {

@@ -16,9 +16,8 @@ import (
 //	| version | producer id | first offset | last offset | last stable offset |
 //	+---------+-------------+--------------+-------------+--------------------+
 //
-// version is 0, the rest int64, all big-endian. last offset is that of the abort marker; the entries ascend by it.
-// last stable offset is what it became when the transaction was aborted: no transaction that began below it is
-// found behind this entry.
+// version is 0, and the other fields are int64, all big-endian. last offset is that of the abort marker; the entries ascend by it.
+// last stable offset is its value just after the abort, so no later entry has a transaction that began below it.
 const TxnEntryBytes = 34
 
 // AbortedTxn is one aborted transaction of one producer in this partition.
@@ -29,13 +28,13 @@ type AbortedTxn struct {
 	LastStableOffset int64 // just after it was aborted
 }
 
-// IsPlausible reports whether the offsets of an entry fit each other, and the base of its segment.
+// IsPlausible reports whether the offsets of an entry are consistent with each other, and with the base offset of its segment.
 func (t AbortedTxn) IsPlausible(base int64) bool {
 	return 0 <= t.FirstOffset && t.FirstOffset < t.LastOffset && base <= t.LastOffset &&
 		0 <= t.LastStableOffset && t.LastStableOffset <= t.LastOffset+1
 }
 
-// AppendTo appends the entry as a .txnindex file has it.
+// AppendTo appends the entry to b in the format of a .txnindex file.
 func (t AbortedTxn) AppendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.ProducerID))
@@ -72,14 +71,15 @@ type TxnIndex struct {
 	loaded bool
 	size   int64 // bytes of whole entries; 0 when there is no file
 	dirty  bool
-	// unwritten are the entries that follow those in the file, because space or a descriptor was lacking. Store writes them.
+	// unwritten has the entries that follow those in the file. They stay in memory while the disk is full or no file descriptor is
+	// free, until Store writes them.
 	unwritten []AbortedTxn
 }
 
 // OpenTxnIndex makes the index of a segment; no file is touched before it is needed.
 func OpenTxnIndex(h *Handle, base int64) *TxnIndex { return &TxnIndex{h: h, base: base} }
 
-// load finds the size. x.mu is held.
+// load reads the size of the file, once. The caller holds x.mu.
 func (x *TxnIndex) load() error {
 	if x.loaded {
 		return nil
@@ -101,7 +101,8 @@ func (x *TxnIndex) fileSize() (int64, error) {
 	return info.Size(), nil
 }
 
-// Append adds a transaction. Without space or a descriptor the entry waits in memory, since its marker is in the log already.
+// Append adds an aborted transaction. If the disk is full or no file descriptor is free, the entry stays in memory and Append
+// succeeds, since the abort marker is in the log already.
 func (x *TxnIndex) Append(t AbortedTxn) error {
 	x.mu.Lock()
 	x.unwritten = append(x.unwritten, t)
@@ -172,8 +173,8 @@ func (x *TxnIndex) All() ([]AbortedTxn, error) {
 	return append(all, late...), nil
 }
 
-// Collect appends the transactions that a reader of [from, to) must know of. done says that no later segment can
-// hold one. It checks the entries as Checked does.
+// Collect appends to dst the aborted transactions that overlap the offsets [from, to). done says that no later segment can have
+// another one. It checks the entries as Checked does.
 func (x *TxnIndex) Collect(dst []AbortedTxn, from, to int64) (all []AbortedTxn, done bool, err error) {
 	entries, err := x.Checked()
 	if err != nil {
@@ -193,7 +194,7 @@ func (x *TxnIndex) Collect(dst []AbortedTxn, from, to int64) (all []AbortedTxn, 
 	return dst, false, nil
 }
 
-// TruncateTo drops the transactions whose marker lies at or behind an offset.
+// TruncateTo drops the transactions whose marker lies at or after an offset.
 func (x *TxnIndex) TruncateTo(offset int64) error {
 	entries, err := x.All()
 	if err != nil {
@@ -209,8 +210,8 @@ func (x *TxnIndex) TruncateTo(offset int64) error {
 	return x.truncateToSize(int64(n) * TxnEntryBytes)
 }
 
-// Replace drops every entry, whatever state the file is in, and writes others. Readers see the old entries or the new ones. Until
-// those are durable the file has one byte too many, so that Verify refuses what a crash leaves.
+// Replace replaces all entries, and works on a corrupt file too. Readers see either the old entries or the new ones. Until the new
+// ones are durable the file has one extra byte, so that Verify rejects what a crash leaves.
 func (x *TxnIndex) Replace(entries []AbortedTxn) error {
 	f, err := x.h.AcquireOrCreate()
 	if err != nil {
@@ -234,7 +235,7 @@ func (x *TxnIndex) Replace(entries []AbortedTxn) error {
 	return x.truncateToSize(size)
 }
 
-// Reset drops every entry, whatever state the file is in.
+// Reset removes all entries. It works on a corrupt file too.
 func (x *TxnIndex) Reset() error {
 	x.mu.Lock()
 	err := x.load()
@@ -245,7 +246,8 @@ func (x *TxnIndex) Reset() error {
 	return x.truncateToSize(0)
 }
 
-// truncateToSize keeps the entries in the first size bytes. The file also loses what a failed write has left.
+// truncateToSize keeps the entries in the first size bytes, counting the unwritten ones. It also removes what a failed write has left
+// in the file.
 func (x *TxnIndex) truncateToSize(size int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -295,7 +297,7 @@ func (x *TxnIndex) VerifySize() error {
 	return nil
 }
 
-// Checked is All, and adds an ErrIndexCorrupt unless every entry can be true and they ascend.
+// Checked is All, but also returns an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
 func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 	entries, err := x.All()
 	if err != nil {
@@ -313,7 +315,7 @@ func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 	return entries, nil
 }
 
-// Sync makes what was written durable.
+// Sync fsyncs the file if it has changed.
 func (x *TxnIndex) Sync() error {
 	x.mu.Lock()
 	dirty := x.dirty
@@ -323,7 +325,7 @@ func (x *TxnIndex) Sync() error {
 		return nil
 	}
 	if err := x.h.Sync(); err != nil && !isNotExist(err) {
-		x.markUnsynced() // it may not even have been opened
+		x.markUnsynced() // still dirty: the file may not even have been opened
 		return fmt.Errorf("sync %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkClean()
