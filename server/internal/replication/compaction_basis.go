@@ -1,39 +1,43 @@
 package replication
 
-// CompactionBasis says what a compacted log lacks, and what it relies on instead. Each replica compacts by itself, so a follower that continues
-// its log from a leader's joins two logs that may be compacted to different degrees. Purged ≤ Clean ≤ Offset; all are 0 for a log
-// without gaps.
+// CompactionBasis records what compaction has removed from a log, and which later records the log relies on instead.
+//
+// Each replica compacts on its own. So a follower that fetches the rest of its log from a leader joins two logs that may be compacted
+// to different degrees. The result can be wrong: for example, the follower has an old value of a key, and the leader has already
+// removed the tombstone that deletes it. The bases of the two logs show when that is possible, and the follower then re-replicates.
+//
+// Purged ≤ Clean ≤ Offset. All three are 0 for a log from which compaction has removed nothing.
 //
 //	0 ............... Purged ............... Clean ............... Offset ............... end
 //	  tombstones and markers │ no value is left that a record │ values may be gone in │ nothing is gone in
 //	  may be gone            │ before Clean replaces          │ favour of these       │ favour of these
 type CompactionBasis struct {
-	// The log lacks values in favour of records that the leader of Epoch had below Offset. If an unclean election drops those records,
-	// it lacks values that the new leader has. Offset also covers the markers of their transactions.
+	// Offset is the end of the records that have replaced the removed values, including the markers of their transactions. The leader
+	// of Epoch had these records. If an unclean election drops them, this log lacks older values that the new leader still has.
 	Epoch  int32
 	Offset int64
-	// Clean bounds what the log still needs: no tombstone below it deletes a value that the log has.
+	// Clean is the offset below which all tombstones have taken effect: none of them deletes a value that the log still has.
 	Clean int64
-	// Purged bounds what the log cannot give: the tombstones that it lacks lie below. So does each marker that it lacks, with the records
-	// that have replaced the data of that transaction.
+	// Purged is the offset below which compaction may have removed tombstones and transaction markers, so that the log cannot pass
+	// them on to a follower. The records that have replaced the data of such a transaction also lie below Purged.
 	Purged int64
-	// CompleteEnd counts while the log ends below Offset. It is where the log ended when it last had every key, and 0 if it never had. It is not
-	// sent.
+	// CompleteEnd is where the log ended when it last had every key, or 0 if it never had. It matters only while the log ends below
+	// Offset, and is not sent to other replicas.
 	CompleteEnd int64
 }
 
-// canContinueFrom reports whether a log that ends at an offset can take the rest from a leader's.
+// canContinueFrom reports whether a log with this basis, which ends at end, can safely fetch the rest from a leader's log.
 //
-// This log may have a value whose tombstone lies at or behind max(Clean, end), and the leader must not lack that. The converse keeps
-// Purged ≤ Clean, without which no other replica could copy this one.
+// This log may have a value whose tombstone lies at or after max(Clean, end), so the leader must not have purged such a tombstone.
+// The same condition in the other direction keeps Purged ≤ Clean, without which no other replica could replicate this log.
 func (b CompactionBasis) canContinueFrom(end int64, leader CompactionBasis) bool {
 	return leader.Purged <= max(b.Clean, end) && b.Purged <= max(leader.Clean, end)
 }
 
-// MergedWith returns the basis of a log after it has taken records from a leader's.
+// MergedWith returns the basis that a follower's log has once it appends records from a leader with the given basis.
 func (b CompactionBasis) MergedWith(log LogBounds, leader CompactionBasis) CompactionBasis {
 	end := log.EndOffset()
-	whole := end >= leader.Offset // nothing is gone from the part that comes
+	whole := end >= leader.Offset // compaction has removed nothing from the part that is to be fetched
 	switch empty := log.StartOffset() == end; {
 	case empty && whole:
 		return CompactionBasis{}
@@ -54,8 +58,8 @@ func (b CompactionBasis) MergedWith(log LogBounds, leader CompactionBasis) Compa
 	return b
 }
 
-// ClampedTo returns the basis of a log that is complete by definition: its replica leads, if only by an unclean election, or can be
-// elected.
+// ClampedTo returns the basis with no offset beyond the end of the log. It is for a log that counts as complete by definition,
+// because its replica can be elected or is the leader, even after an unclean election.
 func (b CompactionBasis) ClampedTo(log LogBounds) CompactionBasis {
 	end := log.EndOffset()
 	if b.Offset <= end {

@@ -2,14 +2,15 @@ package replication
 
 import "slices"
 
-// A replica on a full disk would block every acks=all write until it has lagged for replica.lag.time.max.ms. So it leaves the ISR at once,
-// and a leader first hands the partition over. Both happen only if min.insync.replicas other members can write. Otherwise the change would
-// allow no write, and would cost a replica that can be elected to serve reads.
+// A replica on a full disk would block every acks=all write until it has lagged for replica.lag.time.max.ms. So it leaves the ISR at
+// once, and a leader first hands the partition over to a follower. Both happen only if at least min.insync.replicas other members of
+// the ISR can write. Otherwise writes would fail anyway, and the partition would lose a replica that can be elected to serve reads.
 
 // SetDiskFull says whether the leader's own disk is full.
 func (l *LeaderState) SetDiskFull(full bool) { l.diskFull = full }
 
-// writableMembers counts the members of the ISR that can write, and those that have not fetched in this leader epoch yet.
+// writableMembers counts the members of the ISR, including the leader, that are known to be able to write. unknown counts the members
+// that have not fetched in this leader epoch yet.
 func (l *LeaderState) writableMembers() (known, unknown int) {
 	if !l.diskFull {
 		known++
@@ -44,8 +45,8 @@ func (l *LeaderState) staysOutAsFull(p *followerState) bool {
 	return known+unknown >= l.minISR
 }
 
-// SuccessorIfFull returns the follower that takes over because the leader's disk is full, and false if the leader stays. As in an election
-// after a failure, it is the first suitable one in the assignment, which spreads the partitions over the brokers.
+// SuccessorIfFull returns the follower that takes over because the leader's disk is full, and false if the leader stays. As in an
+// election after a failure, it picks the first suitable replica in the assignment, which distributes the partitions over the brokers.
 func (l *LeaderState) SuccessorIfFull() (node int32, ok bool) {
 	if !l.diskFull {
 		return 0, false

@@ -1,21 +1,23 @@
 package replication
 
-// LogComparison is what a leader knows when it compares a reader's log with its own.
+// LogComparison is what a leader knows when it checks whether the log of a fetcher diverges from its own (KIP-595). The fetcher is a
+// follower, or another reader that names its last fetched epoch.
 type LogComparison struct {
-	// Epoch is the leader epoch, and Start where the leader's log begins.
+	// Epoch is the current leader epoch, and Start is the leader's log start offset.
 	Epoch int32
 	Start int64
-	// End is where the reader's last epoch ends in the leader's log.
+	// End is where the fetcher's last epoch ends in the leader's log.
 	End EpochEnd
-	// Unelectable is true for a follower that need not keep its log, because the controller cannot elect it.
+	// Unelectable is true for a follower that the controller cannot elect. It is safe for such a follower to give up its log.
 	Unelectable bool
-	// InGap is true if such a follower's log ends in a gap of the leader's that reaches End. A copy of a compacted log has its epochs
-	// from the batches, so the next epoch may have begun anywhere in the gap.
+	// InGap is true if the log of an unelectable follower ends in a range that compaction has removed from the leader's log, and that
+	// range reaches End. A replica that has fetched a compacted log knows epochs only from the batches, so the next epoch may have
+	// begun anywhere in the gap.
 	InGap bool
 }
 
-// Diverges returns the diverging epoch for the answer to a question, and false if the reader's log is a beginning of the leader's. Where
-// the leader cannot tell, it names an offset at or below its start, which has followers of all releases copy the log anew.
+// Diverges returns the diverging epoch for the response to a fetch, and false if the fetcher's log is a prefix of the leader's. If
+// the leader cannot tell, it returns an offset at or below its log start offset, which makes followers of all releases re-replicate.
 func (c LogComparison) Diverges(q FetchRequest) (EpochEnd, bool) {
 	end := c.End
 	switch {
@@ -23,13 +25,13 @@ func (c LogComparison) Diverges(q FetchRequest) (EpochEnd, bool) {
 	case c.InGap:
 		end.Offset = c.Start
 	case end.Offset == c.Start && end.Offset > 0 && q.LastEpoch < c.Epoch:
-		// Its last epoch may have ended anywhere before this log's start, so its last records may not be the leader's.
+		// The follower's last epoch may have ended anywhere before the leader's log start offset, so its last records may differ.
 		end.Offset--
 	}
 	return end, end.Epoch < q.LastEpoch || end.Offset < q.End
 }
 
-// OnlyInGap reports whether the logs agree by their epochs, and count as diverging only because of InGap.
+// OnlyInGap reports whether the leader epochs of the two logs agree, so that the logs count as diverging only because of InGap.
 func (c LogComparison) OnlyInGap(q FetchRequest) bool {
 	return c.Unelectable && c.InGap && c.End.Epoch >= q.LastEpoch && c.End.Offset >= q.End
 }

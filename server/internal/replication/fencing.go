@@ -2,48 +2,53 @@ package replication
 
 import "time"
 
-// A broker that gets no metadata keeps naming itself as the leader, so its clients never find its successors. It has to send them away.
-// The loss of its lease is no reason for that, because all brokers lose theirs with the quorum and can still serve. So it asks the others.
+// A broker that receives no metadata keeps naming itself as the leader, so its clients never find the new leaders. The
+// broker has to make them connect elsewhere. The expiry of its lease (the time for which the controller has confirmed its
+// leaderships) is not reason enough: when the controller quorum is unavailable, all brokers lose their leases and can
+// still serve. So the broker polls the other brokers.
 
-// FencingState says whether a broker serves applications.
+// FencingState says whether a broker serves clients.
 type FencingState int32
 
 const (
-	// Serving is the normal standing.
+	// Serving is the normal state.
 	Serving FencingState = iota
-	// Replaced is a broker that others report as fenced. It refuses applications, and leaves itself out of its metadata.
+	// Replaced means that other brokers report this one as fenced. It refuses clients, and omits itself from its Metadata responses.
 	Replaced
-	// Isolated is a broker that no other answers. It may be cut off or the last survivor, so it only has its clients look for another
-	// broker once: it disconnects them, and refuses requests for metadata for a short time.
+	// Isolated means that no other broker responds. This broker may be partitioned from the others, or be the last one that runs. So
+	// it makes its clients search for another broker only once: it disconnects them, and refuses Metadata requests for a short time.
 	Isolated
 )
 
 const (
-	// replacedAfter gives a broker that was fenced for a moment the time to return.
+	// replacedAfter is how long polls must show a broker as replaced. It gives a broker that was fenced for a moment the
+	// time to return.
 	replacedAfter = time.Second
-	// isolatedFor is how long a broker is Isolated, and isolatedEvery how often at most.
+	// isolatedFor is how long a broker stays Isolated. isolatedEvery is the minimum interval between two such periods.
 	isolatedFor   = 10 * time.Second
 	isolatedEvery = time.Minute
 )
 
-// PeerPoll is what a broker without a lease has found out in one round of questions.
+// PeerPoll is what a broker without a lease has learned by querying the other brokers once.
 type PeerPoll struct {
 	Begun, Ended time.Duration
-	// Fenced and Unfenced count the brokers by what their metadata says of this one. Silent counts those that did not answer, except
-	// where the host refused the connection, which means that the process has ended.
+	// Fenced and Unfenced count the brokers whose metadata shows this broker as fenced, and as unfenced. Silent counts the brokers
+	// that did not respond, except where the host refused the connection, which means that the process is not running.
 	Fenced, Unfenced, Silent int
-	// Superseded counts the leaderships for which a replica names a later leader, and Confirmed the others that a replica confirms.
+	// Superseded counts the partitions that this broker leads and for which a replica knows a later leader. Confirmed counts the
+	// other partitions, if a replica confirms the leadership.
 	Superseded, Confirmed int
 	// LeadsAlone says that the broker leads a partition that has no other replica.
 	LeadsAlone bool
 }
 
-// replaced weighs leader epochs above the reports of fencing, since only they show whose metadata is newer.
+// replaced reports whether the poll shows that other brokers have taken over. Leader epochs have priority over the reports of
+// fencing, because only they show whose metadata is newer.
 func (p PeerPoll) replaced() bool {
 	return p.Fenced > 0 && p.Confirmed == 0 && (p.Superseded > 0 || p.Unfenced == 0)
 }
 
-// pollStreak is an unbroken run of polls with one result.
+// pollStreak is a sequence of consecutive polls with the same result.
 type pollStreak struct {
 	polls int
 	begun time.Duration
@@ -57,22 +62,22 @@ func (s *pollStreak) extend(p PeerPoll) (lasted time.Duration) {
 	return p.Ended - s.begun
 }
 
-// FencingDetector decides the FencingState of a broker. It is a pure state machine.
+// FencingDetector derives the FencingState of a broker from its polls of the other brokers. It is a pure state machine.
 type FencingDetector struct {
 	// SessionTimeout is broker.session.timeout.ms.
 	SessionTimeout time.Duration
 
 	state            FencingState
 	replaced, silent pollStreak
-	isolatedAt       time.Duration // 0 for never
+	isolatedAt       time.Duration // when the broker last became Isolated; 0 for never
 }
 
-// Leased says that the broker has a lease.
+// Leased records that the broker has a lease from the controller, which returns it to Serving.
 func (j *FencingDetector) Leased() {
 	*j = FencingDetector{SessionTimeout: j.SessionTimeout, isolatedAt: j.isolatedAt}
 }
 
-// Polled returns the standing after a poll.
+// Polled takes the result of a poll, and returns the new state.
 func (j *FencingDetector) Polled(p PeerPoll) FencingState {
 	switch {
 	case p.replaced():
@@ -83,7 +88,7 @@ func (j *FencingDetector) Polled(p PeerPoll) FencingState {
 	case p.Fenced+p.Unfenced > 0 || p.Silent == 0:
 		j.Leased()
 	default:
-		// One poll is not enough, because a pause of this process times it out too.
+		// One poll without responses is not enough, because a pause of this process also makes a poll time out.
 		if lasted := j.silent.extend(p); lasted >= j.SessionTimeout && j.silent.polls > 1 {
 			j.replaced = pollStreak{}
 			j.state = j.stateWithoutResponses(p)

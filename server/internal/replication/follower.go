@@ -12,65 +12,70 @@ type EpochEnd struct {
 	Offset int64
 }
 
-// LogBounds is the part of the follower's log that the rules read.
+// LogBounds is what the rules read of a follower's log: its start and end offsets, and its leader epochs.
 type LogBounds interface {
 	StartOffset() int64
 	EndOffset() int64
 	LastEpoch() int32
-	// EndOffsetForEpoch returns the largest epoch known that is not above the one asked for, and where it ended; -1 and -1 when
-	// none is known.
+	// EndOffsetForEpoch returns the largest known epoch that is not above the given one, and its end offset. It returns -1 and -1 if
+	// there is no such epoch.
 	EndOffsetForEpoch(epoch int32) (found int32, end int64)
 }
 
-// Membership is what the controller may do with a replica.
+// Membership says whether a replica is in the ISR, among the eligible leader replicas (ELR, KIP-966), or in neither.
 type Membership uint8
 
-// The standings. The controller may elect an Eligible or InSync replica at any moment, so these keep every committed record.
+// The memberships. The controller may elect an Eligible or InSync replica at any moment, so such a replica must keep every committed
+// record. An Unelectable replica may give up its log.
 const (
 	Unelectable Membership = iota
 	Eligible               // in the ELR
 	InSync
 )
 
-// Follower has all that decides whether a replica may keep its log. Its State follows from these facts, so a crash or a new leader
-// cannot leave a stale one:
+// Follower has all the facts that decide whether a follower may keep its log. State is computed from these facts and is not stored,
+// so neither a crash nor a new leader can leave a stale state:
 //
 //	a new leader epoch ──► VerifyingBasis ──► VerifyingBoundary ──► Fetching ◄──► StepTruncate
 //	                             │                  │               │
-//	                             └──────────────────┴───────────────┴──► StepRestart ──► Fetching
+//	                             └────────────────────┴─────────────────┴──► StepRestart ──► Fetching
 //
-// A verification is skipped when there is nothing to verify. Until both have passed, the leader does not count the follower's position.
+// The two verifications find differences that leader epochs do not show. One checks the compaction basis, which records what
+// compaction has removed. The other checks the boundary batch, which is the last batch of the follower's log. Each is skipped when
+// there is nothing to verify. Until both have passed, the leader does not count the follower's position.
 type Follower struct {
 	Log LogBounds
 	// Epoch is the leader epoch.
 	Epoch      int32
 	Membership Membership
-	// Committed is the offset below which the follower knows that no leader may lack a record: its high watermark. It is 0 in a linked
-	// partition, whose leader may cut committed records on an operator's word.
+	// Committed is the follower's high watermark: no leader may lack a record below it. It is 0 in a linked partition (a copy of a
+	// partition in another cluster), whose leader may truncate committed records when an operator requests it.
 	Committed int64
 	Basis     CompactionBasis
-	// BasisDue is true until the leader of this epoch has confirmed the basis, or has sent records.
+	// BasisDue is true until the leader of this epoch has confirmed the compaction basis, or has sent records.
 	BasisDue bool
-	// OpenTransaction is true if the log waits for the marker of a transaction. It may, although all its records are deleted.
+	// OpenTransaction is true if the log waits for the marker of a transaction. That is possible even if all its records are deleted.
 	OpenTransaction bool
-	// BoundaryDue is true if the log may end with a batch from the source of a link or from another history of the metadata, which
-	// was not compared in this epoch.
+	// BoundaryDue is true if the last batch of the log must be compared with the leader's, and was not compared in this epoch. That
+	// applies to a batch that may come from the source of a link, or from a different history of the cluster metadata.
 	BoundaryDue bool
 }
 
-// FollowState says what a follower asks its leader.
+// FollowState says what a follower requests from its leader with the next fetch.
 type FollowState uint8
 
 // The states.
 const (
-	// Fetching asks for records, and the leader compares the epochs (KIP-101).
+	// Fetching requests records. The leader detects divergence by comparing leader epochs (KIP-101).
 	Fetching FollowState = iota
-	// VerifyingBasis asks whether a later leader has the records that a partial copy of a compacted log relies on. The copy lacks
-	// values in their favour. If an unclean election has dropped them before the copy got that far, no epoch diverges.
+	// VerifyingBasis checks that a later leader has the records that a partly replicated, compacted log relies on. Compaction has
+	// removed older values in favour of those records. If an unclean election has dropped the records before the follower got that
+	// far, the follower lacks values although no epoch diverges.
 	VerifyingBasis
-	// VerifyingBoundary asks for the follower's last batch. A source that was restored from a backup writes other records at the same
-	// offsets in the same epoch. The leader waits for its ISR before it copies (LeaderState.ISRWithinLog), so only other replicas ask.
-	// A broker that has started without its metadata asks too, since restored controllers give out leader epochs again.
+	// VerifyingBoundary requests the leader's version of the follower's last batch. Leader epochs are not enough in two cases. The
+	// source of a link, if restored from a backup, writes other records at the same offsets in the same epoch. And restored
+	// controllers assign leader epochs a second time, which affects a broker that has started without its metadata. Only replicas
+	// outside the ISR verify, because the leader of a linked partition waits for its ISR before it copies (LeaderState.ISRWithinLog).
 	VerifyingBoundary
 )
 
@@ -85,21 +90,24 @@ func (f *Follower) State() FollowState {
 	return Fetching
 }
 
-// FetchRequest is what a fetch says about a log.
+// FetchRequest is what a fetch tells the leader about the fetcher's log: its last leader epoch, its log start offset, and its log end
+// offset, which is the fetch offset.
 type FetchRequest struct {
 	LastEpoch  int32
 	Start, End int64
 }
 
-// A verification travels as a value that no log has, so that leaders of all releases answer it safely.
+// A verification is encoded in a Fetch request as an offset that no log has, so that leaders of all releases respond to it safely.
 const (
-	// ProbeOffset lies beyond every log. The leader answers that the logs diverge, and does not count it as a position.
+	// ProbeOffset is the fetch offset of VerifyingBasis. It lies beyond the end of every log, so the leader responds with a diverging
+	// epoch, and does not count the offset as the follower's position.
 	ProbeOffset = math.MaxInt64
-	// boundaryProbeStart takes the place of the log start. A leader that lacks the batch, or does not know the value, answers as usual.
+	// boundaryProbeStart replaces the log start offset in VerifyingBoundary. A leader that lacks the batch, or does not know this
+	// value, responds as to an ordinary fetch.
 	boundaryProbeStart = -2
 )
 
-// NextRequest returns the question of the follower's state.
+// NextRequest returns the fetch that the follower sends in its current state.
 func (f *Follower) NextRequest() FetchRequest {
 	q := FetchRequest{LastEpoch: f.Log.LastEpoch(), Start: f.Log.StartOffset(), End: f.Log.EndOffset()}
 	switch f.State() {
@@ -111,7 +119,7 @@ func (f *Follower) NextRequest() FetchRequest {
 	return q
 }
 
-// State returns the state of the follower that has asked.
+// State returns the state of the follower that has sent the request.
 func (q FetchRequest) State() FollowState {
 	switch {
 	case q.End == ProbeOffset:
@@ -122,35 +130,37 @@ func (q FetchRequest) State() FollowState {
 	return Fetching
 }
 
-// FetchResponse is what a leader has answered to a follower about one partition.
+// FetchResponse is a leader's response to a follower for one partition, reduced to what the rules need.
 type FetchResponse struct {
-	// Offset is the End of the question.
+	// Offset is the fetch offset of the request (FetchRequest.End).
 	Offset int64
 	Err    kafka.ErrorCode
-	// Diverging says where the epoch that the follower fetched last ends at the leader, when the follower has more of it.
+	// Diverging says where the follower's last fetched epoch ends in the leader's log, if the logs diverge. Otherwise its epoch is
+	// negative.
 	Diverging EpochEnd
-	// Hint comes with Diverging.
+	// Hint accompanies Diverging, and says how far the follower can trust the leader's log.
 	Hint DivergenceHint
-	// Start is where the leader's log begins; -1 when not said.
+	// Start is the leader's log start offset, or -1 if the response has none.
 	Start int64
-	// HasRecords is whether there are any.
+	// HasRecords is true if the response contains records.
 	HasRecords bool
-	// Boundary compares the first of them with the follower's last batch, which begins at BoundaryOffset.
+	// Boundary is the result of comparing the first batch of the response with the follower's last batch, which begins at
+	// BoundaryOffset.
 	Boundary       BoundaryResult
 	BoundaryOffset int64
-	// Basis is that of the records.
+	// Basis is the compaction basis that the leader has sent with the records.
 	Basis CompactionBasis
 }
 
-// BoundaryResult is the result of comparing the last batch of a copy with the leader's.
+// BoundaryResult is the result of comparing the last batch of a follower's log with the leader's batch at the same offset.
 type BoundaryResult uint8
 
-// The verdicts.
+// The results.
 const (
-	NoBoundary       BoundaryResult = iota // there are no records, or the log is no copy
-	BoundaryAbsent                         // the records begin behind the log's end
-	BoundaryMatches                        // or the batches cannot be compared
-	BoundaryOverlaps                       // it agrees and reaches beyond the log's end, so the next fetch gets it again
+	NoBoundary       BoundaryResult = iota // the response has no records, or this log needs no comparison
+	BoundaryAbsent                         // the records begin after the follower's last batch
+	BoundaryMatches                        // the batches match, or cannot be compared
+	BoundaryOverlaps                       // they match, but the leader's extends past the log's end, so the next fetch gets it again
 	BoundaryDiffers
 )
 
@@ -159,27 +169,27 @@ type FollowerStep uint8
 
 // The steps.
 const (
-	StepFetch    FollowerStep = iota // nothing; ask again
+	StepFetch    FollowerStep = iota // change nothing, and fetch again
 	StepAppend                       // append the records
-	StepTruncate                     // cut the log so that it ends at To
-	StepRestart                      // drop everything, and continue at To
-	StepWait                         // the leader or this broker needs newer metadata: ask again later
-	StepObject                       // the leader lacks records from To on that may be committed: keep them, and ask the controller for another leader
+	StepTruncate                     // truncate the log so that it ends at To
+	StepRestart                      // give up the whole log, and re-replicate from To
+	StepWait                         // fetch again later: the leader or this broker needs newer metadata
+	StepObject                       // keep the records from To on, which may be committed, and request another leader
 )
 
-// TruncationCause is why a follower gives up records.
+// TruncationCause is the reason why a follower gives up some or all of its records.
 type TruncationCause uint8
 
 // The causes.
 const (
 	NoCause          TruncationCause = iota
-	Diverged                         // the leader lacks them
-	OutOfRange                       // the leader's log does not reach this one
+	Diverged                         // the leader lacks the records
+	OutOfRange                       // the two logs have no offset in common
 	CorruptEpoch                     // a batch has an epoch that no leader has had
-	LostBasis                        // the log lacks values in favour of records that the leader lacks
+	LostBasis                        // compaction has removed values in favour of records that the leader lacks
 	MissedTombstones                 // the leader may lack tombstones or markers for records of this log
-	BoundaryMismatch                 // the last batch is not the leader's
-	Requested                        // an operator has asked for a new copy
+	BoundaryMismatch                 // the follower's last batch differs from the leader's
+	Requested                        // an operator has requested re-replication
 	Incomparable                     // the leader has compacted away the records that would show whether the logs agree
 )
 
@@ -202,15 +212,16 @@ func (c TruncationCause) String() string {
 	}[c]
 }
 
-// FollowerAction is what a follower does with an answer.
+// FollowerAction is what a follower does after a fetch response.
 type FollowerAction struct {
 	Step FollowerStep
-	// To and Cause belong to StepTruncate and StepRestart.
+	// To is the target offset of StepTruncate, StepRestart and StepObject. Cause is the reason for the first two.
 	To    int64
 	Cause TruncationCause
-	// Verified is the verification that has passed, for this leader epoch; Fetching for none.
+	// Verified is the verification that the response has completed for this leader epoch, or Fetching if there is none.
 	Verified FollowState
-	// Agrees says that the log is a beginning of the leader's, so that the leader's watermark and start apply to it.
+	// Agrees is true if the follower's log is a prefix of the leader's. The leader's high watermark and log start offset
+	// then apply to it.
 	Agrees bool
 }
 
@@ -221,7 +232,7 @@ func restart(at int64, c TruncationCause) FollowerAction {
 	return FollowerAction{Step: StepRestart, To: at, Cause: c}
 }
 
-// HandleResponse decides what a follower does with an answer.
+// HandleResponse decides what a follower does after a fetch response.
 func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 	switch {
 	case a.Offset == ProbeOffset:
@@ -237,7 +248,7 @@ func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 	case !a.HasRecords:
 		return FollowerAction{Step: StepFetch, Agrees: true}
 	case (f.Log.StartOffset() < f.Log.EndOffset() || f.OpenTransaction) && !f.Basis.canContinueFrom(f.Log.EndOffset(), a.Basis):
-		// Whatever its standing says, this replica is not complete: compaction stays below what is committed.
+		// Even if this replica is electable, its log cannot be complete, because the leader compacts only committed records.
 		return restart(a.Start, MissedTombstones)
 	}
 	do := FollowerAction{Step: StepAppend, Agrees: true}
@@ -247,11 +258,12 @@ func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 	return do
 }
 
-// handleBasis keeps a partial copy if the leader has the records below its basis. A leader that has no record of that epoch may have
-// others in their place, so the follower begins again then, too.
+// handleBasis handles the response in VerifyingBasis. The follower keeps its partly replicated log if the leader has the records
+// below the compaction basis. A leader that has no record of that epoch may have other records in their place, so the follower
+// re-replicates in that case too.
 func (f *Follower) handleBasis(a *FetchResponse) FollowerAction {
 	switch {
-	case f.State() != VerifyingBasis: // its standing has changed since it asked
+	case f.State() != VerifyingBasis: // the replica's membership has changed since the request
 		return FollowerAction{Step: StepFetch}
 	case a.Err == kafka.None && a.Diverging.Epoch == f.Basis.Epoch && a.Diverging.Offset >= f.Basis.Offset:
 		return FollowerAction{Step: StepFetch, Verified: VerifyingBasis}
@@ -261,7 +273,8 @@ func (f *Follower) handleBasis(a *FetchResponse) FollowerAction {
 	return FollowerAction{Step: StepWait}
 }
 
-// handleBoundary has a log that differs copied anew. A replica that may be elected gives up one batch at a time.
+// handleBoundary acts on the comparison of the follower's last batch with the leader's. If they differ, the follower re-replicates.
+// An electable follower instead truncates one batch at a time, as long as it has an earlier one.
 func (f *Follower) handleBoundary(a *FetchResponse) FollowerAction {
 	switch {
 	case a.Boundary == BoundaryMatches:
@@ -278,23 +291,23 @@ func (f *Follower) handleOutOfRange(a *FetchResponse) FollowerAction {
 	log := f.Log
 	switch {
 	case log.LastEpoch() > f.Epoch:
-		// The leader of this epoch has answered, so no later epoch exists. A bit has flipped in the epoch of a batch, which no checksum
-		// covers. The records from there on are fetched again.
+		// The leader of this epoch has responded, so no later epoch exists. A bit has flipped in the epoch of a batch, which no
+		// checksum covers. The records from there on are fetched again.
 		_, to := log.EndOffsetForEpoch(f.Epoch)
 		return truncate(max(to, log.StartOffset()), CorruptEpoch)
 	case a.Start > log.EndOffset(): // the leader has deleted what would come next
 		return restart(a.Start, OutOfRange)
 	case f.Membership != Unelectable && 0 <= a.Start && a.Start < f.Committed && log.StartOffset() == log.EndOffset():
-		return FollowerAction{Step: StepObject, To: a.Start} // as in handleDiverging, with a log that has no epoch left
+		return FollowerAction{Step: StepObject, To: a.Start} // as in handleDiverging, for a log that has no epoch left
 	case a.Start >= 0 && log.StartOffset() == log.EndOffset(): // an unclean election: the leader's log ends before this one begins
 		return restart(a.Start, OutOfRange)
 	}
 	return FollowerAction{Step: StepWait}
 }
 
-// handleDiverging truncates what the leader does not have. A follower never truncates at its own high watermark, which may lag behind the
-// previous leader's (KIP-101). The leader says where the last fetched epoch ends in its log, and the logs can agree at most up to the
-// lower of the two ends. The next fetch checks whether they do.
+// handleDiverging truncates the records that the leader does not have. A follower never truncates to its own high watermark, which
+// may lag behind the previous leader's (KIP-101). Instead, the leader says where the last fetched epoch ends in its log, and the logs
+// can match at most up to the lower of the two ends of that epoch. The next fetch checks whether they do.
 func (f *Follower) handleDiverging(a *FetchResponse) FollowerAction {
 	to, start := a.Diverging.Offset, f.Log.StartOffset()
 	found, end := f.Log.EndOffsetForEpoch(a.Diverging.Epoch)
@@ -303,28 +316,29 @@ func (f *Follower) handleDiverging(a *FetchResponse) FollowerAction {
 	}
 	switch {
 	case f.Membership != Unelectable && max(to, a.Start) < f.Committed:
-		// The leader has started on an older copy of its disk. A replica that is Behind proves nothing: its watermark may be from
-		// before an unclean election, which empties the ISR and the ELR.
+		// The leader lacks committed records, so it has started on an older copy of its disk. An unelectable replica cannot conclude
+		// that: its high watermark may date from before an unclean election, which empties the ISR and the ELR.
 		return FollowerAction{Step: StepObject, To: to}
 	case f.Membership != Unelectable && a.Hint == LeaderYields && found == a.Diverging.Epoch && to == a.Diverging.Offset && to < f.Log.EndOffset():
-		// This log continues the leader's, whose disk may be such a copy (unverified_leader.go).
+		// This log extends the leader's, and the leader may have started on an older copy of its disk (unverified_leader.go).
 		return FollowerAction{Step: StepObject, To: to}
 	case f.Membership == Unelectable && a.Start >= 0 && a.Hint == CannotCompare:
 		return restart(a.Start, Incomparable)
 	case f.Membership == Unelectable && a.Start >= 0 && to < f.Basis.Offset:
-		// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
+		// An unclean election has dropped records in whose favour compaction may have removed older values. The leader
+		// still has those.
 		return restart(a.Start, LostBasis)
 	case to < start && a.Start < 0:
 		return restart(to, Diverged)
 	case to < start, f.Membership == Unelectable && to == start && 0 <= a.Start && a.Start < to:
-		// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
-		// which only the leader's local ones replace.
+		// The logs may diverge anywhere below this log's start offset. In a tiered topic, object storage has the old records from the
+		// point of divergence on, and only the leader's local records replace them.
 		return restart(a.Start, Diverged)
 	case f.Membership == Unelectable && to == start && a.Start == to && to < f.Log.EndOffset(): // nothing would be left
 		return restart(a.Start, Diverged)
 	case to <= a.Start && a.Start > start:
-		// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay
-		// open here for ever.
+		// The leader knows no epochs before its log start offset, so the logs may diverge earlier. A transaction among those earlier
+		// records would stay open in this log for ever.
 		return restart(a.Start, Diverged)
 	}
 	return truncate(to, Diverged)

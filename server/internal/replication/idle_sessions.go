@@ -5,22 +5,26 @@ import (
 	"time"
 )
 
-// A leader does not read an idle partition for each fetch. Every request of the follower's session still repeats its position, so the
-// follower inherits the time of that request.
+// A leader does not read an idle partition for each request of an incremental fetch session (KIP-227), so it does not call Fetched
+// for that partition either. But each request of the session implicitly repeats the follower's position. So the time of the session's
+// last request counts as the time at which the follower last fetched and was caught up, which keeps the follower in the ISR.
 
-// IdleSession is a follower's fetch session, during one period in which a partition is idle in it.
+// IdleSession is a follower's fetch session, for one period during which a partition is idle in that session.
 type IdleSession interface {
-	// LastFetch returns the time of the last request within the period, and whether the period lasts. An append ends it.
+	// LastFetch returns the time of the session's last request within the period, and whether the partition is still idle. An append
+	// ends the period.
 	LastFetch() (at time.Duration, idle bool)
 }
 
-// RepeatsPosition reports whether Fetched would change only the times: a member of the ISR reports again that it has the whole log.
+// RepeatsPosition reports whether a member of the ISR reports once more that it has the whole log, which ends at end. Fetched would
+// then update only the follower's timestamps.
 func (l *LeaderState) RepeatsPosition(f FollowerPosition, end int64) bool {
 	p := l.follower(f.Node)
 	return p != nil && p.position == f && p.leaderEndAtFetch == end && f.Appended == end && slices.Contains(l.isr, f.Node)
 }
 
-// MarkIdle lets a follower inherit the times of a session, until the next Fetched. It returns false unless the position RepeatsPosition.
+// MarkIdle makes the requests of a session count as fetches of the follower, until the next call of Fetched. It returns false, and
+// marks nothing, if RepeatsPosition is false or the follower is idle already.
 func (l *LeaderState) MarkIdle(f FollowerPosition, end int64, s IdleSession) bool {
 	if !l.RepeatsPosition(f, end) || l.IsIdle(f.Node) {
 		return false
@@ -29,13 +33,13 @@ func (l *LeaderState) MarkIdle(f FollowerPosition, end int64, s IdleSession) boo
 	return true
 }
 
-// IsIdle reports whether a follower still inherits the times of a session.
+// IsIdle reports whether the requests of a session still count as fetches of the follower (see MarkIdle).
 func (l *LeaderState) IsIdle(node int32) bool {
 	p := l.follower(node)
 	return p != nil && p.refreshFromSession()
 }
 
-// refreshFromSession updates the follower's times from its session, and reports whether it is still idle.
+// refreshFromSession updates the follower's timestamps from its fetch session, and reports whether the follower is still idle.
 func (p *followerState) refreshFromSession() bool {
 	if p.session == nil {
 		return false
@@ -48,8 +52,8 @@ func (p *followerState) refreshFromSession() bool {
 	return idle
 }
 
-// Quiescent reports whether time alone gives ProposeISR and AwaitJoins nothing to do, as long as the sessions keep fetching. That is so when
-// the members of the ISR are idle, the other replicas are silent, and no proposal is open.
+// Quiescent reports whether the periodic calls of ProposeISR and AwaitJoins have nothing to do, as long as the sessions keep
+// fetching. That is so when all followers in the ISR are idle, the other replicas have stopped fetching, and no proposal is pending.
 func (l *LeaderState) Quiescent(now time.Duration, lags LagLimits) bool {
 	for i := range l.followers {
 		p := &l.followers[i]

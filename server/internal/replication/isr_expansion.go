@@ -2,29 +2,33 @@ package replication
 
 import "time"
 
-// A replica joins the ISR when it has all that is committed. Under steady writes, one with a slower disk or a longer way never has: the
-// watermark has moved on whenever it reports. So the watermark waits for a replica that stays close behind it. Kafka does the same for any
-// replica that has caught up within replica.lag.time.max.ms, which can stop producers for that long.
+// A replica joins the ISR when it has all committed records. Under steady writes, a replica with a slower disk or a higher network
+// latency never gets there, because the high watermark has advanced whenever it reports its position. So the high watermark waits for
+// a replica that stays close behind it. Kafka does the same for any replica that has caught up within replica.lag.time.max.ms, which
+// can block producers for that long.
 
 const (
-	// joinLag is how far behind the watermark a close replica may be. The first AwaitJoins after that time also ends the wait for one.
+	// joinLag is how far behind the high watermark a replica may be to count as close. It also bounds the wait for such a replica:
+	// the first call of AwaitJoins after that time ends the wait.
 	joinLag = time.Second
-	// joinGracePeriod is how long a close replica gets to join without delaying producers.
+	// joinGracePeriod is how long a close replica tries to join on its own, before the high watermark waits for it and
+	// delays producers.
 	joinGracePeriod = 2 * time.Second
 )
 
-// joinProgress is how a replica outside the ISR follows the watermark.
+// joinProgress tracks how closely a replica outside the ISR follows the high watermark.
 type joinProgress struct {
 	begun bool
-	// mark is the watermark at the time marked. From since on, the replica has reached each mark within joinLag.
+	// mark is the offset that the replica must reach next: the high watermark at the time marked. From the time since on, the replica
+	// has reached each mark within joinLag.
 	mark          int64
 	marked, since time.Duration
-	// awaited is true while the watermark waits for the replica.
+	// awaited is true while the high watermark waits for the replica.
 	awaited bool
 }
 
-// AwaitJoins decides for which replicas outside the ISR the watermark waits. Call it after each fetch, and periodically, since a wait
-// ends only here. current is as for ProposeISR.
+// AwaitJoins decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
+// because nothing else ends such a wait. current has the same meaning as in ProposeISR.
 func (l *LeaderState) AwaitJoins(now time.Duration, current func(ISRMember) bool) {
 	for i := range l.followers {
 		p := &l.followers[i]

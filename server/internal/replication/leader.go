@@ -8,114 +8,124 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// LeaderState is what the leader of a partition knows of the other replicas, in one leader epoch: how far they are, which of them are in
-// sync, and how far the records are committed. It outlives every change of the ISR. It is a pure state machine: times are
-// arguments, and the caller sends what ProposeISR returns.
+// LeaderState is what the leader of a partition knows about the other replicas during one leader epoch: their positions, which of
+// them are in sync, and the high watermark. It lasts through all changes of the ISR. It is a pure state machine: the caller passes
+// the time, and sends the AlterPartition request for what ProposeISR returns.
 //
-// A record is committed when every member of the maximal ISR has it (KIP-497). That is the union of the ISR that the controller has
-// committed and every ISR that this leader has proposed and that may have been accepted. So whichever of them the next leader is elected
-// from, it has all committed records.
+// A record is committed when every member of the maximal ISR has it (KIP-497). The maximal ISR is the union of the ISR that the
+// controller has committed, and of every ISR that this leader has proposed and that the controller may have accepted. So the next
+// leader has all committed records, whichever of these sets it is elected from.
 type LeaderState struct {
 	self  int32
 	epoch int32
-	// epochStart is where the leader epoch begins in the log, -1 until the log says so: nothing is committed before.
+	// epochStart is the offset at which this leader epoch begins, or -1 until SetEpochStart is called. The high watermark does not
+	// advance by replication before that call.
 	epochStart int64
-	// highWatermark is the high watermark. Invariant: it falls only by Truncated, and does not rise while the committed ISR is below minISR.
+	// highWatermark falls only in Truncated. Replication does not advance it while the committed ISR is smaller than minISR.
 	highWatermark int64
-	// localOffset is how far the leader's own log counts.
+	// localOffset is how far the leader's own log counts towards the high watermark: its flushed offset or its log end offset,
+	// depending on the topic's durability.
 	localOffset int64
-	// shutdownOffset is where the log ended when the broker began its controlled shutdown; 0 until then.
+	// shutdownOffset is the log end offset at which the broker began its controlled shutdown, or 0. A replica must reach
+	// it to join the ISR.
 	shutdownOffset int64
-	// minLogStart is the log start that a replica needs to join the ISR (log_start.go).
+	// minLogStart is the log start offset that a replica must have saved to join the ISR (log_start.go).
 	minLogStart int64
-	// backlogEnd is where the leader's log ended when the ISR fell below minISR, and 0 while it is not below. A replica needs it to join.
-	// Without it: 1. the watermark stops, 2. a follower that receives no records joins there, 3. it leaves again, and so on.
+	// backlogEnd is localOffset at the time when the ISR fell below minISR, and 0 while the ISR is not below it. A replica must reach
+	// this offset to join. The high watermark stands still meanwhile, so otherwise a follower that receives no records would join at
+	// the high watermark, drop out again, and so on.
 	backlogEnd int64
-	// silenceNoticedAt is when the leader noticed that all followers are falling silent, or 0 (resign.go).
+	// silenceNoticedAt is when the leader noticed that all followers in the ISR have stopped fetching, or 0 (resign.go).
 	silenceNoticedAt time.Duration
 
 	isr            []int32 // as committed by the controller
 	partitionEpoch int32
 	minISR         int
-	countsFlushed  bool // flushed positions count, not appended ones
+	countsFlushed  bool // flushed offsets count towards the high watermark, not appended ones
 	diskFull       bool // the leader's disk refuses writes (disk_full.go)
 	committedOnly  bool // see PlantCommittedOnly
 	recovering     bool // elected uncleanly, and the controller has not yet recorded the recovery (KIP-704)
 
 	followers []followerState
 
-	// pendingISR is the pending proposal. doubted are the members of proposals with an unknown outcome, which may be in the ISR. Both belong to
-	// partitionEpoch, and end with it.
+	// pendingISR is the proposal that awaits the controller's response. unconfirmedISR has the members of earlier proposals whose
+	// outcome the metadata does not show yet, so they may be in the ISR. Both are cleared when partitionEpoch changes.
 	pendingISR     []ISRMember
 	unconfirmedISR []int32
-	// backoffUntil is the time before which nothing is proposed: after a failure, or while waiting for the image that shows the outcome.
+	// backoffUntil is the time before which the leader proposes nothing: after a failed proposal, or while it waits for the metadata
+	// image that shows the outcome.
 	backoffUntil time.Duration
 }
 
-// followerState is what the leader knows of another replica. It belongs to one registration of the follower's broker: one that comes
-// back begins anew.
+// followerState is what the leader knows about another replica. It describes one registration of the follower's broker, so tracking
+// starts over when that broker registers again.
 type followerState struct {
 	node        int32
 	brokerEpoch int64
 	position    FollowerPosition
-	// lastFetchAt is when the last fetch came, end where the log ended then. lastCaughtUpAt is when the follower last had all that
-	// there was at the fetch before.
+	// lastFetchAt is when the last fetch arrived, and leaderEndAtFetch is the leader's log end offset at that time. lastCaughtUpAt is
+	// the latest time for which the follower is known to have all records that the leader had then.
 	lastFetchAt, lastCaughtUpAt time.Duration
 	leaderEndAtFetch            int64
 	join                        joinProgress
-	// reportedEnd is the last end that it has reported, or -1, and advanced when that changed. Unlike position, they outlast images.
+	// reportedEnd is the last log end offset that the follower has reported, or -1. lastAdvancedAt is when that offset last changed.
+	// Unlike position, they are not reset by ApplyState.
 	reportedEnd    int64
 	lastAdvancedAt time.Duration
-	// repeatedFetches counts the fetches since then that had records to get.
+	// repeatedFetches counts the fetches since lastAdvancedAt for which the leader had records to send.
 	repeatedFetches int
 	delay           delaySample
-	// session is set while fetched and lastCaughtUpAt follow the requests of a fetch session (idle_sessions.go).
+	// session is set while the partition is idle, and the requests of this fetch session update lastFetchAt and lastCaughtUpAt
+	// (idle_sessions.go).
 	session IdleSession
 }
 
-// PartitionState is what the controller has committed about a partition, with the topic's settings.
+// PartitionState is what the controller has committed about a partition, together with the topic's settings.
 type PartitionState struct {
 	PartitionEpoch int32
 	Replicas, ISR  []int32
 	// Recovering is true if the leader was elected uncleanly and has not confirmed its recovery yet (KIP-704).
 	Recovering bool
 	MinISR     int
-	// Durable makes flushed positions count instead of appended ones.
+	// Durable makes flushed offsets count towards the high watermark instead of appended ones (durability=disk).
 	Durable bool
 }
 
-// FollowerPosition is how far a follower says it is.
+// FollowerPosition is what a follower reports about its log in a fetch.
 type FollowerPosition struct {
 	Node        int32
 	BrokerEpoch int64
 	Appended    int64
 	Flushed     int64
-	LogStart    int64 // of its log, as far as it is saved
-	// MustFlush makes the flushed position count in any class: the follower is in class disk, or has reached its flush.messages.
+	LogStart    int64 // the log start offset that the follower has saved to its disk
+	// MustFlush makes Flushed count instead of Appended, whatever durability the leader applies. The follower sets it if it applies
+	// durability=disk itself, or has reached its flush.messages.
 	MustFlush bool
-	// DiskFull says that the follower's disk refuses writes (disk_full.go).
+	// DiskFull is true if the follower's disk refuses writes (disk_full.go).
 	DiskFull bool
 }
 
-// ISRMember is a replica that the leader wants in the ISR, in the registration of its broker that the leader has seen.
+// ISRMember is a replica in a proposed ISR, with the broker epoch that the leader has seen in its fetches (KIP-903).
 type ISRMember struct {
 	Node        int32
 	BrokerEpoch int64 // -1: not known
 }
 
-// LagLimits say when a member leaves the ISR.
+// LagLimits are the timeouts after which the leader removes a follower from the ISR.
 type LagLimits struct {
-	// MaxLag is how long a member may take to catch up, and MaxSilence how long it may go without fetching.
+	// MaxLag is how long a follower may take to catch up, and MaxSilence is how long it may go without fetching.
 	MaxLag, MaxSilence time.Duration
 }
 
-// proposalBackoff is the pause after a failed proposal. imageTimeout is how long to wait for the image that shows its outcome.
+// proposalBackoff is the pause after a failed ISR proposal. imageTimeout is how long the leader waits for the metadata image that
+// shows the outcome of a proposal, before it proposes again.
 const (
 	proposalBackoff = 500 * time.Millisecond
 	imageTimeout    = 5 * time.Second
 )
 
-// NewLeaderState begins a leader epoch. high is what this replica knew to be committed before. For the members of the ISR, Lags count from now.
+// NewLeaderState begins a leader epoch. high is the high watermark that this replica knew before. For the members of the ISR, the
+// LagLimits count from now.
 func NewLeaderState(self, epoch int32, replicas []int32, high int64, now time.Duration) *LeaderState {
 	l := &LeaderState{self: self, epoch: epoch, epochStart: -1, highWatermark: high, localOffset: -1}
 	l.setReplicas(replicas, now)
@@ -134,11 +144,11 @@ func (l *LeaderState) setReplicas(replicas []int32, now time.Duration) {
 	}
 }
 
-// ApplyState adopts what the controller has committed.
+// ApplyState adopts the partition state that the controller has committed.
 func (l *LeaderState) ApplyState(r *PartitionState, now time.Duration) {
 	l.setReplicas(r.Replicas, now)
 	if r.PartitionEpoch > l.partitionEpoch {
-		l.pendingISR, l.unconfirmedISR, l.backoffUntil = nil, nil, 0 // what was asked for in an older epoch is decided
+		l.pendingISR, l.unconfirmedISR, l.backoffUntil = nil, nil, 0 // the proposals of an older partition epoch are decided
 		for i := range l.followers {
 			// A replica outside the ISR may have restarted empty, after damage or a reassignment. Its next fetch reports its position.
 			if p := &l.followers[i]; !slices.Contains(r.ISR, p.node) {
@@ -161,21 +171,21 @@ func (l *LeaderState) ApplyState(r *PartitionState, now time.Duration) {
 	l.advanceHighWatermark()
 }
 
-// SetEpochStart says where the leader epoch begins in the log.
+// SetEpochStart records the offset at which the leader epoch begins in the log.
 func (l *LeaderState) SetEpochStart(start int64) {
 	l.epochStart = start
 	l.advanceHighWatermark()
 }
 
-// BeginShutdown says that the broker is about to stop, and has acknowledged records up to an offset. A replica that joins from now on may be the
-// next leader, so it needs all of them.
+// BeginShutdown records that the broker is about to stop, and has acknowledged the records before end. A replica that joins the ISR
+// from now on may be the next leader, so it must have all of them.
 func (l *LeaderState) BeginShutdown(end int64) { l.shutdownOffset = end }
 
 // HasEpochStart reports whether SetEpochStart was called.
 func (l *LeaderState) HasEpochStart() bool { return l.epochStart >= 0 }
 
-// Truncated says that the leader of a linked partition has removed records, and that its log ends at an offset now. What the followers have
-// reported no longer counts.
+// Truncated records that the leader has truncated its own log, which now ends at end. Only the leader of a linked partition does
+// that, since it follows another cluster. The positions that the followers have reported no longer count.
 func (l *LeaderState) Truncated(end int64) {
 	l.epochStart, l.highWatermark, l.localOffset = min(l.epochStart, end), min(l.highWatermark, end), min(l.localOffset, end)
 	l.shutdownOffset, l.minLogStart = min(l.shutdownOffset, end), 0
@@ -185,15 +195,15 @@ func (l *LeaderState) Truncated(end int64) {
 	}
 }
 
-// ISRWithinLog reports whether every member of the maximal ISR has reported a position within the leader's log, which ends at an offset. None of
-// them has records that the leader lacks then.
+// ISRWithinLog reports whether every follower in the maximal ISR has reported a position at or below end, the leader's log end
+// offset. If so, none of them has records that the leader lacks.
 func (l *LeaderState) ISRWithinLog(end int64) bool {
 	return !slices.ContainsFunc(l.followers, func(p followerState) bool {
 		return l.InMaximalISR(p.node) && (p.position.Appended < 0 || p.position.Appended > end)
 	})
 }
 
-// SetLocalOffset says how far the leader's own log counts.
+// SetLocalOffset records how far the leader's own log counts towards the high watermark.
 func (l *LeaderState) SetLocalOffset(position int64) {
 	l.localOffset = position
 	l.advanceHighWatermark()
@@ -239,7 +249,8 @@ func (l *LeaderState) Stuck(node int32) bool {
 	return p != nil && p.reportedEnd < p.leaderEndAtFetch && p.lastFetchAt-p.lastAdvancedAt > timeout && !slices.Contains(l.isr, node)
 }
 
-// Starved returns the followers that the ISR needs to reach its minimum, and that have asked for the same records several times.
+// Starved returns the followers that have requested the same records several times without advancing, although their disks are not
+// full. It returns none unless the ISR is below min.insync.replicas, and so needs them.
 func (l *LeaderState) Starved() (nodes []int32) {
 	const minRepeats = 3
 	for i := range l.followers {
@@ -250,19 +261,22 @@ func (l *LeaderState) Starved() (nodes []int32) {
 	return nodes
 }
 
-// WaiveBacklog lets replicas join at the high watermark. A damaged leader may be unable to send its later records, and needs a successor.
+// WaiveBacklog lets replicas join the ISR at the high watermark, without reaching backlogEnd. A leader with a corrupt log may be
+// unable to send its later records, and needs a successor.
 func (l *LeaderState) WaiveBacklog() { l.backlogEnd = 0 }
 
-// HighWatermark is the high watermark.
+// HighWatermark returns the offset below which all records are committed.
 func (l *LeaderState) HighWatermark() int64 { return l.highWatermark }
 
-// MarkCommitted raises the high watermark to an offset that is known to be committed, since object storage has the records before it.
+// MarkCommitted raises the high watermark to an offset that is known to be committed without the followers' reports, for example
+// because object storage has the records before it.
 func (l *LeaderState) MarkCommitted(offset int64) { l.highWatermark = max(l.highWatermark, offset) }
 
-// Proposing reports whether a proposal awaits its answer.
+// Proposing reports whether an ISR proposal awaits the controller's response.
 func (l *LeaderState) Proposing() bool { return l.pendingISR != nil }
 
-// FurthestFollower returns the follower in the ISR that has the most records among those that have an offset and are wanted, or NoNode.
+// FurthestFollower returns the follower with the highest log end offset among those that are in the ISR, can serve a fetch at offset,
+// and are accepted by wanted. It returns kafka.NoNode if there is none.
 func (l *LeaderState) FurthestFollower(offset int64, wanted func(node int32) bool) int32 {
 	best, has := kafka.NoNode, offset
 	for i := range l.followers {
@@ -276,13 +290,14 @@ func (l *LeaderState) FurthestFollower(offset int64, wanted func(node int32) boo
 // PlantCommittedOnly plants a bug for the simulator: the high watermark ignores replicas that were only proposed (KIP-497).
 func (l *LeaderState) PlantCommittedOnly() { l.committedOnly = true }
 
-// HighWatermarkKnown reports whether the watermark has reached the start of the leader epoch. Until then, more records may be committed than this leader
-// knows.
+// HighWatermarkKnown reports whether the high watermark has reached the start of the leader epoch. Until then, an earlier leader may
+// have committed more records than this leader knows (KIP-207).
 func (l *LeaderState) HighWatermarkKnown() bool {
 	return l.epochStart >= 0 && l.highWatermark >= l.epochStart
 }
 
-// advanceHighWatermark moves the watermark to the least position in the maximal ISR, and of the replicas that it waits for (isr_expansion.go).
+// advanceHighWatermark raises the high watermark to the lowest position among the members of the maximal ISR and the replicas that
+// are about to join (isr_expansion.go).
 func (l *LeaderState) advanceHighWatermark() {
 	if l.epochStart < 0 || len(l.isr) < l.minISR {
 		return
@@ -296,7 +311,7 @@ func (l *LeaderState) advanceHighWatermark() {
 	l.highWatermark = max(l.highWatermark, reached)
 }
 
-// Awaits reports whether the watermark waits for a follower.
+// Awaits reports whether the high watermark waits for a follower.
 func (l *LeaderState) Awaits(node int32) bool {
 	return slices.ContainsFunc(l.followers, func(p followerState) bool { return p.node == node && l.awaits(&p) })
 }
@@ -312,7 +327,7 @@ func (l *LeaderState) InMaximalISR(node int32) bool {
 		slices.ContainsFunc(l.pendingISR, func(m ISRMember) bool { return m.Node == node })
 }
 
-// countedOffset is how far a follower counts.
+// countedOffset returns how far a follower counts towards the high watermark: its flushed offset or its appended offset.
 func (l *LeaderState) countedOffset(p *followerState) int64 {
 	if l.countsFlushed || p.position.MustFlush {
 		return p.position.Flushed
@@ -320,13 +335,14 @@ func (l *LeaderState) countedOffset(p *followerState) int64 {
 	return p.position.Appended
 }
 
-// ProposeISR returns the ISR to ask the controller for. It returns false if the ISR is right, or while it waits for an answer or an image.
+// ProposeISR returns the ISR to request from the controller. It returns false if the ISR needs no change, or while the leader waits
+// for the response to an earlier proposal or for the metadata image that shows its outcome.
 //
-// A replica joins when it has all that is committed, and all that was there when this leader epoch began. A member leaves when it
-// has been silent, or behind, for too long, or when its disk is full.
+// A replica joins when it has all committed records, and all records from before this leader epoch. A member is removed when it has
+// not fetched or not caught up for too long, or when its disk is full.
 //
-// current reports whether the newest image has a broker unfenced, in the epoch that its
-// fetches name (KIP-841, KIP-903): the controller refuses a whole ISR for one that is not.
+// current reports whether the newest metadata shows a broker as unfenced, and with the broker epoch that its fetches name (KIP-841,
+// KIP-903). The controller refuses the whole proposal if that is not true of a member.
 func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func(ISRMember) bool) (isr []ISRMember, ok bool) {
 	if !l.mayPropose(now) {
 		return nil, false
@@ -339,8 +355,8 @@ func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func
 		in := slices.Contains(l.isr, p.node)
 		stays := in && l.removalReason(p, now, lags) == NotRemoved
 		m := ISRMember{p.node, p.brokerEpoch}
-		// A replica that may have joined is proposed again even if it is silent. Only a new partition epoch guarantees that an older
-		// request, delayed in the network, is refused.
+		// A replica that may have joined is proposed again even if it has stopped fetching. Only a new partition epoch guarantees
+		// that the controller refuses an older request that was delayed in the network.
 		heard := now-p.lastFetchAt <= lags.MaxSilence || slices.Contains(l.unconfirmedISR, p.node)
 		joins := !in && !l.recovering && heard && l.countedOffset(p) >= max(l.highWatermark, l.epochStart, l.shutdownOffset, l.backlogEnd) &&
 			p.position.LogStart >= l.minLogStart && !l.staysOutAsFull(p) && current(m)
@@ -359,7 +375,7 @@ func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func
 	return isr, true
 }
 
-// RemovalReason is the reason why a member leaves the ISR.
+// RemovalReason is the reason why the leader removes a follower from the ISR.
 type RemovalReason uint8
 
 // The reasons, by precedence.
@@ -370,7 +386,7 @@ const (
 	RemovedLagging
 )
 
-// RemovalReason returns why ProposeISR leaves a member of the ISR out.
+// RemovalReason returns why ProposeISR removes a follower from the ISR, or NotRemoved.
 func (l *LeaderState) RemovalReason(node int32, now time.Duration, lags LagLimits) RemovalReason {
 	if p := l.follower(node); p != nil {
 		return l.removalReason(p, now, lags)
@@ -394,17 +410,17 @@ func (l *LeaderState) mayPropose(now time.Duration) bool {
 	return l.epochStart >= 0 && l.pendingISR == nil && now >= l.backoffUntil
 }
 
-// HandleProposalResponse handles the controller's answer to the proposal made in a partition epoch. nil means that it was accepted; an image will show
-// that.
+// HandleProposalResponse handles the controller's response to the ISR proposal that was made in a partition epoch. A nil err means
+// that the proposal was accepted. The new ISR still takes effect only with the metadata image that shows it.
 func (l *LeaderState) HandleProposalResponse(partitionEpoch int32, err error, now time.Duration) {
 	if l.pendingISR == nil || partitionEpoch != l.partitionEpoch {
-		return // an image has arrived before the answer
+		return // the metadata image with the outcome has arrived before the response
 	}
 	proposed := l.pendingISR
 	l.pendingISR = nil
 	switch kafka.CodeOf(err) {
 	case kafka.None:
-		if !l.recovering && l.isCommitted(proposed) { // nothing has changed, so nothing else was taken before
+		if !l.recovering && l.isCommitted(proposed) { // the ISR is unchanged, so no earlier proposal was accepted
 			l.unconfirmedISR, l.backoffUntil = nil, 0
 			l.advanceHighWatermark()
 			return
@@ -415,7 +431,7 @@ func (l *LeaderState) HandleProposalResponse(partitionEpoch int32, err error, no
 	case kafka.IneligibleReplica, kafka.InvalidRequest:
 		l.backoffUntil = now + proposalBackoff
 		l.advanceHighWatermark()
-		return // it was refused, and no member is in doubt because of it
+		return // the proposal was refused, so it has added no replica to the ISR
 	default: // the outcome is unknown
 		l.backoffUntil = now + proposalBackoff
 	}

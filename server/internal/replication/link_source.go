@@ -8,20 +8,23 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 )
 
-// The rules for what the leader of a linked partition gets from the source, a broker of another cluster. Its bytes are not trusted: they
-// must not bring anything into the log that recovery would call damage. The log checks the CRCs when it appends.
+// A linked partition is a copy of a partition in another cluster, the source. This file validates what its leader fetches from there.
+// The source's bytes are not trusted: they must not bring anything into the log that log recovery would report as corruption. The
+// CRCs are not checked here, because the log checks them when it appends.
 
-// SourceState is what is known when records come from the source.
+// SourceState is what the leader of a linked partition knows when records arrive from the source.
 type SourceState struct {
-	// LeaderEpoch is the epoch in which the source's leader has answered, or -1. High is the high watermark in its answer.
+	// LeaderEpoch is the epoch in which the source's leader has responded, or -1. HighWatermark is the high watermark in
+	// that response.
 	LeaderEpoch   int32
 	HighWatermark int64
-	// End and LastEpoch are those of the log here.
+	// End and LastEpoch are the log end offset and the last leader epoch of the local log.
 	End       int64
 	LastEpoch int32
 }
 
-// ValidatedBatches are batches that can be appended, if their CRCs are right and they begin at or after the log's end.
+// ValidatedBatches are batches from the source that can be appended, provided that their CRCs are right and that they begin at or
+// after the local log end offset.
 type ValidatedBatches struct {
 	Batches []byte
 	// First is the header of the first batch. Converted says that it was a message of an old format.
@@ -30,12 +33,13 @@ type ValidatedBatches struct {
 	// Epoch is the leader epoch of the last batch, and Next the offset after it. Both are -1 without a batch.
 	Epoch int32
 	Next  int64
-	// Gaps says that compaction has removed records after the log's end.
+	// Gaps is true if compaction at the source has removed records after the local log end offset.
 	Gaps bool
 }
 
 const (
-	// epochMax leaves room above the epochs of a source for those of promotions.
+	// epochMax is the highest leader epoch that a source may have. The epochs above it stay free for promotions, which make a linked
+	// partition writable.
 	epochMax = math.MaxInt32 - 1<<22
 	// OffsetMax bounds the offsets of a source, and gapMax the distance between two batches. No log gets near them.
 	OffsetMax = 1 << 62
@@ -44,7 +48,8 @@ const (
 	convertedMax = 256 << 20
 )
 
-// ValidateSource checks the headers of the batches in a fetch response, and leaves out a torn one at the end. The bytes stay as they are, except that:
+// ValidateSource checks the headers of the batches in a fetch response from the source, and drops an incomplete batch at the end. The
+// bytes stay as they are, except that:
 //
 //   - a message of magic 0 or 1 becomes a batch with the same offsets and timestamps;
 //   - a batch without a leader epoch gets the one before it, or 0, since the replicas here compare their logs by epochs;
@@ -72,13 +77,13 @@ func ValidateSource(records []byte, s SourceState) (ValidatedBatches, error) {
 type sourceValidator struct {
 	SourceState
 	ValidatedBatches
-	// copied says that Batches is a copy, and no longer a part of the response.
+	// copied is true once Batches is a buffer of its own, and no longer a slice of the response.
 	copied       bool
 	decompressor *record.Decompressor
 	compressor   *record.Compressor
 }
 
-// add takes the next batch. sofar is the response up to its end.
+// add validates the next batch and adds it to the result. sofar is the response up to the end of that batch.
 func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) {
 	old := h.Magic < 2
 	if old {
@@ -120,7 +125,7 @@ func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) 
 	return nil
 }
 
-// owned returns Batches so that appending to them leaves the response alone.
+// owned returns Batches in a form to which the caller can append without overwriting the response.
 func (v *sourceValidator) owned() []byte {
 	if v.copied {
 		return v.Batches
@@ -128,7 +133,7 @@ func (v *sourceValidator) owned() []byte {
 	return v.Batches[:len(v.Batches):len(v.Batches)]
 }
 
-// check checks that a batch can follow the ones before it, which end in a leader epoch.
+// check verifies that a batch can follow the batches before it. epoch is the leader epoch of the last of those.
 func (v *sourceValidator) check(h *record.Header, epoch int32) error {
 	from := max(v.Next, v.End)
 	switch {
@@ -148,7 +153,7 @@ func (v *sourceValidator) convert(message record.Message) (batch []byte, h recor
 	if v.decompressor == nil {
 		v.decompressor, v.compressor = &record.Decompressor{MaxBytes: convertedMax}, record.NewCompressor()
 	}
-	if err = message.CheckCRC(); err == nil { // the batch gets a new one
+	if err = message.CheckCRC(); err == nil { // the converted batch gets a new CRC, which would hide corruption
 		batch, err = message.Converted(nil, record.NoLeaderEpoch, v.decompressor, v.compressor)
 	}
 	if err == nil {
@@ -157,18 +162,20 @@ func (v *sourceValidator) convert(message record.Message) (batch []byte, h recor
 	return batch, h, err
 }
 
-// CompareBoundary compares the last batch of a copy with what the source has sent for that batch's last offset. It finds what leader epochs cannot:
-// other records at a source without epochs, and a topic that was created anew without an id. It returns the batches after the seam.
+// CompareBoundary compares the last batch of the local log, the boundary batch, with what the source has sent for that batch's last
+// offset. It detects divergence that leader epochs cannot show: different records at a source without epochs, and a topic without an
+// id that was deleted and created again. It returns the batches after the boundary batch.
 //
-// Either side may have compacted the batch, or converted it from an old format, which changes its CRC. Less is compared then.
+// Either side may have compacted the batch, or converted it from an old format, which changes its CRC. Fewer fields are
+// compared then.
 func CompareBoundary(last *record.Header, v *ValidatedBatches) (rest []byte, agrees bool) {
 	first := &v.First
-	if first.BaseOffset >= last.NextOffset() { // compaction has removed it there
+	if first.BaseOffset >= last.NextOffset() { // compaction has removed the batch at the source
 		return v.Batches, true
 	}
 	rest = v.Batches[first.Length:]
 	compacted := func(h *record.Header) bool { return h.Thinned() || h.HasDeleteHorizon() }
-	// The cleaner ends a segment with such a batch when it has removed the last one.
+	// The log cleaner ends a segment with such an empty batch when it has removed the segment's last batch.
 	placeholder := func(h *record.Header) bool { return h.Count == 0 && h.ProducerID == record.NoProducerID }
 	switch {
 	case first.LastOffset() != last.LastOffset():
@@ -183,8 +190,9 @@ func CompareBoundary(last *record.Header, v *ValidatedBatches) (rest []byte, agr
 	return rest, first.BaseOffset == last.BaseOffset && first.CRC == last.CRC
 }
 
-// CommonEnd takes the source's answer to where a leader epoch ended (KIP-320). The logs agree at most up to the offset that it returns. If the
-// copy lacks the epoch in the answer, they may part earlier: next is then the epoch to ask for, and otherwise -1 (KIP-279).
+// CommonEnd takes the source's response to OffsetForLeaderEpoch (KIP-320), and returns the offset up to which the two logs can match
+// at most. If the local log lacks the epoch in the response, the logs may diverge earlier, and next is the epoch for the next request
+// (KIP-279). Otherwise next is -1.
 func CommonEnd(theirs EpochEnd, log LogBounds) (upTo int64, next int32) {
 	if theirs.Epoch < 0 || theirs.Offset < 0 { // the source has no epochs
 		return log.EndOffset(), -1

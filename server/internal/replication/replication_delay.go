@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// delaySample measures how long after the leader a follower has the records before an offset. The zero value measures nothing.
+// delaySample is one measurement of the replication delay: how much later than the leader a follower has the records before offset.
+// The zero value means that no measurement is in progress.
 type delaySample struct {
 	offset int64
-	// ended is 0 until the follower has confirmed the offset.
+	// begun is when the measurement started. ended is when the follower reported the offset, or 0 until it has.
 	begun, ended time.Duration
 }
 
@@ -18,7 +19,8 @@ func (s *delaySample) confirm(position int64, now time.Duration) {
 	}
 }
 
-// SampleDelays reports the samples that have ended, and begins new ones if the high watermark waits for a follower. Call it periodically.
+// SampleDelays calls report for each finished measurement of the replication delay. It starts a new one for each follower in the ISR
+// if the high watermark is waiting for followers. Call it periodically.
 func (l *LeaderState) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
 	for i := range l.followers {
 		p := &l.followers[i]

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// If all followers fall silent while the controller still hears them, the fault is most likely the leader's. Shrinking the ISR would stop
-// writes for as long as it lasts, so the leader resigns instead, provided that the followers reach min.insync.replicas without it.
+// If all followers stop fetching while the controller still receives their heartbeats, the failure is most likely on the leader's
+// side. Shrinking the ISR would block writes for as long as the failure lasts. So the leader resigns instead, provided that the
+// followers in the ISR reach min.insync.replicas without it.
 
 // Resignation says how close a leader is to resigning.
 type Resignation uint8
@@ -17,16 +18,18 @@ const (
 	// ResignationPending keeps the ISR from shrinking. Followers lose a leader at different moments, and after the first has left, too
 	// few would remain to take over.
 	ResignationPending
-	// ResignationDue says that the followers have been silent for long enough.
+	// ResignationDue says that the followers have not fetched for so long that the leader should resign now.
 	ResignationDue
 )
 
 // fencingMargin is the time for a broker to notice that a timeout has passed, and for the controller to fence it.
 const fencingMargin = time.Second
 
-// Resignation judges the silence of the followers in the ISR, and returns the successor. stall is how long a disk may hang before its
-// broker asks to be fenced: the leader waits for that too, or it would hand the partition to a hung follower. unreachable reports whether a
-// broker is unfenced and has not fetched any partition since a time.
+// Resignation decides whether the leader resigns because no follower in the ISR fetches, and returns the successor.
+//
+// stall is how long a disk may hang before its broker requests to be fenced. The leader waits for that time too, or it
+// could hand the partition to a follower that hangs. unreachable reports whether a broker is unfenced and has not fetched
+// any partition since a time.
 func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.Duration,
 	unreachable func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
 	if l.minISR < 2 || len(l.isr)-1 < l.minISR {
@@ -34,7 +37,7 @@ func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.
 	}
 	since := now - lags.MaxSilence/2
 	var lastFetch time.Duration
-	for i := len(l.followers) - 1; i >= 0; i-- { // the first in the assignment succeeds
+	for i := len(l.followers) - 1; i >= 0; i-- { // backwards, so that the first in the assignment becomes the successor
 		p := &l.followers[i]
 		if !slices.Contains(l.isr, p.node) {
 			continue
@@ -50,7 +53,7 @@ func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.
 	if l.silenceNoticedAt <= lastFetch {
 		l.silenceNoticedAt = now
 	}
-	// The second condition is for a leader whose own process was paused.
+	// The second condition makes a leader wait whose own process was paused, and which has only just noticed that no fetches arrive.
 	if now-lastFetch < lags.MaxSilence+stall+fencingMargin || now-l.silenceNoticedAt < stall {
 		return ResignationPending, successor
 	}

@@ -5,45 +5,57 @@ import (
 	"time"
 )
 
-// A broker may start on a copy of its disk from the last seconds before a crash. Nothing tells that from the disk itself, and the
-// watermarks of the other replicas may be as old. So a replica that leads before it has been in sync with another leader since its
-// start cannot say that a follower's surplus was never acknowledged. It says so with each diverging epoch.
+// This file protects acknowledged records from an unverified leader, which is a leader whose log may be an older copy.
 //
-// If the follower's log continues the leader's, and the controller may elect it, the follower objects and takes over. That loses nothing
-// while the leader has acknowledged no record of its own, so the leader acknowledges none meanwhile. Each objection takes one replica
-// out of the ISR and the ELR, so the longest log leads in the end. In all other cases the follower sets its surplus aside.
+// A broker may start on a snapshot of its disk from the last seconds before a crash. The snapshot cannot be told from the original
+// disk, and the high watermarks of the other replicas may be just as old. So a replica is unverified from its start until it has been
+// in sync with another leader. If it leads before that, it cannot be sure that the extra records of a follower were never
+// acknowledged. It tells the follower so with each diverging epoch (DivergenceHint).
+//
+// If the follower's log extends the leader's, and the controller may elect the follower, then the follower objects: it asks the
+// controller to replace the leader. That loses nothing as long as the leader has acknowledged no record of its own, so the leader
+// acknowledges none while it waits. Each objection removes one replica from the ISR and the eligible leader replicas (ELR), so the
+// longest log leads in the end. In all other cases the follower saves its extra records in a stray directory before it truncates.
 
-// UntrustedBrokerEpoch is the previous broker epoch of a registration that asks to count as an older copy. No broker has had it, since a
-// broker epoch is the offset of a record, and the metadata begins with others. Earlier releases and Kafka take it for an unclean stop.
+// UntrustedBrokerEpoch is the previous broker epoch with which a broker registers if its logs should be treated as an older copy. No
+// broker has had this epoch, because a broker epoch is the offset of a registration record, and the metadata log begins with other
+// records. Earlier releases and Apache Kafka treat the value as an unclean shutdown.
 const UntrustedBrokerEpoch = 0
 
-// DivergenceHint is what a leader says about its own log. The values travel in Fetch.
+// DivergenceHint accompanies a diverging epoch in a Fetch response, and tells the follower how far it can trust the leader's log.
+// The values are part of the protocol.
 type DivergenceHint int8
 
-// The doubts.
+// The hints.
 const (
 	NoHint DivergenceHint = iota
-	// LeaderMayLack says that the leader may lack acknowledged records.
+	// LeaderMayLack says that the leader is unverified, and may lack acknowledged records.
 	LeaderMayLack
-	// LeaderYields also says that it has acknowledged nothing from the diverging offset on, and waits to be replaced.
+	// LeaderYields says the same, and also that the leader has acknowledged nothing from the diverging offset on and waits to be
+	// replaced.
 	LeaderYields
-	// CannotCompare says that no record is known to differ: the follower's log ends in a gap of the leader's (LogComparison.InGap).
+	// CannotCompare says that no record is known to differ. The follower's log ends in a range that compaction has removed from the
+	// leader's log (LogComparison.InGap).
 	CannotCompare
 )
 
-// yieldTimeout is how long a leader waits to be replaced. The controller may be away, or of a release that takes no objections.
+// yieldTimeout is how long an unverified leader waits to be replaced. The wait is bounded because the controller may be unavailable,
+// or may run a release that ignores objections.
 const yieldTimeout = 5 * time.Second
 
-// LeaderYield decides whether such a leader gives way. The zero value is ready to.
+// LeaderYield decides whether an unverified leader offers the leadership to a follower with a longer log. The zero value is willing
+// to make that offer.
 type LeaderYield struct {
-	// closed is true once the leader has acknowledged a record alone, or has waited in vain.
+	// closed is true once the leader makes no more offers: it has acknowledged a record without its followers, or its
+	// wait has timed out.
 	closed bool
-	// candidates are the followers that were told LeaderYields, and have not agreed since. until is when the wait for them ends.
+	// candidates are the followers that were sent LeaderYields, and whose logs have not matched the leader's since. until is when the
+	// wait for them times out.
 	candidates []int32
 	until      time.Duration
 }
 
-// Offer returns the doubt for an electable follower that has more than all that the leader was elected with.
+// Offer returns the hint for an electable follower whose log extends the log that the leader was elected with.
 func (y *LeaderYield) Offer(node int32, now time.Duration) DivergenceHint {
 	if len(y.candidates) == 0 {
 		y.until = now + yieldTimeout
@@ -57,30 +69,36 @@ func (y *LeaderYield) Offer(node int32, now time.Duration) DivergenceHint {
 	return LeaderYields
 }
 
-// Agreed says that a follower's log is a beginning of the leader's.
+// Agreed records that a follower's log is a prefix of the leader's, so the leader no longer waits for that follower to take over.
 func (y *LeaderYield) Agreed(node int32) {
 	y.candidates = slices.DeleteFunc(y.candidates, func(id int32) bool { return id == node })
 }
 
-// MayAckAlone reports whether the leader may take a record that it acknowledges without its followers. It never yields after that.
+// MayAckAlone reports whether the leader may append a record that it acknowledges without waiting for its followers. Once it has
+// returned true, the leader never yields.
 func (y *LeaderYield) MayAckAlone(now time.Duration) bool {
 	y.closed = y.closed || len(y.candidates) == 0 || now >= y.until
 	return y.closed
 }
 
-// LeaderDispute lists the electable followers that have records which such a leader lacks. Each may object, and the controller then replaces
-// the leader within its lease. Without it: 1. a follower objects, 2. the leader is cut off, 3. the follower leads and acknowledges
-// records, 4. the old leader still has its lease, and answers a consumer that their offsets are out of range.
+// LeaderDispute lists the electable followers that have records which an unverified leader lacks. Each of them may object, and the
+// controller then replaces the leader although its lease (the time for which it may rely on its leadership) has not expired. So the
+// leader must not rely on the lease while a dispute is open. Otherwise this could happen:
+//
+//  1. A follower objects.
+//  2. The leader loses its network connections.
+//  3. The follower becomes the leader and acknowledges records.
+//  4. The old leader still has its lease, and tells a consumer that the offsets of those records are out of range.
 type LeaderDispute struct {
 	followers []int32
-	// raised is the time of the last Raise. A follower that objects keeps fetching, and a dispute with one that has stopped ends.
+	// raised is the time of the last call of Raise. A follower that objects keeps fetching, so a dispute expires if the fetches stop.
 	raised time.Duration
 }
 
 // objectionDelay is how long an objection may take to reach the controller.
 const objectionDelay = 3 * time.Second
 
-// Raise follows an answer that a follower may object to.
+// Raise opens or extends the dispute. Call it for each fetch response that the follower may object to.
 func (d *LeaderDispute) Raise(node int32, now, lease time.Duration) {
 	if !d.Open(now, lease) {
 		d.followers = nil
@@ -91,13 +109,13 @@ func (d *LeaderDispute) Raise(node int32, now, lease time.Duration) {
 	}
 }
 
-// Agreed says that a follower's log is a beginning of the leader's.
+// Agreed records that a follower's log is a prefix of the leader's, so that follower has no reason to object.
 func (d *LeaderDispute) Agreed(node int32) {
 	d.followers = slices.DeleteFunc(d.followers, func(id int32) bool { return id == node })
 }
 
-// Open reports whether a follower may be objecting. The dispute outlasts a lease that is granted before the objection arrives.
-// lease is the longest term so far, which a broker that has just started may learn only after Raise.
+// Open reports whether a follower may be objecting. A dispute lasts longer than any lease that the controller grants before the
+// objection arrives. lease is the longest lease term so far, which a broker that has just started may learn only after Raise.
 func (d *LeaderDispute) Open(now, lease time.Duration) bool {
 	return len(d.followers) > 0 && now < d.raised+max(yieldTimeout, objectionDelay+lease)
 }
