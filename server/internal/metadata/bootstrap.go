@@ -11,20 +11,21 @@ import (
 // snapshots differ: each has its own salts, and a replaced disk may be formatted with other options or by another release. So the first
 // leader appends its bootstrap metadata as the first batch of the log, and that batch replaces the snapshot on every node.
 //
-// A log that began without that batch does not say which voter has the original snapshot, so no node copies its users to the others.
-// `millrace doctor` reports those that differ. Such a log may contain recovery batches, in which a voter of 0.7.0 appended its users.
-// A node takes only those that it lacks from them.
+// If a log began without that batch, nothing says which voter has the original snapshot, so no node copies its users to the others.
+// `millrace doctor` reports the users that differ. Such a log may contain recovery batches, in which a voter of release 0.7.0
+// appended its users. From those batches a node takes only the credentials that it lacks.
 //
-// The notes are settings of NotesBroker, so earlier releases replay the batches like any other.
+// Both kinds of batch are recognized by a note, which is a ConfigRecord for a broker that cannot exist (NotesBroker). So earlier
+// releases replay these batches like any other.
 const (
-	// bootstrapNote ends the first batch.
+	// bootstrapNote is the key of the last record in the batch with the bootstrap metadata.
 	bootstrapNote = "millrace.bootstrap.appended"
-	// recoveryNote begins each recovery batch.
+	// recoveryNote is the key of the first record in each recovery batch.
 	recoveryNote = "millrace.bootstrap.recovered"
 )
 
-// BootstrapBatch returns the batch that a new leader must append before any other, or nil if the log has begun. It changes nothing in the
-// leader's own image but a note.
+// BootstrapBatch returns the batch that a new leader must append before any other, or nil if the log is not empty. The batch repeats
+// the leader's own image, to which it adds only bootstrapNote.
 func BootstrapBatch(image *Image) (records [][]byte) {
 	if image.Offset() >= 0 {
 		return nil
@@ -42,7 +43,8 @@ func (i *Image) BootstrapIsReplicated() bool {
 
 var recoveryRecord = noteRecord(recoveryNote)
 
-// recoversKnownUser reports whether a record of a batch is another voter's copy of a credential that the image has.
+// recoversKnownUser reports whether m is a SCRAM credential in a recovery batch, and the image has that credential already. The
+// loader skips such a record, which is another voter's version of the credential.
 func recoversKnownUser(image *Image, batch [][]byte, m wire.Message) bool {
 	user, is := m.(*wire.UserScramCredentialRecord)
 	return is && bytes.Equal(batch[0], recoveryRecord) && image.ScramCredential(user.Name, user.Mechanism) != nil

@@ -7,13 +7,14 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// DirectoryStamp is the stamp of a log directory: a time in milliseconds that only rises while the directory is in use (logdir/stamp.go).
+// DirectoryStamp is a time in milliseconds that a broker stores in a log directory, and raises while the directory is in use
+// (logdir/stamp.go). A lower stamp than the controller knows shows that the directory was restored from an older copy.
 type DirectoryStamp struct {
 	Directory kafka.DirectoryID
 	Stamp     int64
 }
 
-// stampType is the type of a stamp in any request or record.
+// stampType matches DirectoryStamp and the generated types that carry a stamp in requests and records.
 type stampType interface {
 	~struct {
 		Directory kafka.DirectoryID
@@ -21,7 +22,7 @@ type stampType interface {
 	}
 }
 
-// ConvertStamps copies stamps from one of their types to another.
+// ConvertStamps copies a list of directory stamps from one of their types to another.
 func ConvertStamps[To, From stampType](from []From) (to []To) {
 	for _, s := range from {
 		to = append(to, To(s))
@@ -35,6 +36,7 @@ func (d *Delta) setBroker(b *Broker) {
 	touch(&d.touched.brokers, b.ID)
 }
 
+// ownBrokers gives the delta its own copy-on-write tree of brokers before the first change, so that the base image stays as it is.
 func (d *Delta) ownBrokers() {
 	if !d.own.brokers {
 		d.own.brokers = true
@@ -59,8 +61,8 @@ func (d *Delta) replayRegisterBroker(m *wire.RegisterBrokerRecord) error {
 	return nil
 }
 
-// changeBroker replaces a broker by a copy that was changed. A record about another incarnation of the broker than the
-// registered one cannot be in a sound log: the controller checks the broker epoch before it writes.
+// changeBroker replaces a broker's registration by a copy to which change was applied. It returns an error for a record with another
+// broker epoch than the registered one. A valid log has no such record, because the controller checks the epoch before it writes.
 func (d *Delta) changeBroker(m wire.Message, id int32, epoch int64, change func(b *Broker)) error {
 	old := d.next.Broker(id)
 	switch {
@@ -84,7 +86,7 @@ func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error
 		if m.Fenced != 0 { // -1 unfences, 0 leaves it, 1 fences
 			b.Fenced = m.Fenced > 0
 		}
-		if m.InControlledShutdown != 0 { // nothing ends it but a new registration
+		if m.InControlledShutdown != 0 { // only a new registration ends a controlled shutdown
 			b.InControlledShutdown = true
 		}
 		if len(m.LogDirs) > 0 {

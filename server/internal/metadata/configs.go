@@ -13,6 +13,7 @@ const (
 	ShareBackoffMax = "share.retry.backoff.max.ms"
 )
 
+// ownConfigs gives the delta its own copy-on-write tree of configs before the first change, so that the base image stays as it is.
 func (d *Delta) ownConfigs() {
 	if !d.own.configs {
 		d.own.configs = true
@@ -23,7 +24,7 @@ func (d *Delta) ownConfigs() {
 func (d *Delta) replayConfig(m *wire.ConfigRecord) error {
 	resource := ConfigResource{kafka.ResourceType(m.ResourceType), m.ResourceName}
 	values := d.next.Config(resource.Type, resource.Name)
-	if _, own := d.touched.configs[resource]; !own { // else this delta has put it there
+	if _, own := d.touched.configs[resource]; !own { // otherwise this delta has cloned the map already
 		values = maps.Clone(values)
 	}
 	if m.Value == nil {

@@ -13,24 +13,24 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Delta is an image in the making: a base, the records replayed over it, and what they touched. It is not safe for
-// concurrent use, but any number of deltas may be made from one image at once.
+// Delta builds the next image by replaying records over a base image, and tracks what they touched. A Delta is not safe for
+// concurrent use, but any number of deltas may be built on one image at the same time.
 //
-// After Apply a Delta replays no more; it then says what changed between its base and its image.
+// After Apply, a Delta replays no more records. It then describes what changed between its base and its image.
 type Delta struct {
 	base *Image
-	next Image       // trees are the base's until first written to
-	own  copiedParts // which of them are not the base's any more
+	next Image       // shares each tree with base until the first write to that tree
+	own  copiedParts // the parts of next that are no longer shared with base
 
 	applied *Image
-	merged  bool // it was made by then
+	merged  bool // true if merge has created this delta, and may reuse it
 
-	// What was touched. The values are read from base and next: something touched need not have changed.
+	// The keys that records have touched. The values are read from base and next, because a touched value need not have changed.
 	topics  map[kafka.TopicID]*Topic // the delta's own copy, which it may change; nil when the topic was removed
 	touched touchedKeys
 }
 
-// copiedParts says which parts of next have been copied.
+// copiedParts says which parts of Delta.next have been copied from the base image, and so may be written to.
 type copiedParts struct {
 	topics, brokers, controllers, configs, features, quotas, acls, scram, tokens bool
 }
@@ -79,7 +79,7 @@ func (d *Delta) Empty() bool {
 		d.next.nextProducerID == d.base.nextProducerID && d.next.zkMigrationState == d.base.zkMigrationState
 }
 
-// ReplayError says that a record cannot be true of the image it is replayed over, or is of a kind that is not known.
+// ReplayError says that a record is inconsistent with the image over which it is replayed, or is of an unknown type.
 type ReplayError struct {
 	Record  string // name of the record type
 	Problem string
@@ -154,10 +154,11 @@ func (d *Delta) Replay(m wire.Message) error {
 	return replayErrorf(m, "record type %d is not one of the metadata log", m.Info().Type)
 }
 
-// ChangedTopics returns old and new state of the topics that changed, by name: old is nil for one that was created, new
-// for one that was removed. A topic recreated under its name is two: first the removal, then the creation. That holds
-// for a copy that has the id of the removed topic, too, except in a delta made by Between. A partition that did not change is the same
-// pointer in both.
+// ChangedTopics returns the old and the new state of each topic that changed, ordered by name. The old state is nil for a created
+// topic, and the new state is nil for a removed one. A partition that did not change is the same pointer in both.
+//
+// A topic that was recreated under its name appears twice: first as removed, then as created. That also holds if a link has recreated
+// the topic with the same id, except in a delta made by Between.
 func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
 	type topicChange struct{ old, new *Topic }
 	var changes []topicChange
@@ -271,8 +272,8 @@ func Between(before, after *Image) *Delta {
 	return d
 }
 
-// merge returns an applied delta that does what d did and then what later did, whose base must be the image of d. It may reuse d, so
-// that joining many deltas costs what they touched together.
+// merge returns an applied delta that combines d with later, whose base must be the image of d. It may reuse d, so that the cost of
+// merging many deltas is proportional to the number of keys that they touched.
 func (d *Delta) merge(later *Delta) *Delta {
 	if later.base != d.applied || later.applied == nil {
 		panic("metadata: deltas that do not follow each other")
@@ -287,7 +288,7 @@ func (d *Delta) merge(later *Delta) *Delta {
 	return both
 }
 
-// touchAll notes all that another delta has touched.
+// touchAll marks all keys as touched that another delta has touched.
 func (d *Delta) touchAll(other *Delta) {
 	for id := range other.topics {
 		setEntry(&d.topics, id, nil)
@@ -303,7 +304,7 @@ func (d *Delta) touchAll(other *Delta) {
 	union(&d.touched.tokens, other.touched.tokens)
 }
 
-// The sets are made when first needed: most deltas touch one kind of thing.
+// setEntry sets a key in a map, which it creates on first use. Most deltas touch only one kind of metadata, so most maps stay nil.
 func setEntry[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {
 		*m = map[K]V{}

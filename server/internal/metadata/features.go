@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// Names of the features that the house asks about by name.
+// The names of Kafka's feature flags (KIP-584).
 const (
 	MetadataVersionFeature        = "metadata.version"
 	KRaftVersionFeature           = "kraft.version"
@@ -29,10 +29,10 @@ const (
 	LatestMetadataVersion int16 = 33 // 4.4-IV2
 )
 
-// feature is a feature of Apache Kafka 4.4.
+// feature describes a feature flag of Apache Kafka 4.4, and how far this build supports it.
 type feature struct {
 	name string
-	// kafka are the levels that Kafka 4.4 has. Their records are understood here, whatever is served.
+	// kafka is the range of levels that Kafka 4.4 has. This build can read the records of all these levels, even above served.
 	kafka FeatureRange
 	// served is the highest level that this build implements. 0 means that the feature is not implemented: it is hidden from clients, and a new
 	// cluster begins without it.
@@ -49,8 +49,8 @@ var features = []feature{
 	{StreamsVersionFeature, FeatureRange{0, 1}, 1},
 }
 
-// KafkaFeatures are the levels whose metadata this build can read and keep. A cluster that comes from Apache Kafka may have
-// finalized any of them.
+// KafkaFeatures returns the feature levels whose metadata this build can read and preserve. A cluster that was migrated from Apache
+// Kafka may have finalized any of them.
 func KafkaFeatures() map[string]FeatureRange {
 	ranges := make(map[string]FeatureRange, len(features))
 	for _, f := range features {
@@ -59,7 +59,7 @@ func KafkaFeatures() map[string]FeatureRange {
 	return ranges
 }
 
-// BrokerFeatures are the levels that a broker registers with: KafkaFeatures, and Millrace's own.
+// BrokerFeatures returns the feature levels that a broker registers with: KafkaFeatures, and Millrace's own feature, LinkFeature.
 func BrokerFeatures() map[string]FeatureRange {
 	ranges := KafkaFeatures()
 	ranges[LinkFeature] = FeatureRange{0, ProtectionLevel}
@@ -77,8 +77,8 @@ func ServedFeatures() map[string]FeatureRange {
 	return ranges
 }
 
-// InitialFeatures are the levels that a new cluster begins with, as records: metadata.version first, then the others by
-// name. The level of kraft.version is not among them; the quorum keeps it beside its voters.
+// InitialFeatures returns the feature levels of a new cluster as records: metadata.version first, then the others by name. It omits
+// kraft.version, which the metadata quorum stores together with its voters.
 func InitialFeatures() []*wire.FeatureLevelRecord {
 	served := ServedFeatures()
 	records := []*wire.FeatureLevelRecord{{Name: MetadataVersionFeature, FeatureLevel: served[MetadataVersionFeature].Max}}
@@ -90,8 +90,8 @@ func InitialFeatures() []*wire.FeatureLevelRecord {
 	return records
 }
 
-// replayFeature refuses a level that this build does not know. The level may stand for tagged fields, which a node would skip, and
-// then drop from its next snapshot.
+// replayFeature applies a FeatureLevelRecord. It refuses a level that this build does not know, because the level may introduce
+// tagged fields, which this node would skip and then drop from its next snapshot.
 func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	if m.FeatureLevel < 0 {
 		return replayErrorf(m, "feature %s at level %d", m.Name, m.FeatureLevel)
@@ -104,7 +104,7 @@ func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 		return replayErrorf(m, "%s %d %s. Start this node with the release that the rest of the cluster runs", m.Name, m.FeatureLevel, known)
 	}
 	if m.Name == KRaftVersionFeature {
-		return nil // the quorum knows; Kafka 3.9 wrote it here, too, and later releases pass over it alike (KAFKA-18979)
+		return nil // the quorum stores it. Kafka 3.9 also wrote this record, and later releases ignore it too (KAFKA-18979)
 	}
 	if !d.own.features {
 		d.own.features = true

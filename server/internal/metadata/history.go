@@ -8,25 +8,27 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// changeHistory is what the latest committed records have changed. An image alone cannot tell a topic that never existed from one that
-// was created and deleted a second ago. The Loader appends to it; each image sees the part up to its own offset.
+// changeHistory lists what the latest committed records have changed, so that Image.ChangedSince can tell whether a delayed request
+// would undo a newer change. An image alone cannot tell a topic that never existed from one that was created and deleted a second
+// ago. The Loader appends to the history, and each image sees the part up to its own offset.
 type changeHistory struct {
-	// from is the first offset that is covered. A snapshot has no history, and old changes are dropped.
+	// from is the first offset that the history covers. It rises when a snapshot is loaded, and when old changes are dropped.
 	from    int64
 	changes []historyEntry // by offset
 }
 
+// historyEntry is one change: the offset of the record, and a hash of what Image.subjectOf returns for it.
 type historyEntry struct {
 	offset  int64
 	subject uint64
 }
 
-// historyLen is how many changes are kept at least; twice as many at most. That is 1 to 2 MiB.
+// historyLen is the minimum number of changes that a full history keeps. The maximum is twice as many, so it takes 1 to 2 MiB.
 const historyLen = 1 << 16
 
 var subjectSeed = maphash.MakeSeed()
 
-// add adds the change that a record makes to an image.
+// add appends the change that the record m makes to the image before.
 func (h *changeHistory) add(offset int64, m wire.Message, before *Image) {
 	subject := before.subjectOf(m)
 	if subject == "" {
@@ -39,7 +41,8 @@ func (h *changeHistory) add(offset int64, m wire.Message, before *Image) {
 	h.changes = append(h.changes, historyEntry{offset, maphash.String(subjectSeed, subject)})
 }
 
-// subjectOf names the thing that a record changes, if clients' requests can change it back and forth; otherwise it returns "".
+// subjectOf describes what a record changes, such as "the topic orders". It returns "" unless clients' requests can change that
+// subject back and forth.
 func (i *Image) subjectOf(m wire.Message) string {
 	acl := func(resource int8, name string, pattern int8, principal, host string, operation, permission int8) string {
 		return fmt.Sprintf("the ACL %d/%d/%d/%d of %q from %q on %q", resource, pattern, operation, permission, principal, host, name)
@@ -92,8 +95,8 @@ func (i *Image) subjectOf(m wire.Message) string {
 	return ""
 }
 
-// ChangedSince names a thing that the records would change, and that another record has changed after an offset; "" if there is
-// none. Where the history does not reach back that far, everything counts as changed.
+// ChangedSince describes something that the given records would change, and that a committed record has already changed after offset.
+// It returns "" if there is no such conflict. If the history does not reach back to offset, everything counts as changed.
 func (i *Image) ChangedSince(offset int64, records []wire.Message) string {
 	changed := make(map[uint64]bool)
 	for _, c := range slices.Backward(i.history.changes) {

@@ -39,7 +39,8 @@ type Image struct {
 
 	history changeHistory // set by the Loader
 
-	// shared holds the small slices that many partitions have in common. All images of one line share it.
+	// shared deduplicates the small slices that many partitions have in common. All images that descend from one call of
+	// Empty share it.
 	shared *interner
 }
 
@@ -65,10 +66,10 @@ func Empty() *Image {
 // Offset is the offset of the last record that the image contains, -1 for none.
 func (i *Image) Offset() int64 { return i.offset }
 
-// Epoch is the leader epoch of that record, -1 for none.
+// Epoch is the leader epoch of the last record that the image contains, -1 for none.
 func (i *Image) Epoch() int32 { return i.epoch }
 
-// TimestampMs is the append time of that record's batch, -1 for none.
+// TimestampMs is the append time of the last batch that the image contains, -1 for none.
 func (i *Image) TimestampMs() int64 { return i.timestampMs }
 
 // Topic returns the topic of that name, or nil.
@@ -81,7 +82,8 @@ func (i *Image) Topic(name string) *Topic {
 	return t
 }
 
-// topicKeys lends topics to look for others by: every request does.
+// topicKeys pools the Topic values that serve as search keys. Every request looks up topics by name, and should not
+// allocate for that.
 var topicKeys = sync.Pool{New: func() any { return new(Topic) }}
 
 // TopicByID returns the topic with that id, or nil.
@@ -157,7 +159,7 @@ func (i *Image) Features() map[string]int16 { return maps.Clone(i.features) }
 // MetadataVersion is the finalized metadata.version, 0 before it is known.
 func (i *Image) MetadataVersion() int16 { return i.features[MetadataVersionFeature] }
 
-// NextProducerID is the first producer id that no block has been cut from yet.
+// NextProducerID is the first producer id that is not part of an allocated block yet.
 func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 
 // Quotas returns the client quotas (KIP-546), by entity.
@@ -207,16 +209,17 @@ func (i *Image) DelegationToken(id string) *DelegationToken {
 // DelegationTokens returns all delegation tokens, by id.
 func (i *Image) DelegationTokens() iter.Seq[*DelegationToken] { return i.tokens.Ascend }
 
-// Topic is one incarnation of a topic.
+// Topic is one incarnation of a topic, which lasts from its creation to its deletion.
 type Topic struct {
 	Name       string
 	ID         kafka.TopicID
 	Partitions []*Partition // the index is the partition; none is nil
-	// CreatedMs is when a link created this copy, in milliseconds since 1970. It is 0 for other topics, and where it is unknown (topic_incarnation.go).
+	// CreatedMs is when a link created this topic as a copy of a topic in another cluster, in milliseconds since 1970. It is 0 for
+	// other topics, and if the time is unknown (topic_incarnation.go).
 	CreatedMs int64
 
-	// outOfOrder holds partitions whose record came before that of a lower one (Kafka writes a topic's partitions of a
-	// snapshot in hash order). They are invisible until the gap is closed.
+	// outOfOrder holds the partitions whose record came before that of a lower partition, because Kafka writes the partitions of a
+	// snapshot in hash order. They move to Partitions when all lower ones have arrived, and are invisible until then.
 	outOfOrder map[int32]*Partition
 }
 
@@ -236,14 +239,13 @@ func (t *Topic) Partition(partition int32) *Partition {
 	return t.Partitions[partition]
 }
 
-// Partition is the state of one partition. It takes 96 bytes, and shares its slices with other partitions that have
-// the same.
+// Partition is the state of one partition. It takes 96 bytes, because it shares its slices with all partitions that have equal ones.
 type Partition struct {
 	Replicas    []int32             // assigned brokers, the preferred leader first
 	ISR         []int32             // in-sync replicas
 	Directories []kafka.DirectoryID // log directory of each replica, as long as Replicas (KIP-858)
 
-	*ReassignmentAndELR // never nil: what a settled partition has none of
+	*ReassignmentAndELR // never nil; empty for most partitions
 
 	Leader         int32 // -1: none
 	LeaderEpoch    int32
@@ -251,11 +253,11 @@ type Partition struct {
 	RecoveryState  int8  // 0 recovered, 1 recovering from an unclean election (KIP-704)
 	Link           LinkState
 
-	copy *LinkCopy // nil for the zero value
+	copy *LinkCopy // nil if the partition was never linked to another cluster
 }
 
-// ReassignmentAndELR is the part of a partition that is empty unless replicas move or have been lost. It is kept apart, and
-// shared when empty, because nearly every partition has nothing in it.
+// ReassignmentAndELR is the part of a partition's state that is empty unless a reassignment is in progress or replicas have failed.
+// It is a separate struct because it is empty for nearly every partition, so that all those partitions can share one value.
 type ReassignmentAndELR struct {
 	Removing     []int32 // replicas that leave when the reassignment completes (KIP-455)
 	Adding       []int32 // replicas that join when the reassignment completes (KIP-455)
@@ -300,9 +302,10 @@ type Broker struct {
 	Fenced               bool
 	InControlledShutdown bool
 	LogDirs              []kafka.DirectoryID // online directories (KIP-858)
-	CordonedDirs         []kafka.DirectoryID // directories that take no new replicas (KIP-1066); nil: not told
+	CordonedDirs         []kafka.DirectoryID // directories that take no new replicas (KIP-1066); nil if not reported
 	Features             map[string]FeatureRange
-	// Stamps are the stamps that its log directories are known to have reached. A snapshot of an earlier release has none.
+	// Stamps are the timestamps that the broker's log directories are known to have reached (see DirectoryStamp). A snapshot that an
+	// earlier release wrote has none.
 	Stamps []DirectoryStamp
 
 	migratingZk bool // kept so that a snapshot loses nothing
@@ -382,7 +385,7 @@ func (c *ScramCredential) compare(other *ScramCredential) int {
 	return cmp.Or(strings.Compare(c.User, other.User), cmp.Compare(c.Mechanism, other.Mechanism))
 }
 
-// DelegationToken is a token that logs in as its owner (KIP-48, KIP-900); its secret is derived from the id.
+// DelegationToken is a token with which a client authenticates as its owner (KIP-48, KIP-900). Its secret is derived from the id.
 type DelegationToken struct {
 	ID                  string
 	Owner               string // principals as type:name

@@ -8,17 +8,17 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// maxShared bounds the interner; a cluster has far fewer sets of replicas than partitions, and when it has more, a
-// miss costs one small slice.
+// maxShared is the number of entries at which a table of the interner is cleared. A cluster has far fewer distinct sets of replicas
+// than partitions. If it exceeds the limit anyway, each miss costs only one small slice.
 const maxShared = 1 << 14
 
-// noReassignmentOrELR is the empty ReassignmentAndELR that most partitions share. It is never modified.
+// noReassignmentOrELR is the empty value that most partitions share. It is never modified.
 var noReassignmentOrELR = &ReassignmentAndELR{}
 
-// interner returns one slice for equal contents, so that a million partitions with the same replicas keep one list of
-// them. What it returned must not be changed.
+// interner deduplicates slices: it returns the same slice for equal contents, so that a million partitions with the same replicas
+// share one list of them. The slices that it returns must not be changed.
 type interner struct {
-	mu          sync.Mutex // deltas over images of one line may be made by several goroutines
+	mu          sync.Mutex // several goroutines may build deltas on images that share this interner
 	brokers     map[string][]int32
 	directories map[string][]kafka.DirectoryID
 }
@@ -49,7 +49,7 @@ func intern[T int32 | kafka.UUID](mu *sync.Mutex, known map[string][]T, v []T) [
 	if len(known) >= maxShared {
 		clear(known)
 	}
-	own := slices.Clip(slices.Clone(v)) // a decoder's slice may have room to spare
+	own := slices.Clip(slices.Clone(v)) // a decoder's slice may have spare capacity
 	known[string(raw)] = own
 	return own
 }

@@ -5,26 +5,29 @@ import (
 	"time"
 )
 
-// Lease says until when a broker may assume that it still leads what its image says it leads.
+// Lease says until when a broker may assume that it is still the leader of the partitions that its metadata image assigns to it.
 //
-// The controller moves the leaderships of a silent broker when its session ends. So the response to a heartbeat grants a lease for the
-// rest of that session, counted from when the heartbeat was sent: a response that was delayed, or read after a pause, grants less. The grant
-// takes effect when the broker has applied the metadata that the controller had at that time.
+// The controller moves the leaderships of a broker that sends no heartbeats only when the broker's session expires. So
+// the response to a heartbeat grants a lease for the rest of that session. The term counts from when the heartbeat was
+// sent, so a response that was delayed, or read after a pause, grants less time. A grant takes effect once the broker has
+// applied the metadata that the controller had then.
 //
 // A Lease reads no clock and is not safe for concurrent use. The zero value has expired.
 type Lease struct {
 	until       time.Time
 	applied     int64        // offset of the newest image that the broker acts on
-	pending     []leaseGrant // wait for metadata, oldest first
+	pending     []leaseGrant // the grants that wait for metadata, oldest first
 	longestTerm time.Duration
 }
 
+// leaseGrant is a lease that takes effect once the broker has applied the metadata up to offset.
 type leaseGrant struct {
 	until  time.Time
 	offset int64
 }
 
-// Grant takes the response to a heartbeat: the lease lasts for a term from sent on, once the image contains offset.
+// Grant records the response to a heartbeat. The lease lasts for term from the time sent, and takes effect once the broker's image
+// contains offset.
 func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
 	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool { return !g.until.After(sent) })
 	l.pending = append(l.pending, leaseGrant{sent.Add(term), offset})
@@ -32,7 +35,7 @@ func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
 	l.Applied(l.applied)
 }
 
-// Applied reports the offset of the image that the broker acts on from now on.
+// Applied records the offset of the image that the broker acts on from now on, and activates the grants that were waiting for it.
 func (l *Lease) Applied(offset int64) {
 	l.applied = offset
 	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool {
@@ -61,21 +64,23 @@ func (l *Lease) Until() time.Time { return l.until }
 // LongestTerm returns the longest term of any grant so far.
 func (l *Lease) LongestTerm() time.Duration { return l.longestTerm }
 
-// Granted reports whether the controller has granted a lease for now, whether or not the metadata has arrived.
+// Granted reports whether the controller has granted a lease that covers now, even if the grant still waits for metadata.
 func (l *Lease) Granted(now time.Time) bool {
 	return now.Before(l.until) || slices.ContainsFunc(l.pending, func(g leaseGrant) bool { return now.Before(g.until) })
 }
 
-// minRenewal bounds the rate of heartbeats to a controller that has lost its majority, and grants ever shorter terms.
+// minRenewal is the shortest interval between heartbeats that a short term can cause. A controller that has lost its majority grants
+// ever shorter terms, and would otherwise receive heartbeats at an ever higher rate.
 const minRenewal = 100 * time.Millisecond
 
-// MaxRenewal bounds the time between two heartbeats, whatever the settings are. A leader can resign only to brokers that the controller
-// has just heard, so a longer pause would leave a partition with a leader that no follower reaches.
+// MaxRenewal bounds the time between two heartbeats, whatever the settings are. A leader can resign only in favour of
+// brokers from which the controller has just received a heartbeat. So a longer interval would leave a partition with a
+// leader that no follower reaches.
 const MaxRenewal = 3 * time.Second
 
 // RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxRenewal and half of the term that was
-// just granted. The interval is the broker's setting and the session the controller's, so neither node can refuse a pair that would fence
-// the broker between any two heartbeats.
+// just granted. The interval is a setting of the broker, and the session timeout is a setting of the controller. So neither node can
+// reject a combination with which the session would expire between any two heartbeats, and the broker adapts its interval instead.
 func RenewAfter(interval, term time.Duration) time.Duration {
 	interval = min(interval, MaxRenewal)
 	if term <= 0 {

@@ -1,8 +1,11 @@
 package metadata
 
-// restoreLinkStates repairs a snapshot that a controller of a release without links has written, as after a rollback. Such a
-// controller keeps the settings of linked topics and drops the states of their partitions, so the copies would count as ordinary
-// partitions. The snapshot has linked topics then, and no state at all.
+// restoreLinkStates repairs a snapshot that was written by a controller of a release without links, as after a rollback. A link keeps
+// read-only copies of topics of another cluster. Such a controller preserves the settings of linked topics, but drops the LinkState
+// of their partitions, so the copies would count as ordinary, writable partitions.
+//
+// The snapshot is recognized by having linked topics, and no partition with a LinkState. The partitions of those topics
+// are then set to LinkCopying.
 func (d *Delta) restoreLinkStates() error {
 	if d.next.Feature(LinkFeature) == 0 {
 		return nil

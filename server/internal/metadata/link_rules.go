@@ -16,20 +16,24 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A link with link.sync copies rules: ACLs and quotas. It applies the changes of its source, and leaves alone what a user has made, changed
-// or deleted here. To tell these apart, it stores a mark for each rule among its settings:
+// A link copies topics from another cluster, its source. With the setting link.sync it also copies ACLs and quotas, which this file
+// calls rules. The link applies the changes at its source, but preserves what a user has created, changed or deleted in this cluster.
+// To tell these apart, it stores a mark for each rule among its own settings:
 //
-//	link.rule.KIND.DIGEST = "copy VALUE"   the link made the rule here, which follows the source
-//	link.rule.KIND.DIGEST = "own VALUE"    the rule here, or its absence, is a user's decision
+//	link.rule.KIND.DIGEST = "copy VALUE"   the link created the local rule, and keeps it equal to the source's
+//	link.rule.KIND.DIGEST = "own VALUE"    the local rule, or its absence, is a user's decision
 //
-// KIND is acls or quotas. DIGEST is that of Rule.markKey. VALUE is what the source had last; for an ACL it is 1.
+// KIND is acls or quotas. DIGEST identifies the rule (Rule.markKey). VALUE is the last value at the source; for an ACL it is 1.
 //
-// A link in standby mode also undoes the changes of users, unless they may serve the topics that the link does not cover.
+// A link in standby mode also reverts the changes of users, unless the clients of topics that the link does not copy may
+// depend on them.
 
-// LinkRuleMark begins the keys of the marks. Users can neither read nor set them.
+// LinkRuleMark is the prefix of the settings in which a link marks the ACLs and quotas that it has seen. Users can
+// neither read nor set these settings.
 const LinkRuleMark = "link.rule."
 
-// LinkDeletedMark and the name of a topic are the key that says that the topic was promoted and then deleted. Its clients are still here.
+// LinkDeletedMark, followed by a topic name, is the key of a link setting. It records that the topic was promoted (made writable) and
+// later deleted. The clients of that topic still use this cluster.
 const LinkDeletedMark = LinkRuleMark + "promoted."
 
 // Kafka's codes in an ACL.
@@ -48,7 +52,8 @@ func (a ACL) Entry() acl.Entry {
 // Covers reports whether the pattern of an ACL matches one of some sorted names.
 func (a ACL) Covers(names []string) bool { return copyrules.CoversAny(a.Entry(), names) }
 
-// OfClients reports whether an ACL is about topics, groups or transactional ids. The others give rights to administer a cluster.
+// OfClients reports whether an ACL is about topics, groups or transactional ids. The other ACLs grant permissions to
+// administer a cluster.
 func (a ACL) OfClients() bool {
 	return a.ResourceType == ACLTopic || a.ResourceType == ACLGroup || a.ResourceType == ACLTransactionalID
 }
@@ -58,11 +63,11 @@ type Rule struct {
 	ACL    ACL
 	Entity []QuotaEntity
 	Key    string
-	// Value is that of the quota, and 1 for an ACL. 0 says that the rule does not exist.
+	// Value is the value of the quota, or 1 for an ACL. 0 means that the rule does not exist.
 	Value float64
 }
 
-// Kind returns the word of link.sync that has the rule copied.
+// Kind returns the entry of the setting link.sync that makes a link copy this rule: acls or quotas.
 func (r Rule) Kind() string {
 	if r.Entity != nil {
 		return linkproto.SyncQuotas
@@ -70,7 +75,8 @@ func (r Rule) Kind() string {
 	return linkproto.SyncACLs
 }
 
-// markKey identifies a rule, without its value and the id of its ACL. It is stored, so it cannot change.
+// markKey returns the key of the rule's mark among the link's settings. The key identifies the rule, and depends neither on its value
+// nor on the id of its ACL. Keys are stored in the metadata, so their format must not change.
 func (r Rule) markKey() string {
 	a := r.ACL
 	text := fmt.Appendf(nil, "%d %d %d %d %x %x %x %x %x", a.ResourceType, a.PatternType, a.Operation, a.Permission,
@@ -79,7 +85,7 @@ func (r Rule) markKey() string {
 	return fmt.Sprintf("%s%s.%x", LinkRuleMark, r.Kind(), digest[:16])
 }
 
-// Rules are rules by their identity.
+// Rules is a set of ACLs and quotas, indexed by Rule.markKey.
 type Rules map[string]Rule
 
 func (all Rules) add(r Rule) { all[r.markKey()] = r }
@@ -126,11 +132,11 @@ func SourceRules(source *wire.CreateAclsRequestLink) Rules {
 	return all
 }
 
-// RuleChange is what a link does about one rule.
+// RuleChange is what a link has to change for one ACL or quota: the local rule and its mark, or only the mark.
 type RuleChange struct {
-	// Rule has the source's value, and the id that its ACL has here.
+	// Rule has the value at the source. If it is an ACL that exists in this cluster, it has the local id.
 	Rule
-	// Apply says that this cluster takes that value. Otherwise only the mark changes.
+	// Apply is true if the local rule is set to that value. Otherwise only the mark changes.
 	Apply   bool
 	MarkKey string
 	follows bool
@@ -158,7 +164,8 @@ func ruleMark(follows bool, value float64) string {
 	return "own " + text
 }
 
-// RuleChanges returns those of RuleDifferences that are safe together, in an order in which the link may stop after any of them.
+// RuleChanges returns those changes from RuleDifferences that are safe to apply together. They are ordered so that it is also safe
+// for the link to stop after any of them.
 func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) (changes []RuleChange) {
 	var wanted []copyrules.ACLChange
 	byEntry := make(map[acl.Entry]RuleChange)
@@ -180,12 +187,14 @@ func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) (changes []RuleC
 	return changes
 }
 
-// RuleDifferences compares the rules that a link has read with its marks, and with the rules here. It returns what the link should change.
+// RuleDifferences compares the ACLs and quotas that a link has read at its source with the link's marks, and with the rules of this
+// cluster. It returns what the link should change.
 func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) []RuleChange {
 	return i.ruleDifferences(source, i.Link(source.Name), nil)
 }
 
-// RulesReplaced returns the rules here that a link would delete or overwrite if it had these settings, and copies of these new topics.
+// RulesReplaced returns the local ACLs and quotas that a link would delete or overwrite if it had the given settings, and also copied
+// the topics in newCopies.
 func (i *Image) RulesReplaced(source *wire.CreateAclsRequestLink, settings map[string]string, newCopies []string) (replaced []Rule) {
 	ours := i.Rules()
 	for _, c := range i.ruleDifferences(source, settings, newCopies) {
@@ -241,8 +250,9 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 	return changes
 }
 
-// SurplusAllows returns the ACLs that a standby keeps, and that give access to its copies, or to groups or transactional ids, which the
-// source does not give. The link cannot tell whether they serve this cluster's own clients, or were revoked while it was unavailable.
+// SurplusAllows returns the local ALLOW ACLs that a link in standby mode keeps, although the source does not grant that access to the
+// copied topics, to groups or to transactional ids. The link cannot tell whether such an ACL serves this cluster's own clients, or
+// was revoked at the source while the link was unavailable.
 func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rule) {
 	scope, theirs := i.ruleScope(source.Name, i.Link(source.Name)), SourceRules(source)
 	entries := theirs.entries()
@@ -258,7 +268,8 @@ func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rul
 
 func (s ruleScope) isLocal(r Rule) bool { return r.Entity == nil && s.local.Match(r.ACL.Principal) }
 
-// markedByAnother reports whether the source of another link has a rule too. That link did not make the rule, and would not restore it.
+// markedByAnother reports whether the source of another link has the same rule. The rule must then not be deleted, because the other
+// link did not create it and would not restore it.
 func (i *Image) markedByAnother(link, markKey string) bool {
 	for name := range i.ConfigResources(kafka.ResourceLink) {
 		if name != link && i.Link(name)[markKey] != "" {
@@ -268,8 +279,9 @@ func (i *Image) markedByAnother(link, markKey string) bool {
 	return false
 }
 
-// MarksWithout returns the marks that another link needs once a link is deleted. The clients of the deleted link's promoted topics depend
-// on the rules that both sources had, so these no longer follow the other source.
+// MarksWithout returns the marks that the link other needs once the link deleted is removed. The clients of the deleted
+// link's promoted topics depend on the rules that both sources had. So those rules are marked as "own", and no longer
+// follow the remaining source.
 func (i *Image) MarksWithout(deleted, other string) map[string]string {
 	marks, scope := make(map[string]string), i.ruleScope(deleted, i.Link(deleted))
 	for key, r := range i.Rules() {
@@ -280,16 +292,16 @@ func (i *Image) MarksWithout(deleted, other string) map[string]string {
 	return marks
 }
 
-// ruleScope has the topics that decide which rules a link copies. Each list is sorted.
+// ruleScope classifies the topics of this cluster for one link, to decide which ACLs and quotas the link copies. Each list is sorted.
 type ruleScope struct {
 	standby  bool
 	patterns linkproto.Patterns
-	local    linkproto.Patterns // of principals
-	copies   []string
-	promoted []string // with the copies that link.sync.hold matches
-	others   []string // all topics of users that the link does not copy
-	foreign  []string // the others, except those that match the patterns and are excluded by name, as an audit log is
-	// tenants are the principals that are allowed to use one of the others by its name or by a prefix.
+	local    linkproto.Patterns // the principals whose local ACLs the link leaves alone
+	copies   []string           // the topics that the link copies
+	promoted []string           // the promoted topics, and the copies that link.sync.hold matches
+	others   []string           // all topics of users that the link does not copy
+	foreign  []string           // others, without topics that match the patterns but are excluded by name, such as an audit log
+	// tenants are the principals that an ACL allows to use a topic in others, by its name or by a prefix.
 	tenants map[string]bool
 }
 
@@ -328,15 +340,17 @@ func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope)
 	return s
 }
 
-// Promoted reports whether a link has left a topic by a promotion. The others were left behind, or deleted as copies.
+// Promoted reports whether a link has stopped copying a topic because the topic was promoted, which made it writable. It returns
+// false for the other topics that the link has left: those that were left behind, or deleted while they were copies.
 func (i *Image) Promoted(link, topic string) bool {
 	settings, p := i.Link(link), i.Topic(topic).Partition(0)
 	return settings[kafka.LinkLeft+topic] != "" && i.LinkOf(topic) != link &&
 		(p != nil && p.LeaderEpoch >= linkproto.PromotedEpoch || settings[LinkDeletedMark+topic] != "")
 }
 
-// accepts reports whether a link copies a rule that is new to it. It takes the ACLs that deny on any topic: one that it takes may allow on a
-// prefix, and they are its exceptions. Only a standby takes the ACLs of future topics: another target may use those names itself.
+// accepts reports whether a link copies a rule that it sees for the first time. It copies the DENY ACLs of all topics, because they
+// may be the exceptions to a copied ACL that allows a prefix. Only a link in standby mode copies the ACLs of topics that do not exist
+// yet, because any other target cluster may use those names for its own topics.
 func (s ruleScope) accepts(r Rule) bool {
 	a := r.ACL
 	switch {
@@ -373,7 +387,8 @@ func (s ruleScope) servesOnlyCopies(r Rule) bool {
 	}
 }
 
-// concernsTenant reports whether a rule can apply to one of the tenants. A quota that names no user applies to all.
+// concernsTenant reports whether a rule can apply to a principal that uses topics which the link does not copy (ruleScope.tenants). A
+// quota that names no user applies to all principals.
 func (s ruleScope) concernsTenant(r Rule) bool {
 	principal := cmp.Or(r.ACL.Principal, acl.AnyUser)
 	for _, part := range r.Entity {
@@ -384,7 +399,8 @@ func (s ruleScope) concernsTenant(r Rule) bool {
 	return s.tenants[principal] || s.tenants[acl.AnyUser] || principal == acl.AnyUser && len(s.tenants) > 0
 }
 
-// frozen reports whether a rule may concern the clients of a promoted topic. They depend on it here, whatever is cleaned up at the source.
+// frozen reports whether a rule may concern the clients of a promoted topic. Those clients use this cluster now, and still need the
+// rule even if it is removed at the source.
 func (s ruleScope) frozen(r Rule) bool {
 	if r.ACL.ResourceType == ACLTopic {
 		return r.ACL.Covers(s.promoted)

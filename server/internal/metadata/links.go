@@ -11,7 +11,8 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// LinkState says whether a partition is a copy of a partition in another cluster.
+// LinkState says whether a link keeps a partition as a read-only copy of a partition in another cluster, the source. A promotion ends
+// the copying, and makes the partition writable.
 //
 //	                    a new copy
 //	                        ▼
@@ -21,48 +22,55 @@ import (
 //	                     ▼     │
 //	                 LinkRestarting
 //
-// The leader asks for the steps without a name: when the open transactions have ended, when it has emptied the log, when it has opened it.
+// The partition's leader requests the transitions that have no label. It leaves LinkClosing when the open transactions have ended,
+// LinkRestarting when it has emptied the log, and LinkOpening when it has opened the log for writes.
 type LinkState int8
 
-// The states. Only a partition in LinkNone takes writes of clients.
+// The states. Only a partition in LinkNone accepts writes from clients.
 const (
 	LinkNone LinkState = iota
 	LinkCopying
 	LinkOpening
 	LinkRestarting
-	// LinkClosing refuses records and still takes markers: a transaction whose commit was acknowledged must get its marker.
+	// LinkClosing refuses records but still accepts transaction markers, because a transaction whose commit was acknowledged must get
+	// its marker.
 	LinkClosing
 )
 
-// LinkFeature is finalized at level 1 with the first link of a cluster. It keeps out brokers that would take copies for ordinary partitions.
+// LinkFeature is Millrace's own feature flag. It is finalized at level 1 when a cluster gets its first link. That keeps brokers of
+// earlier releases from registering, which would treat the copies as ordinary partitions.
 const LinkFeature = "millrace.version"
 
-// GenerationsLevel is the level of LinkFeature with which a broker registers if it stores generations beside its logs. It is never
-// finalized, so that a broker can be rolled back.
+// GenerationsLevel is the level of LinkFeature with which a broker registers if it stores the generation (LinkCopy.Generation) with
+// each log. The level is never finalized, so that a broker can be rolled back.
 const GenerationsLevel = 2
 
-// RulesLevel is the level with which a broker registers if it copies ACLs and quotas. It is never finalized either: earlier releases keep
-// the marks of rules as they keep any setting. The controller requires it of all brokers while a link has link.sync.
+// RulesLevel is the level of LinkFeature with which a broker registers if it can copy ACLs and quotas. The level is never finalized,
+// because earlier releases preserve the marks of rules like any other setting. The controller requires it of all brokers while a link
+// has link.sync.
 const RulesLevel = 3
 
-// TieredLevel is finalized with the first tiered copy or link.tiered. It keeps out nodes that would not find the objects of such a copy.
+// TieredLevel is the level of LinkFeature that is finalized when a linked topic is first tiered, or link.tiered is first set. That
+// keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
 const TieredLevel = 4
 
-// SafeguardsLevel is the level with which a broker registers if it destroys no copy of a record on one node's word. Among other things, it
-// stores its incarnations, and keeps each period of tiered storage in a directory of its own. The level is finalized only with a change
-// that an earlier release would get wrong, so that a cluster can be rolled back until then.
+// SafeguardsLevel is the level of LinkFeature with which a broker registers if it never destroys a copy of a record on the evidence
+// of a single node. Among other things, such a broker stores its incarnations, and keeps each period of tiered storage in a directory
+// of its own (TierPeriodKey). The level is finalized only with a change that an earlier release would handle wrongly, so that a
+// cluster can be rolled back until then.
 const SafeguardsLevel = 5
 
-// StandbyLevel is the level with which a broker registers if it knows link.standby and link.sync.hold. It is never finalized.
-// The controller requires it of all brokers when one of them is set.
+// StandbyLevel is the level of LinkFeature with which a broker registers if it knows link.standby and link.sync.hold. It is never
+// finalized. The controller requires it of all brokers when one of these settings is set.
 const StandbyLevel = 6
 
-// ProtectionLevel is the level of a node that enforces deletion.protection.enable. It is never finalized, so that a node can be rolled
-// back. All nodes need it when the setting is added.
+// ProtectionLevel is the level of LinkFeature of a node that enforces deletion.protection.enable. It is never finalized, so that a
+// node can be rolled back. All nodes need it when the setting is added.
 const ProtectionLevel = 7
 
-// ProducerIDBase returns what a cluster adds to its count of producer ids. Every cluster counts from 0, and a producer that moves here from
-// the source of a link keeps its id. A partition would take its batches for duplicates of another producer's.
+// ProducerIDBase returns the number that a cluster adds to the producer ids that it allocates. Every cluster counts from 0, and a
+// producer that moves here from the source of a link keeps its id. If two producers had the same id, a partition would discard the
+// batches of one as duplicates of the other's.
 //
 // So from its first link on, the cluster id chooses one of two million ranges of 2³² ids. The ranges lie above 2⁴⁰, which no cluster
 // reaches by counting, and below 2⁵³, so that JavaScript reads the ids exactly.
@@ -77,7 +85,8 @@ func (i *Image) ProducerIDBase(clusterID string) int64 {
 
 const minLinkedProducerID = 1 << 40
 
-// MinProducerID returns the bound below which an id is from before the first link, so that a producer of a source may have it too.
+// MinProducerID returns the lowest producer id that the cluster can have allocated since its first link, or 0 without a link. A lower
+// id is not unique, because a producer of the source cluster may have it too.
 func (i *Image) MinProducerID() int64 {
 	if i.Feature(LinkFeature) == 0 {
 		return 0
@@ -85,21 +94,26 @@ func (i *Image) MinProducerID() int64 {
 	return minLinkedProducerID
 }
 
-// LinkCopy is what any leader or replica of a linked partition must know to keep it equal to its source.
+// LinkCopy is what the leader and the replicas of a linked partition must know to keep it equal to the partition in the
+// source cluster.
 type LinkCopy struct {
-	// Generation changes whenever the copy begins from nothing. The topic id and the leader epochs are the source's, so they cannot show
-	// that. It outlasts the promotion, since a replica may return later. It is 0 if the copy began while a node ran an earlier release.
+	// Generation is the link generation: it changes whenever the partition is re-replicated from scratch. The topic id and the leader
+	// epochs cannot show that, because they are the source's. The generation is kept after a promotion, since a replica may return
+	// later. It is 0 if the copying began while a node ran an earlier release.
 	Generation int64
-	// A log that reaches CompleteEnd has all that the source had at CompleteMs, in milliseconds since 1970. That is 0 if it is unknown.
-	// In a promoted partition, they say when and at which offset the copy ended.
+	// A log that reaches the offset CompleteEnd has all records that the source had at the time CompleteMs, in milliseconds since
+	// 1970. CompleteMs is 0 if it is unknown. In a promoted partition, the two say when and at which offset the copying ended.
 	CompleteMs, CompleteEnd int64
-	// Stale says that the copy has stopped because it may have missed tombstones. Only a restart or a promotion ends that.
+	// Stale is true if copying has stopped because it may have missed tombstones. Only a restart of the copy or a
+	// promotion clears it.
 	Stale bool
-	// Tiered says that the partition was tiered as a copy. It outlasts restarts and the promotion.
+	// Tiered is true if the partition used tiered storage while it was a copy. It stays true after restarts of the copy
+	// and the promotion.
 	Tiered bool
 }
 
-// TierGeneration returns the generation under which object storage has the partition, or 0 for the place of an ordinary partition.
+// TierGeneration returns the link generation under which object storage has the partition's segments. It returns 0 if they are stored
+// where those of an ordinary partition are.
 func (c LinkCopy) TierGeneration() int64 {
 	if !c.Tiered {
 		return 0
@@ -107,7 +121,7 @@ func (c LinkCopy) TierGeneration() int64 {
 	return c.Generation
 }
 
-// Copy returns the zero value for a partition that was never linked.
+// Copy returns the state that a link keeps for the partition. It is the zero value for a partition that was never linked.
 func (p *Partition) Copy() LinkCopy {
 	if p.copy == nil {
 		return LinkCopy{}
@@ -115,17 +129,19 @@ func (p *Partition) Copy() LinkCopy {
 	return *p.copy
 }
 
-// Put sets the fields of a record.
+// Put stores c in the corresponding fields of a PartitionRecord.
 func (c LinkCopy) Put(r *wire.PartitionRecord) {
 	r.LinkGeneration, r.LinkCompleteMs, r.LinkCompleteEnd, r.LinkStale = c.Generation, c.CompleteMs, c.CompleteEnd, c.Stale
 	r.LinkTiered = c.Tiered
 }
 
-// LogOutdated reports whether a broker's log of a generation belongs to an earlier copy, and must be replaced by an empty one.
+// LogOutdated reports whether a broker's log, which is marked with the given link generation, dates from before the last restart of
+// the copy. Such a log must be replaced by an empty one.
 //
-// A log has the generation 0 if an earlier release made it, or a crash took its mark. The controller then decides: a restart ends only
-// when the ISR has emptied its logs, and it clears the ELR. So every replica that may be elected cleanly has the current generation.
-// The same holds for any mark while the records are this cluster's own. The first ISR of a new copy is an exception, which the broker checks.
+// A log has the generation 0 if an earlier release created it, or if its mark was lost in a crash. The controller's state decides
+// then. A restart ends only when the members of the ISR have emptied their logs, and it clears the ELR. So every replica that can be
+// elected cleanly has the current generation. The same reasoning applies to a log with any mark while the records are this cluster's
+// own. The first ISR of a new copy is an exception, which the broker checks itself.
 func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	switch current := p.Copy().Generation; {
 	case current == 0 || current == generation:
@@ -136,8 +152,9 @@ func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	return !p.electable(broker) && len(p.Replicas) > 1
 }
 
-// LogDisposable reports whether an outdated log may be deleted. Any other may have the last good records, because its mark may be wrong: a
-// crash can take the mark, and an earlier release copies anew without changing it.
+// LogDisposable reports whether an outdated log may be deleted. Any other outdated log may have the last intact records,
+// because the link generation with which it is marked may be wrong: a crash can lose the mark, and an earlier release
+// re-replicates without updating it.
 func (p *Partition) LogDisposable(broker int32, generation int64) bool {
 	if generation > p.Copy().Generation {
 		return false
@@ -157,7 +174,7 @@ func (i *Image) LinkOf(topic string) string {
 	return i.Config(kafka.ResourceTopic, topic)[kafka.TopicLink]
 }
 
-// LinkedTopics returns the topics that a link copies, by name. It looks at all topics that have settings.
+// LinkedTopics returns the topics that a link copies, ordered by name. It scans all topics that have settings.
 func (i *Image) LinkedTopics(link string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		for e := range ascendFrom(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: kafka.ResourceTopic}}) {
@@ -179,8 +196,9 @@ func (t *Topic) Linked() bool {
 	return t != nil && slices.ContainsFunc(t.Partitions, func(p *Partition) bool { return p.Link != LinkNone })
 }
 
-// AheadOf reports whether a topic here was the original until it was linked back, and the topic with the settings theirs is still its copy.
-// This is so in a planned swap until the other side is promoted.
+// AheadOf reports whether the local topic was the original until the link was reversed, and the other cluster's topic is
+// still a copy of it. theirs are the settings of that other topic. This state lasts during a planned switchover, until
+// the other topic is promoted.
 func (i *Image) AheadOf(topic string, theirs map[string]string) bool {
 	since := func(settings map[string]string) int64 {
 		ms, _ := strconv.ParseInt(settings[kafka.TopicLinkSince], 10, 64) // 0 where it is not set

@@ -23,7 +23,7 @@ type Loader struct {
 	publishers []Publisher
 	image      atomic.Pointer[Image]
 
-	// These belong to the goroutine that applies.
+	// Only the goroutine that calls Apply and Restore uses these fields.
 	transaction *transaction // a metadata transaction that has begun and not ended
 	history     changeHistory
 	last        logPosition // of the last record or batch loaded
@@ -32,10 +32,10 @@ type Loader struct {
 	pending *Delta        // loaded and not yet published
 	wake    chan struct{} // holds one token while pending may be set
 
-	publishMu sync.Mutex // held while publishers run: there is one round at a time
+	publishMu sync.Mutex // held while publishers run, so that calls of Publish do not overlap
 }
 
-// transaction is a metadata transaction (KIP-868): records that count together, over several batches.
+// transaction is a metadata transaction (KIP-868): records in several batches that take effect atomically.
 type transaction struct {
 	delta *Delta
 	name  string
@@ -100,7 +100,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 	image := l.image.Load()
 	base := image
 	delta := NewDelta(image)
-	var finished *Delta // what the publishers shall hear of
+	var finished *Delta // the changes to pass to the publishers
 	var commit = func() {
 		image = delta.Apply(l.last.offset, l.last.epoch, l.last.timestampMs)
 		image.history = l.history
@@ -197,8 +197,8 @@ func (l *Loader) Restore(endOffset int64, epoch int32, timestampMs int64, record
 	return nil
 }
 
-// Snapshot returns the offset of the last record of the current image and its records, framed. The records may be
-// iterated over beside Apply; each is valid until the next.
+// Snapshot returns the offset of the last record in the current image, and the encoded records of a snapshot of that image. The
+// caller may iterate over the records concurrently with Apply. Each record is valid only until the next one is produced.
 func (l *Loader) Snapshot() (lastOffset int64, records iter.Seq[[]byte]) {
 	image := l.image.Load()
 	return image.offset, func(yield func([]byte) bool) {
@@ -212,12 +212,12 @@ func (l *Loader) Snapshot() (lastOffset int64, records iter.Seq[[]byte]) {
 	}
 }
 
-// LeaderChanged drops nothing: what is committed stays. A transaction that its leader left open is aborted by a record
-// of the next leader.
+// LeaderChanged does nothing, because the loader has only committed records. If the old leader has left a metadata transaction open,
+// the new leader aborts it with a record.
 func (l *Loader) LeaderChanged(leader, epoch int32) {}
 
-// InTransaction returns the offset at which the open metadata transaction began, false when none is open. A new leader
-// asks, and aborts it. It belongs to the goroutine that applies.
+// InTransaction returns the offset at which the open metadata transaction began, and false if none is open. A new leader uses it to
+// abort that transaction. Only the goroutine that calls Apply may call it.
 func (l *Loader) InTransaction() (begin int64, open bool) {
 	if l.transaction == nil {
 		return 0, false
@@ -241,8 +241,8 @@ func (l *Loader) publish(image *Image, delta *Delta) {
 	}
 }
 
-// Publish tells the publishers what they have not been told yet, and reports whether there was anything. Run calls it;
-// a caller without a goroutine for Run calls it itself.
+// Publish passes the pending changes to the publishers, and reports whether there were any. Run calls it. A caller that has no
+// goroutine for Run calls Publish directly.
 func (l *Loader) Publish() bool {
 	l.publishMu.Lock()
 	defer l.publishMu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
+// ownACLs gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is. ownScram
+// and ownTokens do the same for SCRAM credentials and delegation tokens.
 func (d *Delta) ownACLs() {
 	if !d.own.acls {
 		d.own.acls = true
@@ -56,7 +58,8 @@ func (c *ScramCredential) record() *wire.UserScramCredentialRecord {
 	}
 }
 
-// replayRemoveScram accepts a credential that is unknown: it may have been only in the bootstrap metadata of other nodes (bootstrap.go).
+// replayRemoveScram removes a SCRAM credential. An unknown credential is not an error, because it may have existed only in the
+// bootstrap metadata of other nodes (bootstrap.go).
 func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error {
 	if d.next.ScramCredential(m.Name, m.Mechanism) == nil {
 		return nil
@@ -81,8 +84,8 @@ func (d *Delta) replayToken(m *wire.DelegationTokenRecord) error {
 	return nil
 }
 
-// replayRemoveToken takes a token away. One that is gone already is no mistake: a controller of Apache Kafka that is
-// asked twice in quick succession writes the record twice.
+// replayRemoveToken removes a delegation token. An unknown token is not an error, because a controller of Apache Kafka writes the
+// record twice if it receives two requests in quick succession.
 func (d *Delta) replayRemoveToken(m *wire.RemoveDelegationTokenRecord) error {
 	if d.next.DelegationToken(m.TokenID) == nil {
 		return nil

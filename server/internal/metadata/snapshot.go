@@ -9,17 +9,17 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// VersionedRecord is a record and the version to write it in.
+// VersionedRecord is a metadata record together with the version in which to encode it.
 type VersionedRecord struct {
 	Message wire.Message
 	Version int16
 }
 
-// SnapshotRecords returns records that, replayed over the empty image, give this one (except for offset, epoch and timestamp). Features come
-// first, since they say how to read the rest; then brokers, controllers, topics, configs, quotas, producer ids, ACLs, credentials and tokens,
-// in Kafka's order. Their versions are those of the image's metadata.version.
+// SnapshotRecords returns the records of a snapshot of i. Replayed over the empty image, they produce i, except for its offset, epoch
+// and timestamp. Features come first, since they say how to read the rest. Brokers, controllers, topics, configs, quotas, producer
+// ids, ACLs, credentials and tokens follow, in Kafka's order. The record versions are those of the image's metadata.version.
 //
-// A record is valid until the next one: those of partitions share one value.
+// A record is valid only until the next one is produced, because all partition records reuse one value.
 func SnapshotRecords(i *Image) iter.Seq[VersionedRecord] {
 	return func(yield func(VersionedRecord) bool) {
 		level := i.MetadataVersion()

@@ -2,14 +2,20 @@ package metadata
 
 import "time"
 
-// A topic's id does not tell its lives apart: a link copies a deleted topic back with its id, and the copy may have other records at the
-// same offsets. So a position in a topic is stored with the topic's stamp, and is void in a copy that was born after that.
+// This file keeps a stored position, such as a committed offset, from being applied to a later incarnation of its topic. An
+// incarnation lasts from the creation of a topic to its deletion.
 //
-// Topic.CreatedMs is the first generation of partition 0 (Copy). A node takes it from the record that creates the partition, whichever release
-// the controller runs, and keeps it in its own snapshots. It is lost in a snapshot of an earlier release. The node then lets every stamp
-// pass, and stamps with the current generation, which is never lower. So no node voids a position that another one has stored in this life.
+// The topic id normally identifies the incarnation. But a link, which copies topics from another cluster, keeps their ids. So it can
+// recreate a deleted topic with the same id, and with different records at the same offsets. Therefore each position is stored with a
+// timestamp of the topic, its stamp. The position is invalid if the topic was created after that stamp.
+//
+// The creation time, Topic.CreatedMs, is the first generation of partition 0 (LinkCopy.Generation). A node takes it from the record
+// that creates the partition, whichever release the controller runs, and keeps it in its own snapshots. A snapshot of an earlier
+// release lacks it. A node that has loaded such a snapshot accepts every stamp, and stores the current generation as the stamp, which
+// is never lower than the creation time. So no node invalidates a position that another node has stored in the current incarnation.
 
-// Stamp returns the value to store with a position in the topic. It is positive, except for a nil topic.
+// Stamp returns the timestamp to store with a position in the topic, such as a committed offset. It identifies the topic's
+// incarnation, and is positive unless the topic is nil.
 func (t *Topic) Stamp() int64 {
 	switch {
 	case t == nil:
@@ -20,7 +26,8 @@ func (t *Topic) Stamp() int64 {
 	return t.MaxStamp()
 }
 
-// MaxStamp returns the highest stamp that a node with the same metadata can give. A higher one shows that this node lags.
+// MaxStamp returns the highest value that Stamp can return on any node with the same metadata. A higher stamp shows that the metadata
+// of this node is out of date.
 func (t *Topic) MaxStamp() int64 {
 	stamp := max(t.CreatedMs, 1)
 	if p := t.Partition(0); p != nil {
@@ -29,13 +36,16 @@ func (t *Topic) MaxStamp() int64 {
 	return stamp
 }
 
-// CreatedAfter reports whether a stamp is of an earlier life of the topic. A stamp of 0 is unknown, and so is the life of a nil topic.
+// CreatedAfter reports whether the topic was created after a stamp, so that a position with that stamp belongs to an earlier
+// incarnation. It returns false if that is unknown, because the stamp is 0 or the topic is nil.
 func (t *Topic) CreatedAfter(stamp int64) bool { return t != nil && stamp != 0 && stamp < t.CreatedMs }
 
-// maxClockSkew is how far a coordinator's clock may be behind the controller's without voiding the positions that lack a stamp.
+// maxClockSkew is how far a coordinator's clock may be behind the controller's before StampOr wrongly assigns a position without a
+// stamp to an earlier incarnation of its topic.
 const maxClockSkew = time.Minute
 
-// StampOr returns the stamp of a stored position. Kafka and earlier releases store none, so the time of the record stands in for it.
+// StampOr returns the stamp of a stored position. Kafka and earlier releases store no stamp. In that case it returns the time at
+// which the position was written, plus an allowance for clock skew.
 func StampOr(stamp, writtenMs int64) int64 {
 	if stamp != 0 || writtenMs <= 0 {
 		return stamp
@@ -43,8 +53,9 @@ func StampOr(stamp, writtenMs int64) int64 {
 	return writtenMs + maxClockSkew.Milliseconds()
 }
 
-// EndsIncarnation reports whether a change of Delta.ChangedTopics may have ended the life of a topic. A delta from a snapshot does not show that a
-// topic was deleted, if a copy has its id by then.
+// EndsIncarnation reports whether a change from Delta.ChangedTopics may mean that the topic was deleted. It also compares
+// the creation times, because a delta from a snapshot does not show a deletion if a link has recreated the topic with the
+// same id by then.
 func EndsIncarnation(before, after *Topic) bool {
 	return before != nil && (after == nil || after.CreatedMs > before.CreatedMs)
 }

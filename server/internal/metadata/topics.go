@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// What the fields of PartitionChangeRecord hold when they leave a thing as it is.
+// The values with which a PartitionChangeRecord says that a field does not change.
 const (
 	// LeaderUnchanged leaves leader and leader epoch alone. Any other leader, the same one too, begins a new epoch.
 	LeaderUnchanged int32 = -2
@@ -16,6 +16,7 @@ const (
 	RecoveryUnchanged int8 = -1
 )
 
+// ownTopics gives the delta its own copy-on-write trees of topics before the first change, so that the base image stays as it is.
 func (d *Delta) ownTopics() {
 	if !d.own.topics {
 		d.own.topics = true
@@ -66,7 +67,7 @@ func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 	d.next.partitions -= len(t.Partitions)
 	setEntry(&d.topics, t.ID, nil)
 	touch(&d.touched.removed, t.ID)
-	d.removeConfigs(ConfigResource{kafka.ResourceTopic, t.Name}) // a topic takes its configs along
+	d.removeConfigs(ConfigResource{kafka.ResourceTopic, t.Name}) // the configs are deleted with their topic
 	return nil
 }
 
@@ -95,7 +96,7 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 	if c := (LinkCopy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (LinkCopy{}) {
 		p.copy = new(c)
 	}
-	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.CreatedMs == 0 { // the partition has never changed, so this is its first generation
+	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.CreatedMs == 0 { // an unchanged partition still has its first link generation
 		t.CreatedMs = m.LinkGeneration
 	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {
@@ -174,8 +175,8 @@ func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 	return nil
 }
 
-// replayClearELR forgets the eligible leader replicas of one topic, or of all when it names none. To the partitions that
-// had some it is a change like any other: their epochs grow.
+// replayClearELR clears the eligible leader replicas (ELR) of one topic, or of all topics if the record names none. Like any other
+// change, that increments the partition epoch of each partition that had an ELR or a last known ELR.
 func (d *Delta) replayClearELR(m *wire.ClearElrRecord) error {
 	if m.TopicName != "" {
 		t := d.next.Topic(m.TopicName)
@@ -241,7 +242,8 @@ func (d *Delta) internReassignmentAndELR(u ReassignmentAndELR) *ReassignmentAndE
 	return &ReassignmentAndELR{shared.ids(u.Removing), shared.ids(u.Adding), shared.ids(u.ELR), shared.ids(u.LastKnownELR)}
 }
 
-// directories returns the directories of n replicas. Records from before KIP-858 name none: the replicas are somewhere.
+// directories returns the log directories of n replicas. A record from before KIP-858 names none, so the directories are
+// then unknown.
 func (d *Delta) directories(v []kafka.DirectoryID, n int) []kafka.DirectoryID {
 	if len(v) == 0 {
 		v = make([]kafka.DirectoryID, n) // all zeros: kafka.MigratingDirectory
@@ -249,7 +251,8 @@ func (d *Delta) directories(v []kafka.DirectoryID, n int) []kafka.DirectoryID {
 	return d.next.shared.dirs(v)
 }
 
-// carryDirectories keeps the directories of the replicas that stay, where a change of replicas names none.
+// carryDirectories returns the log directories for a change of replicas that names none. A replica that stays keeps its directory,
+// and a new replica is unassigned.
 func (d *Delta) carryDirectories(old *Partition, replicas []int32) []kafka.DirectoryID {
 	v := make([]kafka.DirectoryID, len(replicas))
 	for i, id := range replicas {

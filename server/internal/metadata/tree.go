@@ -6,12 +6,12 @@ import (
 	"github.com/millrace-io/millrace/internal/ordered"
 )
 
-// ascendFrom returns the items of a tree that are not below key.
+// ascendFrom returns the items of a tree that are greater than or equal to key, in order.
 func ascendFrom[T any](t ordered.Tree[T], key T) iter.Seq[T] {
 	return func(yield func(T) bool) { t.AscendGreaterOrEqual(key, yield) }
 }
 
-// entry is an element of a tree whose key is not part of its value.
+// entry is a key with its value. It lets an ordered tree serve as a map whose values do not contain their keys.
 type entry[K, V any] struct {
 	key   K
 	value V
