@@ -10,8 +10,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Blank reports whether a metadata.log.dir has no more than formatting leaves there. A broker of Apache Kafka may have records and no
-// snapshot: it has not HasMetadata, and is not blank either.
+// Blank reports whether a metadata.log.dir contains no more than formatting creates: no snapshot beyond offset 0, and no records.
+// This is not the opposite of HasMetadata, which requires a snapshot. A broker of Apache Kafka may have records without a snapshot,
+// and then both report false.
 func Blank(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	dir := Dir(metadataLogDir)
 	ids, err := listSnapshots(fsys, dir)

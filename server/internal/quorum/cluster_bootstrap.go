@@ -13,36 +13,38 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Controllers that start on empty directories begin a quorum together. A controller cannot know by itself whether its directory is the first
-// or replaces one that was lost, and a voter that lost its log must not vote as if it had it. So it asks all the others, and
+// Controllers that start on empty directories bootstrap a quorum together. A controller cannot tell by itself whether its empty
+// directory belongs to a new cluster or replaces a lost one, and a voter that has lost its log must not vote as if it still had it.
+// So the controller queries all the others, and acts on their responses:
 //
-//	one has metadata in which this very directory votes     takes over the same beginning, and votes
-//	one has other metadata                                  gets the metadata from the leader, without a vote
-//	none has metadata, and this node has the lowest number  begins the metadata, with the directories of all as the voters
-//	in all other cases                                      asks again
+//	a peer's first snapshot lists this directory as a voter   adopt that snapshot, and vote
+//	a peer has other metadata                                 fetch the metadata from the leader, as an observer
+//	no peer has metadata, and this node has the lowest id     format the metadata log, with all directories as the voters
+//	in all other cases                                        query again
 //
-// A directory gets a new id whenever it is formatted. So the one that replaces a lost directory is never taken for it.
+// A directory gets a new id whenever it is formatted, so a replacement is never mistaken for the lost directory.
 
-// BootstrapPeer is what a controller says of itself to another that has no metadata.
+// BootstrapPeer is what a controller reports about itself to another controller that has no metadata.
 type BootstrapPeer struct {
 	Voter
-	HasMetadata bool   // it has metadata
-	Snapshot    []byte // what its metadata began with, as long as that is there
+	HasMetadata bool   // the controller has a metadata log
+	Snapshot    []byte // the first snapshot of that log, or nil if retention has deleted it
 }
 
 // BootstrapAction is what a controller without metadata does next.
 type BootstrapAction uint8
 
-// What follows from the answers of the controllers.
+// The actions that DecideBootstrap chooses from.
 const (
-	BootstrapRetry  BootstrapAction = iota // asks again
-	BootstrapFormat                        // begins the metadata
-	BootstrapAdopt                         // takes over how another one has begun it
-	BootstrapJoin                          // gets the metadata from the leader
+	BootstrapRetry  BootstrapAction = iota // query the controllers again
+	BootstrapFormat                        // format the metadata log of a new cluster
+	BootstrapAdopt                         // adopt the first snapshot of another controller
+	BootstrapJoin                          // fetch the metadata from the leader
 )
 
-// DecideBootstrap decides what a controller without metadata does. asked are the controllers that were asked, this one among them, and answers is what
-// each has said, nil for nothing. With BootstrapAdopt it returns the snapshot to take over, with BootstrapRetry the reason to wait.
+// DecideBootstrap decides what a controller without metadata does. addresses are the controllers that were queried, including this
+// one, and responses[i] is the response of addresses[i], or nil if there was none. With BootstrapAdopt it also returns the snapshot
+// to adopt, and with BootstrapRetry the reason for waiting.
 func DecideBootstrap(me int32, directory kafka.DirectoryID, addresses []string, responses []*BootstrapPeer) (next BootstrapAction, snapshot []byte, why string) {
 	next = BootstrapRetry
 	var silent []string
@@ -84,7 +86,7 @@ func DecideBootstrap(me int32, directory kafka.DirectoryID, addresses []string, 
 	return BootstrapFormat, nil, ""
 }
 
-// votesIn reports whether a directory of a node is a voter in a snapshot.
+// votesIn reports whether a snapshot lists the given node with the given directory as a voter.
 func votesIn(snapshot []byte, node int32, directory kafka.DirectoryID) bool {
 	if len(snapshot) == 0 {
 		return false
@@ -97,7 +99,8 @@ func votesIn(snapshot []byte, node int32, directory kafka.DirectoryID) bool {
 	return v != nil && v.VoterDirectoryID == directory
 }
 
-// FirstSnapshot reports whether a metadata.log.dir has metadata, and returns the snapshot that it began with, nil when that is gone.
+// FirstSnapshot reports whether a metadata.log.dir has metadata, and returns the snapshot at offset 0, or nil if that
+// no longer exists.
 func FirstSnapshot(fsys vfs.FS, metadataLogDir string) (begun bool, snapshot []byte, err error) {
 	if begun, err = HasMetadata(fsys, metadataLogDir); !begun || err != nil {
 		return false, nil, err
@@ -109,7 +112,7 @@ func FirstSnapshot(fsys vfs.FS, metadataLogDir string) (begun bool, snapshot []b
 	return true, snapshot, err
 }
 
-// FormatTogether creates the metadata log in a metadata.log.dir, with all controllers that answered as its voters.
+// FormatTogether creates the metadata log in a metadata.log.dir, with all controllers that responded as its voters.
 func FormatTogether(fsys vfs.FS, metadataLogDir string, records []wire.Message, responses []*BootstrapPeer) error {
 	var voters []Voter
 	for _, a := range responses {
@@ -119,7 +122,7 @@ func FormatTogether(fsys vfs.FS, metadataLogDir string, records []wire.Message, 
 	return Format(fsys, metadataLogDir, records, voters)
 }
 
-// AdoptFirstSnapshot begins the metadata in a metadata.log.dir as another controller has begun it.
+// AdoptFirstSnapshot initializes a metadata.log.dir with the first snapshot of another controller.
 func AdoptFirstSnapshot(fsys vfs.FS, metadataLogDir string, snapshot []byte) error {
 	dir := Dir(metadataLogDir)
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {

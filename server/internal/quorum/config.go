@@ -8,17 +8,17 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 )
 
-// Config says how the metadata log is kept, and how long the controllers may take.
+// Config holds the settings for the snapshots, retention and segments of the metadata log, and the timeouts of the quorum.
 type Config struct {
-	// SnapshotMaxBytes and SnapshotMaxInterval say when a snapshot is due: after so many bytes of records, or so long after the last
-	// one when there are new records. An interval of 0 means never.
+	// A snapshot is taken after SnapshotMaxBytes of new records, or after SnapshotMaxInterval if there are any new records. An
+	// interval of 0 disables snapshots by time.
 	SnapshotMaxBytes    int64
 	SnapshotMaxInterval time.Duration
-	// RetentionBytes bounds log and snapshots together, RetentionTime the age of a snapshot that is not the newest;
-	// less than 0 is no bound.
+	// RetentionBytes limits the total size of the log and its snapshots. RetentionTime limits the age of every snapshot except the
+	// newest. A negative value means no limit.
 	RetentionBytes int64
 	RetentionTime  time.Duration
-	// SegmentBytes and SegmentTime say when the log begins a new segment: only whole segments can be deleted.
+	// SegmentBytes and SegmentTime determine when the log rolls a new segment. Retention can delete only whole segments.
 	SegmentBytes int64
 	SegmentTime  time.Duration
 
@@ -38,7 +38,7 @@ func DefaultConfig() Config {
 	})
 }
 
-// ParseConfig makes a Config of the numbers that the keys of this room are set to, or have by default.
+// ParseConfig builds a Config from the keys of BrokerKeys. number returns the effective value of a key.
 func ParseConfig(number func(key string) int64) Config {
 	millis := func(key string) time.Duration { return amount.Millis(number(key)) }
 	return Config{
@@ -49,7 +49,7 @@ func ParseConfig(number func(key string) int64) Config {
 	}
 }
 
-// BrokerKeys returns the settings that act in this room.
+// BrokerKeys returns the broker configs that this package uses.
 func BrokerKeys() []config.Key {
 	keys := []config.Key{
 		{Name: "metadata.log.max.record.bytes.between.snapshots", Type: config.Long, Default: config.Value("20971520"), Valid: config.AtLeast(1), Importance: config.High,

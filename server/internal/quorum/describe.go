@@ -12,7 +12,7 @@ type Replica struct {
 	ID          int32
 	DirectoryID kafka.DirectoryID
 	EndOffset   int64
-	// LastFetch and LastCaughtUp are in milliseconds; a leader is caught up with itself now.
+	// LastFetchMs and LastCaughtUpMs are Unix times in milliseconds, or -1 if unknown. A leader reports the current time for itself.
 	LastFetchMs, LastCaughtUpMs int64
 }
 
@@ -24,8 +24,8 @@ type Status struct {
 	Voters, Observers []Replica
 }
 
-// caughtUpMs is when this node was last known to be up to date: now while it has a leader, else when it lost its leader, and -1 if it never
-// had one. mu is held.
+// caughtUpMs returns when this node was last known to be up to date. That is now if it has a leader, the time at which it lost its
+// leader otherwise, and -1 if it never had one. The caller holds n.mu.
 func (n *Node) caughtUpMs(now time.Time) int64 {
 	switch {
 	case n.leader.Node != kafka.NoNode:
@@ -36,7 +36,7 @@ func (n *Node) caughtUpMs(now time.Time) int64 {
 	return n.leaderLostAt.UnixMilli()
 }
 
-// Describe returns the state of the quorum. How far the others are is known to the leader alone.
+// Describe returns the state of the quorum. Only the leader knows the progress of the other nodes.
 func (n *Node) Describe() Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,8 +49,9 @@ func (n *Node) Describe() Status {
 	return s
 }
 
-// Following returns the leader that this voter follows, and whether that sends to it. If not, this node only fetches what the others have
-// committed. The leader is NoNode if there is none, or if this node leads or has no vote.
+// Following returns the leader that this voter follows, and whether that leader's Raft messages reach this node. If
+// they do not, this node only fetches what the others have committed. leader is NoNode if there is none, or if this
+// node is the leader or an observer.
 func (n *Node) Following() (leader int32, reached bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,7 +79,7 @@ func (n *Node) describeVoters(now time.Time) (all []Replica) {
 	return all
 }
 
-// MajoritySilence returns for how long a leader has not heard a majority of its voters; 0 and false if it never has.
+// MajoritySilence returns how long ago a leader last heard from a majority of its voters. It returns 0 and false if it never has.
 func MajoritySilence(voters []Replica, now time.Time) (time.Duration, bool) {
 	if len(voters) <= 1 {
 		return 0, true

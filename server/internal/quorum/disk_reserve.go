@@ -14,31 +14,33 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// diskReserve keeps the node running when its disk is full. It refuses metadata before a write would fail. A reserve file, which only takes
-// up space, is deleted for what must still be written: the records of a start, and those that delete a topic to free space. The
-// reserve is created again once there is space.
+// diskReserve keeps the node running when the disk of the metadata log is full. It rejects proposals before a write
+// would fail. It also maintains a reserve file, which only occupies space. That file is deleted to make space for
+// records that must still be written: those that a node needs to start, and those that delete a topic to free space.
+// The file is created again once there is enough space.
 type diskReserve struct {
 	fs  vfs.FS
 	dir string
 	log *slog.Logger
 
 	mu       sync.Mutex
-	released bool // the reserve is given up, or could not be made
-	full     bool // something was refused, and that was logged
+	released bool // the reserve file has been deleted, or could not be created
+	full     bool // the full disk has been logged; reset when the reserve is restored
 }
 
 const (
 	reserveFile = "millrace-quorum-reserve"
 	reserveLen  = 1 << 20
-	// minFreeBytes must stay free beyond a proposal: for the proposals under way, and for the file system's own needs.
+	// minFreeBytes must stay free in addition to a proposal, for the proposals in flight and for the file system's own needs.
 	minFreeBytes = 128 << 10
-	// minFreeForGrowth must be free, not counting the reserve, for records that use more disk space: new topics and partitions.
+	// minFreeForGrowth must be free, not counting the reserve, for changes that use more disk space: new topics and partitions.
 	minFreeForGrowth = 512 << 10
-	// fullDiskRetry is how often a write that found no room all the same is tried again.
+	// fullDiskRetry is the interval at which a write is retried that has failed on a full disk although it was admitted.
 	fullDiskRetry = 100 * time.Millisecond
 )
 
-// prepare creates the reserve or, if the disk is full, deletes the existing one: a start has to write.
+// prepare creates the reserve file at startup. If the disk is full, it deletes the file instead, because a starting
+// node has to write.
 func (r *diskReserve) prepare() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,14 +65,14 @@ func (r *diskReserve) prepare() error {
 
 func (r *diskReserve) filePath() string { return path.Join(r.dir, reserveFile) }
 
-// allocate creates the reserve file; that is cheap if it exists. mu is held.
+// allocate creates the reserve file, which is cheap if the file exists. The caller holds r.mu.
 func (r *diskReserve) allocate() error {
 	err := vfs.Reserve(r.fs, r.filePath(), reserveLen)
 	r.released = err != nil
 	return err
 }
 
-// release gives the reserve up; false when that was done before. mu is held.
+// release deletes the reserve file. It returns false if the file was already released or cannot be deleted. The caller holds r.mu.
 func (r *diskReserve) release() bool {
 	if r.released {
 		return false
@@ -86,7 +88,8 @@ func (r *diskReserve) release() bool {
 	return true
 }
 
-// admit checks that there is space for records of this size. It may block on the disk. The error carries KAFKA_STORAGE_ERROR.
+// admit checks that there is space for records of the given size, and releases the reserve if that is needed. It may block on the
+// disk. The error carries KAFKA_STORAGE_ERROR.
 func (r *diskReserve) admit(bytes int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +97,7 @@ func (r *diskReserve) admit(bytes int) error {
 	for {
 		usage, err := r.fs.Usage(r.dir)
 		if err != nil {
-			return nil // then the write will say what is wrong
+			return nil // if the disk has failed, the write will report it
 		}
 		if usage.Free >= need {
 			r.restore(usage.Free - need)
@@ -112,7 +115,7 @@ func (r *diskReserve) admit(bytes int) error {
 	}
 }
 
-// restoreIfPossible makes the reserve again when there is room for it.
+// restoreIfPossible creates the reserve file again if it was released and the disk has enough free space.
 func (r *diskReserve) restoreIfPossible() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,7 +124,7 @@ func (r *diskReserve) restoreIfPossible() {
 	}
 }
 
-// restore ends the refusals, and with them the time without a reserve, when more is free than it takes. mu is held.
+// restore creates a released reserve file again, if free covers both the file and minFreeForGrowth. The caller holds r.mu.
 func (r *diskReserve) restore(free int64) {
 	if !r.released || free < reserveLen+minFreeForGrowth || r.allocate() != nil {
 		return
@@ -141,7 +144,7 @@ func (r *diskReserve) admitGrowth() error {
 	}
 	free := usage.Free
 	if r.released {
-		free -= reserveLen // what was set free is for the remedies
+		free -= reserveLen // the released space is only for the records that a start or a deletion needs
 	}
 	if free < minFreeForGrowth {
 		return r.diskFullError(usage.Free)
@@ -153,7 +156,7 @@ func (r *diskReserve) diskFullError(free int64) error {
 	return kafka.KafkaStorageError.Errorf("the disk of the metadata log in %s is full, with %d bytes free: free some space or delete a topic", r.dir, free)
 }
 
-// releaseForWrite gives the reserve up for a write that found no room; false when that was done before.
+// releaseForWrite releases the reserve for a write that has failed on a full disk. It returns false if there was nothing to release.
 func (r *diskReserve) releaseForWrite(err error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -165,13 +168,14 @@ func (r *diskReserve) releaseForWrite(err error) bool {
 	return released
 }
 
-// retryWrite runs a write for which there was room when it was accepted. Where others took it since, the reserve is given
-// up, and then, once wait is not nil, room is waited for until wait is closed. So is a file descriptor.
+// retryWrite runs a write that was admitted earlier, and retries it if other writers have filled the disk since. It first releases
+// the reserve. If that is not enough and wait is not nil, it retries until the write succeeds or wait is closed. It waits for a
+// free file descriptor in the same way.
 func (r *diskReserve) retryWrite(wait <-chan struct{}, write func() error) error {
 	for {
 		err := write()
 		switch {
-		case vfs.IsOutOfFiles(err): // the handles of the log report it
+		case vfs.IsOutOfFiles(err): // segment.Handles logs the shortage
 		case !commitlog.IsFull(err):
 			return err
 		case r.releaseForWrite(err):

@@ -1,30 +1,30 @@
-// Package quorum makes Raft run: it persists the metadata log, elects, commits, takes snapshots and hands on what is
-// agreed.
+// Package quorum implements the metadata quorum: it stores the metadata log, elects a leader, commits batches, takes snapshots, and
+// passes what is committed to a state machine.
 //
-// Agreement is go.etcd.io/raft's RawNode, a pure machine. What surrounds it is Kafka's:
+// Consensus comes from go.etcd.io/raft's RawNode, a state machine without I/O. The files on disk have Kafka's formats:
 //
 //	<dir>/__cluster_metadata-0/
 //	  00000000000000000000.log …        v2 batches of Kafka's metadata records, in a log like any other
 //	  <end offset>-<epoch>.checkpoint    snapshots, as Kafka writes them
 //	  quorum-state                       JSON: leader, epoch, vote
-//	  millrace-quorum                    what only Raft needs: see state.go
-//	  millrace-quorum-reserve            room for the day when the disk is full: see disk_reserve.go
+//	  millrace-quorum                    state that only Raft needs: see state.go
+//	  millrace-quorum-reserve            disk space that is released when the disk is full: see disk_reserve.go
 //	  millrace-quorum-voters             the voters of the last election: see membership.go
 //
-// One Raft entry is one batch: its index is the ordinal of the batch, its term the batch's leader epoch. The empty entry
-// that begins a term is stored as Kafka's LeaderChange control batch, so offsets are those of records and never
-// those of Raft.
+// One Raft entry is one record batch. Its Raft index is the ordinal of the batch, and its term is the batch's leader
+// epoch. The empty entry that begins a term is stored as Kafka's LeaderChange control batch. An offset always counts
+// records, and is never a Raft index.
 //
-// Three parts, each of which can be run without the others:
+// The package has three parts, each of which can be run without the others:
 //
-//	step.go   one voter's part of Raft: messages, proposals and time in; writes, messages and commits out. No I/O
-//	store.go  the directory above
-//	run.go    three goroutines around a step: it decides, the writer syncs, the applier feeds the state machine
+//	step.go   Step, one node's Raft state machine: messages, proposals and time in; writes, messages and commits out. No I/O
+//	store.go  Store, which reads and writes the directory above
+//	run.go    Node, with three goroutines: the stepper drives the Step, the writer fsyncs, and the applier feeds the state machine
 //
-// Raft trusts that no voter forgets, and that all nodes are of one cluster. history.go, epoch_starts.go and election_safety.go cover the disks and
-// settings for which that is not true.
+// Raft assumes that no voter loses its state, and that all nodes belong to one cluster. history.go, epoch_starts.go and
+// election_safety.go handle the replaced disks and changed settings that break these assumptions.
 //
-// All writes that arrive during a sync share the next one, and no sync delays a heartbeat. Heartbeats alone would therefore keep a
-// leader with a hung disk in office, so a leader whose disk finishes no write for some seconds hands over to another voter.
-// server/internal/sim/cluster runs steps and stores on disks that lose unsynced writes and a network that drops messages.
+// All writes that arrive during an fsync share the next one, and no fsync delays a heartbeat. A leader with a hung disk would
+// therefore keep its leadership, so a leader whose disk finishes no write for some seconds transfers the leadership to another
+// voter. server/internal/sim/cluster runs Steps and Stores on disks that lose unsynced writes and on a network that drops messages.
 package quorum

@@ -9,40 +9,43 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A majority elects safely only if it has a node in common with each majority before it, and that node remembers. In three cases a candidate
-// therefore asks for more, and keeps the answers from Raft until it has that:
+// A Raft election is safe only if its majority shares a node with every earlier majority, and that node still has its state. In three
+// cases a candidate therefore requires more than a simple majority, and withholds the responses from Raft until it has enough:
 //
-//   - A voter is empty. It may replace a lost disk, and then grants its vote to any log. Its vote counts when all voters agree, or
-//     after a wait for those that are away.
-//   - The candidate has just started, perhaps on an earlier copy of its disk. It gives the other voters a moment to show that they
-//     have more: after its election, their metadata would be another history.
-//   - controller.quorum.voters has changed. A majority of the former voters must elect the candidate too, and store its first batch.
+//   - A voter has an empty log. Its disk may replace a lost one, and it would then vote for any candidate. Its vote counts only if
+//     all voters agree, or after a wait for those that are unavailable.
+//   - The candidate has just started, possibly on an older copy of its disk. It waits briefly for the other voters to show that
+//     they have more records, because after its election their logs would diverge from its own.
+//   - controller.quorum.voters has changed. A majority of the former voters must also elect the candidate, and store its first batch.
 
 const (
-	// bootstrapWait is how long empty voters wait for the others before they begin a new history.
+	// bootstrapWait is how long voters with empty logs wait for the other voters before they start a new cluster.
 	bootstrapWait = 2 * time.Minute
 	// recoveryWait is how long a candidate with metadata waits for a voter that may have more. It is well below the default of
-	// initial.broker.registration.timeout.ms, after which a node that is starting ends.
+	// initial.broker.registration.timeout.ms, after which a starting node exits.
 	recoveryWait = 10 * time.Second
-	// startWait is how long a candidate that has had no leader since its start waits for the others. Its disk may be an earlier copy.
+	// startWait is how long a candidate that has had no leader since it started waits for all voters. Its disk may be an older copy.
 	startWait = 3 * time.Second
-	// quietWait is how long such a wait is not worth a line in the log: the nodes of a cluster never start at the same moment.
+	// quietWait is how long a wait for other voters goes unlogged, because the nodes of a cluster never start at the same moment.
 	quietWait = 3 * time.Second
 )
 
-// electionRound holds the consent to one step towards a leadership: the pre-vote, the vote, or the first batch.
+// electionRound collects the positive responses, by node id, to one phase of becoming the leader: the pre-vote, the vote, or the
+// append of the epoch's first batch. kind is the message type of those responses.
 type electionRound struct {
 	kind      pb.MessageType
 	term      uint64
 	responses map[int32]roundResponse
 }
 
+// roundResponse is one voter's positive response in an electionRound.
 type roundResponse struct {
-	empty bool
-	held  Message // nil when Raft has it
+	empty bool    // the voter's log is empty
+	held  Message // the withheld message; nil once it has been passed to Raft
 }
 
-// electorsAt are the voters that an election at a Raft index had, sorted.
+// electorsAt holds the sorted ids of the nodes that were the voters in one election. index is the Raft index of its LeaderChange
+// batch, or of the snapshot that covers that batch.
 type electorsAt struct {
 	index uint64
 	ids   []int32
@@ -51,18 +54,19 @@ type electorsAt struct {
 // logEmpty reports whether this node has nothing but the snapshot that it was formatted with.
 func (s *Step) logEmpty() bool { return s.end == 0 }
 
-// withhold takes a message if it is consent to this node's leadership. Raft gets it from release.
+// withhold keeps a message from Raft if it supports this node's election, and reports whether it did. The message is stored in the
+// current electionRound, and releaseWithheld passes it to Raft later.
 func (s *Step) withhold(sender Sender, m Message) bool {
 	state, _, term := s.state()
 	switch kind := m.GetType(); {
 	case m.GetReject():
 		if kind == pb.MsgPreVoteResp {
-			s.waitingSince = 0 // that voter has more, and no wait makes up for it
+			s.waitingSince = 0 // that voter has a longer log, and no amount of waiting makes up for it
 		}
 		return false
 	case kind == pb.MsgPreVoteResp && state == raft.StatePreCandidate && m.GetTerm() == term+1:
 	case kind == pb.MsgPreVoteResp:
-		return true // it answers another pre-vote and is dropped: Raft would count it for the present one
+		return true // drop the response to another pre-vote, which Raft would count for the current one
 	case kind == pb.MsgVoteResp && state == raft.StateCandidate && m.GetTerm() == term:
 	case kind == pb.MsgAppResp && state == raft.StateLeader && m.GetTerm() == term && m.GetIndex() >= s.epochStartIndex && s.votersChanged():
 	default:
@@ -75,7 +79,8 @@ func (s *Step) withhold(sender Sender, m Message) bool {
 	return true
 }
 
-// releaseWithheld gives Raft the answers of the round, if they suffice.
+// releaseWithheld passes the withheld responses of the current electionRound to Raft, if they satisfy all three conditions at the top
+// of this file.
 func (s *Step) releaseWithheld() {
 	if len(s.round.responses) == 0 || !s.formerVotersAgree() || !s.mayCountEmptyVoters() || s.awaitsNewerVoter() {
 		return
@@ -97,7 +102,8 @@ func (s *Step) releaseWithheld() {
 	}
 }
 
-// agrees reports whether a node consents in this round.
+// agrees reports whether a node has responded positively in the current electionRound. This node always agrees with its own election,
+// but counts for the first batch only once that batch is durable here.
 func (s *Step) agrees(node int32) bool {
 	if node == s.o.NodeID {
 		durable, _ := s.memory.LastIndex()
@@ -108,7 +114,8 @@ func (s *Step) agrees(node int32) bool {
 	return responded
 }
 
-// awaitsNewerVoter reports whether a pre-vote soon after the start lacks a voter. That one may have more, and is then elected meanwhile.
+// awaitsNewerVoter reports whether a pre-vote soon after this node's start must still wait for a voter that has not agreed. That
+// voter may have a longer log, and the wait gives it time to be elected instead.
 func (s *Step) awaitsNewerVoter() bool {
 	if s.hadLeader || s.logEmpty() || s.round.kind != pb.MsgPreVoteResp {
 		return false
@@ -119,9 +126,11 @@ func (s *Step) awaitsNewerVoter() bool {
 	return s.now-s.firstPreVoteAt < startWait && slices.ContainsFunc(s.voters, func(id int32) bool { return !s.agrees(id) })
 }
 
-// mayCountEmptyVoters reports whether the round can do without its empty voters, or may count them.
+// mayCountEmptyVoters reports whether the current electionRound may proceed although voters with empty logs may be part of it. It
+// may if it has a majority without them, if all voters agree, or if it has waited long enough for the missing voters.
 func (s *Step) mayCountEmptyVoters() bool {
-	// Empty candidates have waited in the pre-vote. If the vote needed all voters too, two candidates would both lose it.
+	// An empty candidate has already waited in the pre-vote. If the vote needed all voters too, two competing
+	// candidates would both lose.
 	if s.round.kind == pb.MsgAppResp || s.round.kind == pb.MsgVoteResp && s.logEmpty() || s.o.PlantedBugs.has(TrustsEmptyVoters) {
 		return true
 	}
@@ -153,7 +162,8 @@ func (s *Step) mayCountEmptyVoters() bool {
 	return s.now-s.waitingSince >= wait
 }
 
-// formerVoters returns the voters of the last committed election and of those behind it, where the configuration names other voters now.
+// formerVoters returns the voter lists that differ from controller.quorum.voters, among those of the last committed election and of
+// later elections. It returns nothing if the voters are stored in the log.
 func (s *Step) formerVoters() (lists [][]int32) {
 	if s.dynamic() || s.o.PlantedBugs.has(ForgetsElectors) {
 		return nil
@@ -168,7 +178,8 @@ func (s *Step) formerVoters() (lists [][]int32) {
 
 func (s *Step) votersChanged() bool { return len(s.formerVoters()) > 0 }
 
-// formerVotersAgree reports whether the round has a majority of each former list, where the present voters include one.
+// formerVotersAgree reports whether the current electionRound has a majority of each former voter list. A list is skipped if the
+// current voters do not include a majority of it.
 func (s *Step) formerVotersAgree() bool {
 	for _, former := range s.formerVoters() {
 		if majorityOf(former, func(id int32) bool { return slices.Contains(s.voters, id) }) && !majorityOf(former, s.agrees) {
@@ -191,8 +202,8 @@ func (s *Step) mayCampaign() bool {
 	return true
 }
 
-// RisksSplitBrain reports whether a list of voters leaves out so many of the former ones that both lists can elect a leader, and no majority of
-// the former ones can be asked.
+// RisksSplitBrain reports whether a new list of voters omits so many of the former voters that both lists could elect a leader
+// independently, and the new list does not contain a majority of the former voters that could approve the change.
 func RisksSplitBrain(voters, former []int32) bool {
 	kept := func(id int32) bool { return slices.Contains(voters, id) }
 	all := len(voters)
@@ -214,7 +225,7 @@ func majorityOf(nodes []int32, counts func(node int32) bool) bool {
 	return n > len(nodes)/2
 }
 
-// forgetElectors drops the elections before the last committed one.
+// forgetElectors drops the voter lists of the elections that precede the last committed one.
 func (s *Step) forgetElectors() {
 	for len(s.electors) > 1 && s.electors[1].index <= s.lastCommitted.index {
 		s.electors = s.electors[1:]

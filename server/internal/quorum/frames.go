@@ -15,25 +15,25 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Sender is what a node says of itself with its Raft messages.
+// Sender identifies the node that sent a Raft message. It accompanies the messages in every QuorumFramesRequest.
 type Sender struct {
 	Node      int32
 	Directory kafka.DirectoryID
-	History   kafka.UUID // see history.go
-	Empty     bool       // see election_safety.go
+	History   kafka.UUID // distinguishes clusters that have the same cluster id (history.go)
+	Empty     bool       // the node's log is empty, so its vote needs extra care (election_safety.go)
 }
 
-// Sender returns what this node says of itself now.
+// Sender returns the current description of this node for its outgoing Raft messages.
 func (s *Step) Sender() Sender {
 	return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history, Empty: s.logEmpty()}
 }
 
-// SenderOf returns the sender of a frame.
+// SenderOf returns the sender of a QuorumFramesRequest.
 func SenderOf(r *wire.QuorumFramesRequest) Sender {
 	return Sender{Node: r.FromNode, Directory: r.FromDirectory, History: r.HistoryID, Empty: r.Empty}
 }
 
-// Frames are messages to another voter as they travel: see definitions/quorum_frames.def.
+// Frames encodes Raft messages for another voter as a QuorumFramesRequest; see definitions/quorum_frames.def.
 func Frames(clusterID string, from Sender, to int32, messages []Message) (*wire.QuorumFramesRequest, error) {
 	r := &wire.QuorumFramesRequest{ClusterID: clusterID, FromNode: from.Node, FromDirectory: from.Directory, ToNode: to,
 		HistoryID: from.History, Empty: from.Empty}
@@ -47,7 +47,8 @@ func Frames(clusterID string, from Sender, to int32, messages []Message) (*wire.
 	return r, nil
 }
 
-// ParseFrames returns the messages of a frame. Each holds what a voter can take: entries are whole batches.
+// ParseFrames decodes the Raft messages of a QuorumFramesRequest. It checks their sender and recipient, and that
+// every entry is one valid record batch.
 func ParseFrames(r *wire.QuorumFramesRequest) ([]Message, error) {
 	var messages []Message
 	for _, one := range r.Messages {
@@ -68,7 +69,7 @@ func ParseFrames(r *wire.QuorumFramesRequest) ([]Message, error) {
 	return messages, nil
 }
 
-// SnapshotOf names the snapshot that ends before an offset, whose last record is of an epoch.
+// SnapshotOf returns the id of the snapshot with the given end offset (exclusive), whose last record has the given epoch.
 func SnapshotOf(end int64, epoch int32) SnapshotID { return SnapshotID{end, epoch} }
 
 // End returns the offset before which the snapshot ends.
@@ -77,7 +78,8 @@ func (id SnapshotID) End() int64 { return id.end }
 // Epoch returns the epoch of the last record that the snapshot covers.
 func (id SnapshotID) Epoch() int32 { return id.epoch }
 
-// IndexOf returns the Raft index of the last batch that a snapshot covers, 0 if only the snapshot's own header has it.
+// IndexOf returns the Raft index of the last batch that a snapshot covers. It returns 0 for any snapshot but the newest, whose
+// index is then known only from its own header.
 func (n *Node) IndexOf(id SnapshotID) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -11,22 +11,22 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Raft takes two logs for equal when they have the same term at an index. That holds within one history, where no voter forgets. But
-// two clusters can have one cluster id, and voters that start on copies of their disks use terms a second time. Three checks keep such
-// histories apart:
+// Raft assumes that two logs are equal if they have the same term at an index. That holds within one history: one sequence of
+// batches, of which no voter loses its part. But two clusters can have the same cluster id, and voters that start on older copies
+// of their disks reuse terms. Three checks keep such histories apart:
 //
-//   - The id of the history, which the state machine holds. Nodes with different ids ignore each other. A node that has none is new, or
-//     of an earlier release.
-//   - The timestamp of the batch that a message refers to. It shows where two logs with one id have forked, as long as the sender
-//     still has that batch. It travels in the field Vote, which Raft leaves unused between nodes.
-//   - The first batches of the epochs, which a snapshot lists in place of the batches that are gone (epoch_starts.go).
+//   - The history id, a UUID that the state machine holds. Nodes with different ids ignore each other. A node without an id is new,
+//     or runs an earlier release.
+//   - The timestamp of the batch that a message refers to. It shows where two logs with the same history id have diverged, as long
+//     as the sender still has that batch. It is sent in the message field Vote, which Raft does not use between nodes.
+//   - The first batches of the recent epochs, which a snapshot lists in place of the batches that were deleted (epoch_starts.go).
 //
-// None says which history is the right one. So each node keeps what it has, and says why it does not follow.
+// No check can tell which history is the right one. So each node keeps its data, and logs why it does not follow the leader.
 
-// batchMark identifies a batch.
+// batchMark identifies a batch more strictly than Raft does, by its end offset and timestamp in addition to its index and term.
 type batchMark struct {
 	index, term uint64
-	end         int64 // the offset after it; 0 if unknown
+	end         int64 // the offset after the batch; 0 if unknown
 	timestamp   int64 // 0 if unknown
 }
 
@@ -38,16 +38,17 @@ func snapshotMark(p SnapshotPosition, head SnapshotHead) batchMark {
 	return batchMark{p.Index, uint64(max(p.ID.epoch, 0)), p.ID.end, head.Timestamp}
 }
 
-// differ reports whether two values are both known, and not the same.
+// differ reports whether two values are both known (not zero) and are different.
 func differ[T comparable](a, b T) bool {
 	var unknown T
 	return a != unknown && b != unknown && a != b
 }
 
-// SetHistory gives the id of the history that the state machine has; zero for none.
+// SetHistory tells the Step the history id that the state machine has, or zero if it has none.
 func (s *Step) SetHistory(id kafka.UUID) { s.history = id }
 
-// markAt returns the batch of an index, durable or not; false if the log ends before it or has forgotten it.
+// markAt returns the mark of the batch at a Raft index, whether that batch is durable or not. It returns false if the log ends
+// before the index, or if the batch is no longer in memory.
 func (s *Step) markAt(index uint64) (batchMark, bool) {
 	if index == s.base.index {
 		return s.base, true
@@ -75,7 +76,8 @@ func (s *Step) markAt(index uint64) (batchMark, bool) {
 	return markOf(index, entries[0].GetData()), true
 }
 
-// attachTimestamp gives a message the timestamp of the batch that it refers to.
+// attachTimestamp adds to an outgoing message the timestamp of the batch that it refers to, so that the receiver can
+// detect a divergence.
 func (s *Step) attachTimestamp(m Message) {
 	index := m.GetIndex()
 	switch m.GetType() {
@@ -90,15 +92,16 @@ func (s *Step) attachTimestamp(m Message) {
 	mine, known := s.markAt(index)
 	switch {
 	case !known && m.GetType() == pb.MsgHeartbeat:
-		m.Commit = ptr(uint64(0)) // the voter could not check it, and needs a snapshot anyway
-	case known && (m.GetType() != pb.MsgApp || mine.term == m.GetLogTerm()): // else the next leader has replaced the batch
+		m.Commit = ptr(uint64(0)) // the voter could not verify this commit index, and needs a snapshot anyway
+	case known && (m.GetType() != pb.MsgApp || mine.term == m.GetLogTerm()): // otherwise a later leader has replaced the batch
 		m.Vote = ptr(uint64(mine.timestamp))
 	}
 }
 
 func attachedTimestamp(m Message) int64 { return int64(m.GetVote()) }
 
-// contradicts reports whether a batch in the log of a current leader shows that its history is not this node's.
+// contradicts reports whether a batch in the log of a current leader proves that the leader has a different history than this node.
+// commit is this node's commit index.
 func (s *Step) contradicts(theirs batchMark, commit uint64) bool {
 	mine, known := s.markAt(theirs.index)
 	switch {
@@ -106,13 +109,13 @@ func (s *Step) contradicts(theirs batchMark, commit uint64) bool {
 		return differ(mine.timestamp, theirs.timestamp) || differ(mine.end, theirs.end)
 	case known && theirs.index <= commit:
 		return true
-	case theirs.index < s.lastCommitted.index: // terms never fall along a log
+	case theirs.index < s.lastCommitted.index: // terms never decrease along a log
 		return theirs.term > s.lastCommitted.term
 	}
 	return theirs.term < s.lastCommitted.term
 }
 
-// divergesFrom reports whether a leader's message contradicts this log.
+// divergesFrom reports whether a leader's message refers to a batch that contradicts this node's log.
 func (s *Step) divergesFrom(m Message) bool {
 	commit := s.raw.BasicStatus().HardState.GetCommit()
 	switch m.GetType() {
@@ -137,19 +140,20 @@ func (s *Step) divergesFrom(m Message) bool {
 	return false
 }
 
-// hasOtherBatch reports whether this log has another batch at an index than the sender of a message has.
+// hasOtherBatch reports whether this log's batch at an index has a different timestamp than the sender attached to the message.
 func (s *Step) hasOtherBatch(index uint64, m Message) bool {
 	mine, known := s.markAt(index)
 	return known && differ(mine.timestamp, attachedTimestamp(m))
 }
 
-// fromLeader reports whether only a leader sends such a message.
+// fromLeader reports whether a message has a type that only a leader sends.
 func fromLeader(m Message) bool {
 	t := m.GetType()
 	return t == pb.MsgApp || t == pb.MsgHeartbeat || t == pb.MsgSnap || t == pb.MsgTimeoutNow
 }
 
-// fromOtherHistory reports whether a message comes from another history.
+// fromOtherHistory reports whether a message must be ignored because its sender has a different history. If the sender is a leader
+// whose log diverges, this node also stops following it.
 func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	from := Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	switch {
@@ -161,7 +165,8 @@ func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	}
 	state, _, term := s.state()
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && state == raft.StateLeader && m.GetTerm() == term {
-		// Raft acknowledges all that is committed here when a leader sends less, and compares nothing.
+		// If a leader sends entries below a follower's commit index, Raft acknowledges that commit index without comparing
+		// anything. So the leader has to verify the acknowledged batch itself.
 		_, known := s.markAt(m.GetIndex())
 		return !known && m.GetIndex() > s.base.index || s.hasOtherBatch(m.GetIndex(), m)
 	}
@@ -175,7 +180,7 @@ func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	return true
 }
 
-// refuseLeader stops following the leader that has sent a message.
+// refuseLeader stops following the leader that sent m, and remembers it, so that its further messages in this term are ignored.
 func (s *Step) refuseLeader(m Message) {
 	s.refused = Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	if _, leader, _ := s.state(); leader == m.GetFrom() {
@@ -184,7 +189,7 @@ func (s *Step) refuseLeader(m Message) {
 	s.noteObstacle(forkError(s.refused.Node).Error())
 }
 
-// historyError says that another node's metadata is not a later state of this node's.
+// historyError reports that another node's metadata is not a continuation of this node's.
 type historyError struct{ error }
 
 func otherHistoryError(node int32, theirs, mine kafka.UUID) error {
@@ -206,10 +211,10 @@ func nameOf(node int32) string {
 	return fmt.Sprintf("node %d", node)
 }
 
-// maxObstacles bounds the obstacles that a node remembers having logged.
+// maxObstacles limits the set of already logged reasons that noteObstacle keeps.
 const maxObstacles = 64
 
-// noteObstacle notes a reason why this node may stay without a leader, and logs it once.
+// noteObstacle records a reason why this node may remain without a leader, for Obstacle. It logs each distinct reason once.
 func (s *Step) noteObstacle(why string) {
 	s.obstacle = why
 	if s.logged[why] {

@@ -13,14 +13,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// electorsFile has the node ids of the voters at the last election, as JSON:
+// electorsFile stores the electors, which are the node ids of the voters at the last election, as JSON:
 //
 //	[1,2,3]
 //
-// With kraft.version 0 the LeaderChange record names them, which retention deletes. Snapshots of earlier releases do not.
+// They are needed to detect an unsafe change of controller.quorum.voters (election_safety.go). With kraft.version 0 the
+// LeaderChange record names them, but retention deletes that record, and the snapshots of earlier releases do not include them.
 const electorsFile = "millrace-quorum-voters"
 
-// readElectors returns nil for a file that is missing or damaged. The next election writes it again.
+// readElectors returns the node ids in electorsFile, or nil if the file is missing or damaged. The next election writes it again.
 func readElectors(fsys vfs.FS, dir string) (ids []int32) {
 	text, err := vfs.ReadFile(fsys, path.Join(dir, electorsFile))
 	if err != nil || json.Unmarshal(text, &ids) != nil {
@@ -45,7 +46,7 @@ func electorsOf(m *wire.LeaderChangeMessage) (ids []int32) {
 	return ids
 }
 
-// saveElectors brings electorsFile up to date. It runs on the applier, before that takes a snapshot.
+// saveElectors updates electorsFile if the electors have changed. It runs on the applier goroutine, before that takes a snapshot.
 func (n *Node) saveElectors() {
 	if n.KRaftVersion() >= 1 || slices.Equal(n.electors, n.electorsSaved) {
 		return
@@ -57,7 +58,8 @@ func (n *Node) saveElectors() {
 	}
 }
 
-// fetchElectors stores the leader's voters for a node that joins. A node that may not describe the cluster joins without them.
+// fetchElectors queries the leader for its voters, and writes them to the electorsFile of a joining node. A node that is not
+// authorized to describe the cluster joins without them.
 func fetchElectors(ctx context.Context, o Options, leader int32) error {
 	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
@@ -70,17 +72,17 @@ func fetchElectors(ctx context.Context, o Options, leader int32) error {
 	return writeElectors(o.FS, Dir(o.Dir), VoterIDs(q))
 }
 
-// Membership is what a node's directory says about the voters.
+// Membership describes the voters of the quorum, according to a node's own metadata directory.
 type Membership struct {
 	// IDs are sorted: the voters that the log stores, or else those of the last election. They are empty if neither is known.
 	IDs []int32
-	// Dynamic says that the log stores the voters, so the configuration does not count.
+	// Dynamic is true if the log stores the voters, so that controller.quorum.voters is ignored.
 	Dynamic bool
-	// Alone says that this node is the only one of them.
+	// Alone is true if this node is the only voter.
 	Alone bool
 }
 
-// Membership returns the voters as far as this node has the log.
+// Membership returns the voters according to this node's copy of the log, which may be behind the leader's.
 func (n *Node) Membership() Membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -93,7 +95,7 @@ func (n *Node) Membership() Membership {
 	return Membership{IDs: electors, Alone: slices.Equal(electors, me)}
 }
 
-// DescribeAt asks another controller for the state of its quorum.
+// DescribeAt sends a DescribeQuorum request to another controller, and returns the result for the metadata partition.
 func DescribeAt(ctx context.Context, call CallFunc, to int32) (*wire.DescribeQuorumResponsePartitions, error) {
 	response, err := call(ctx, to, &wire.DescribeQuorumRequest{Topics: []wire.DescribeQuorumRequestTopics{
 		{TopicName: kafka.MetadataTopic, Partitions: []wire.DescribeQuorumRequestPartitions{{}}},

@@ -15,32 +15,34 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A node without a vote fetches what is committed, as Kafka's do: with Fetch and FetchSnapshot for __cluster_metadata, of the leader.
-// Raft takes it as if the leader had sent it, so a node can get a vote, or lose it, while it runs.
+// As in Kafka, an observer (a node without a vote) replicates committed metadata from the leader with Fetch and FetchSnapshot
+// requests for __cluster_metadata. The fetched batches are passed to Raft as if the leader had sent them, so a running node can
+// become a voter or stop being one.
 
 // CallFunc sends a request to another controller and returns its response.
 type CallFunc = func(ctx context.Context, to int32, request wire.Message) (wire.Message, error)
 
 const (
-	// fetchWait is how long a leader may keep a Fetch while there is nothing new. An observer hears of it as often at least.
+	// fetchWait is how long the leader may hold a Fetch while there are no new records. An observer thus hears from
+	// it at least this often.
 	fetchWait = 500 * time.Millisecond
-	// fetchGrace is how much longer an observer waits at least before it asks another controller.
+	// fetchGrace is the minimum time beyond fetchWait that an observer waits for a response before it tries another controller.
 	fetchGrace   = 500 * time.Millisecond
 	fetchBytes   = 4 << 20
 	fetchBackoff = 50 * time.Millisecond
-	// electionWithin is for how long after the last answer of a leader an observer expects the next leader, and does not back
-	// off.
+	// electionWithin is how long after a leader's last response an observer expects a new leader to be elected. During that time it
+	// retries without increasing its backoff.
 	electionWithin = 3 * time.Second
 )
 
-// fetchResult is what a leader answers to a Fetch of the metadata.
+// fetchResult is the decoded response of the leader to a Fetch of the metadata log.
 type fetchResult struct {
 	leader   Leadership
 	batches  []record.Batch
-	snapshot *SnapshotID // to be fetched first: the log begins behind what the observer has
+	snapshot *SnapshotID // if not nil, the observer must fetch this snapshot first, because the leader's log starts too late
 }
 
-// notLeaderError is the error of a controller that is not the leader. It may name the leader.
+// notLeaderError is returned when the queried controller is not the leader. It names the leader if that controller knows one.
 type notLeaderError struct{ leader Leadership }
 
 func (e *notLeaderError) Error() string {
@@ -50,7 +52,8 @@ func (e *notLeaderError) Error() string {
 	return fmt.Sprintf("it does not lead the metadata quorum, node %d does", e.leader.Node)
 }
 
-// fetchMetadata asks a controller for the committed batches from an offset on. A node without any metadata passes an epoch below 0.
+// fetchMetadata fetches the committed batches from next.Offset on from a controller. A node without any metadata
+// passes a negative epoch.
 func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fetchResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.fetchTimeout())
 	defer cancel()
@@ -103,15 +106,17 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 	return f, nil
 }
 
-// leaderFinder chooses the controller to ask: the last known leader, or else one contact after the other.
+// leaderFinder chooses the controller to fetch from: the last known leader if there is one, and otherwise each known
+// controller in turn.
 type leaderFinder struct {
 	contacts func() []int32
 	leader   int32
 	next     int
-	// unresponsive is the contact that did not answer the last request, or nil. It may hang, so another is asked first.
+	// unresponsive is the controller at which the last request failed, or nil. It may be hung, so another controller is tried first.
 	unresponsive *int32
 }
 
+// target returns the controller to send the next request to, and false if no controller is known.
 func (g *leaderFinder) target() (int32, bool) {
 	if g.leader != kafka.NoNode {
 		return g.leader, true
@@ -126,7 +131,8 @@ func (g *leaderFinder) target() (int32, bool) {
 	return all[g.next%len(all)], true
 }
 
-// failed takes the error of the controller that was asked; true when another should be asked at once.
+// failed records the error of the queried controller. It returns true if the error names another leader, which should
+// be tried at once.
 func (g *leaderFinder) failed(queried int32, err error) bool {
 	g.unresponsive = &queried
 	if other := (*notLeaderError)(nil); errors.As(err, &other) && other.leader.Node != queried {
@@ -146,7 +152,8 @@ func joined(fsys vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// HasMetadata reports whether a metadata.log.dir has metadata of its cluster. One that was formatted without waits for Join.
+// HasMetadata reports whether a metadata.log.dir has a snapshot of its cluster's metadata. A directory that was formatted without
+// one has to get it through Join.
 func HasMetadata(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	ids, err := listSnapshots(fsys, Dir(metadataLogDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -155,14 +162,15 @@ func HasMetadata(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	return len(ids) > 0, nil
 }
 
-// Bootstrapped reports whether a metadata.log.dir has the first records as an older formatter of Kafka leaves them, beside the log.
+// Bootstrapped reports whether a metadata.log.dir has a bootstrap.checkpoint outside the log's directory, which is where older
+// versions of Kafka's format tool write the initial records.
 func Bootstrapped(fsys vfs.FS, metadataLogDir string) bool {
 	_, err := fsys.Stat(path.Join(metadataLogDir, "bootstrap"+snapshotSuffix))
 	return err == nil
 }
 
-// Join begins the metadata of a node that has none with the newest snapshot of the leader. It tries until ctx ends; Voters, Send and
-// StateMachine of the options are not used.
+// Join initializes the metadata log of a node that has none with the leader's newest snapshot. It retries until ctx ends. The options
+// Voters, Send and StateMachine are not used.
 func Join(ctx context.Context, o Options) error {
 	dir := Dir(o.Dir)
 	if err := o.FS.MkdirAll(dir, 0o755); err != nil {
@@ -182,7 +190,7 @@ func Join(ctx context.Context, o Options) error {
 			if err = join(ctx, o, dir, to); err == nil {
 				return nil
 			}
-			if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
+			if kafka.CodeOf(err) == kafka.InconsistentClusterID { // retrying will not help, so log it at once
 				failures.Fail(o.Log, 0, "the controllers belong to another cluster: their cluster id differs from this node's, so this "+
 					"node cannot fetch metadata. Check this node's cluster id and its controller addresses",
 					"err", err)
@@ -216,13 +224,15 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	if err != nil || content.index > 0 || index <= 1 {
 		return err
 	}
-	// A snapshot that came from Apache Kafka does not say how many batches it covers. The leader does.
-	// The floor stays 0 until the first start has created the log: a floor without a segment means that records were lost.
+	// A snapshot that Apache Kafka wrote does not contain its Raft index, so store the index that the leader has sent. The durable
+	// floor (the offset up to which the log is known to be fsynced) stays 0 until the first start has created the log, because a
+	// durable floor without a segment would mean that records were lost.
 	state := raftState{offset: content.id.end, index: index + 1}
 	return vfs.WriteFileAtomic(o.FS, path.Join(dir, raftStateFile), state.append(nil))
 }
 
-// fetchLoop fetches what is committed while no leader sends it.
+// fetchLoop fetches committed batches from the leader whenever Step.MustFetch reports that no leader sends them to this node. It
+// runs on its own goroutine until the node stops.
 func (n *Node) fetchLoop() {
 	g := leaderFinder{contacts: n.o.Contacts, leader: kafka.NoNode}
 	var failures streak.Streak
@@ -242,7 +252,7 @@ func (n *Node) fetchLoop() {
 		if n.ctx.Err() != nil {
 			return
 		}
-		if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
+		if kafka.CodeOf(err) == kafka.InconsistentClusterID { // retrying will not help, so log it at once
 			failures.Fail(n.log, 0, "the controllers belong to another cluster: their cluster id differs from this node's, so this "+
 				"node cannot fetch metadata. Check this node's cluster id and its controller addresses",
 				"from", to, "err", err)
@@ -252,7 +262,7 @@ func (n *Node) fetchLoop() {
 			n.reportedEpoch = max(n.reportedEpoch, other.leader.Epoch)
 			n.mu.Unlock()
 		}
-		// A leader that was deposed a moment ago lacks the newest batches, too.
+		// Report a divergence only if it lasts: a leader that was deposed a moment ago also lacks the newest batches.
 		if errors.As(err, new(historyError)) && time.Since(lastSuccess) > 2*timeouts.Fetch {
 			n.mu.Lock()
 			n.step.noteObstacle(err.Error())
@@ -278,14 +288,14 @@ func (n *Node) fetchLoop() {
 	}
 }
 
-// NewestEpoch returns the highest epoch of the quorum that this node has heard of. It may have no leader yet.
+// NewestEpoch returns the highest epoch of the quorum that this node has heard of. That epoch may have no leader yet.
 func (n *Node) NewestEpoch() int32 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return max(n.leader.Epoch, n.reportedEpoch)
 }
 
-// awaitFetchNeeded returns when this node has to fetch; false when it stops.
+// awaitFetchNeeded blocks until this node has to fetch, and returns true. It returns false if the node is stopping or has failed.
 func (n *Node) awaitFetchNeeded() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -295,7 +305,7 @@ func (n *Node) awaitFetchNeeded() bool {
 	return !n.stopping && n.failure == nil
 }
 
-// fetch fetches once, and returns when all of it is applied.
+// fetch sends one Fetch to a controller, and returns when the batches or the snapshot in the response have been applied.
 func (n *Node) fetch(from int32) error {
 	n.mu.Lock()
 	next := n.step.NextFetch()
@@ -322,7 +332,7 @@ func (n *Node) fetch(from int32) error {
 			end = f.batches[len(f.batches)-1].NextOffset()
 		}
 		n.mu.Lock()
-		if n.step.committed != next.Offset { // a message of a leader came first, so the log ends elsewhere now
+		if n.step.committed != next.Offset { // a Raft message of a leader arrived meanwhile, so the response no longer fits
 			n.mu.Unlock()
 			return nil
 		}

@@ -15,13 +15,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// StoredState is the state in the metadata log of a stopped node, apart from its records.
+// This file reads and creates the metadata log of a node that is not running, for offline tools.
+
+// StoredState is the position and the voters of a stopped node's metadata log, without the metadata records.
 type StoredState struct {
-	EndOffset int64 // behind the last whole batch
+	EndOffset int64 // the offset after the last complete batch
 	Epoch     int32 // of that batch
-	Timestamp int64 // of that batch, ms
-	// KRaftVersion and Voters describe a quorum that keeps its voters in the log (version 1). With version 0 the voters are in the
-	// configuration, and Leader names the node that the last of them elected.
+	Timestamp int64 // of that batch, in Unix milliseconds
+	// KRaftVersion and Voters describe a quorum that stores its voters in the log (version 1). With version 0, the voters are in the
+	// configuration. Leader is the last LeaderChange record after the snapshot, or nil.
 	KRaftVersion int16
 	Voters       *wire.VotersRecord
 	Leader       *wire.LeaderChangeMessage
@@ -30,8 +32,8 @@ type StoredState struct {
 // ErrNoMetadata says that a directory holds no metadata log.
 var ErrNoMetadata = errors.New("no metadata log")
 
-// ReadStored replays the newest snapshot of a stopped node's metadata log and what follows it into a state machine, and
-// changes nothing. A batch that is cut off at the end of the log was never committed, and is passed over.
+// ReadStored replays the newest snapshot and the following batches of a stopped node's metadata log into a state machine. It
+// modifies no files. A torn batch at the end of the log was never committed, and is skipped.
 func ReadStored(fsys vfs.FS, metadataLogDir string, machine StateMachine) (*StoredState, error) {
 	content, err := newestSnapshot(fsys, metadataLogDir)
 	if err != nil {
@@ -97,7 +99,7 @@ func segmentsOf(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, nil
 }
 
-// applyControl applies the control records of a batch.
+// applyControl updates s with the LeaderChange, KRaftVersion and Voters records of a control batch.
 func (s *StoredState) applyControl(b record.Batch, d *record.Decompressor) error {
 	for r, err := range b.Records(d) {
 		if err != nil {
@@ -176,8 +178,8 @@ func WriteStored(fsys vfs.FS, metadataLogDir string, s *StoredState, records ite
 	return writeSnapshot(fsys, dir, SnapshotPosition{ID: SnapshotID{s.EndOffset, s.Epoch}}, head, records)
 }
 
-// voterControls are the control records of a snapshot of a quorum that keeps its voters in the log. They share a batch with
-// the snapshot's header and must share its timestamp: Kafka refuses any other.
+// voterControls returns the control records that store the voters in a snapshot, or nil if there are none. They share a batch with
+// the snapshot's header, and must have the same timestamp, because Kafka rejects any other.
 func voterControls(voters Voters, timestamp int64) []record.Record {
 	if voters == nil {
 		return nil

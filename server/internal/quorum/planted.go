@@ -2,5 +2,6 @@ package quorum
 
 import "github.com/millrace-io/millrace/internal/planted"
 
-// has reports whether a rule is broken. Without the build tag "planted" none is.
+// has reports whether one of the deliberate bugs for testing the simulator is enabled. It is always false without the
+// build tag "planted".
 func (b PlantedBugs) has(rule PlantedBugs) bool { return planted.Enabled && b&rule != 0 }

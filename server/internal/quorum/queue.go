@@ -2,7 +2,7 @@ package quorum
 
 import "sync"
 
-// queue hands items from one goroutine to another, which takes all that wait at once.
+// queue is an unbounded FIFO queue between goroutines. The consumer takes all waiting items at once.
 type queue[T any] struct {
 	mu     sync.Mutex
 	cond   *sync.Cond
@@ -10,7 +10,7 @@ type queue[T any] struct {
 	closed bool
 }
 
-// condition needs mu.
+// condition returns the queue's condition variable, and creates it on first use. The caller holds q.mu.
 func (q *queue[T]) condition() *sync.Cond {
 	if q.cond == nil {
 		q.cond = sync.NewCond(&q.mu)
@@ -25,7 +25,7 @@ func (q *queue[T]) push(item T) {
 	q.condition().Signal()
 }
 
-// take waits for items; false when the queue is closed and empty.
+// take blocks until the queue has items, and removes and returns all of them. It returns false if the queue is closed and empty.
 func (q *queue[T]) take() ([]T, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -20,7 +20,7 @@ type trackerProgress = tracker.Progress
 
 const stateSnapshot = tracker.StateSnapshot
 
-// raftID is the id of a voter in Raft, which refuses 0 while Kafka allows node 0.
+// raftID converts a node id to its id in Raft. It adds 1, because Raft reserves the id 0 while Kafka allows node 0.
 func raftID(node int32) uint64 { return uint64(node) + 1 }
 
 func nodeOf(id uint64) int32 {
@@ -32,7 +32,7 @@ func nodeOf(id uint64) int32 {
 
 func ptr[T any](v T) *T { return &v }
 
-// checkEntry refuses an entry that cannot be written to the log.
+// checkEntry returns an error unless a Raft entry is exactly one intact record batch whose leader epoch equals the entry's term.
 func checkEntry(e *pb.Entry) error {
 	b, rest, err := record.Next(e.GetData())
 	switch {
@@ -48,7 +48,7 @@ func checkEntry(e *pb.Entry) error {
 	return b.CheckCRC()
 }
 
-// data is what a Raft message about a snapshot carries in place of its content:
+// data encodes the id of a snapshot. A Raft snapshot message carries this instead of the snapshot's content:
 //
 //	int64 end offset | int32 epoch
 func (id SnapshotID) data() []byte {
@@ -62,7 +62,7 @@ func parseSnapshotData(b []byte) (SnapshotID, bool) {
 	return SnapshotID{int64(binary.BigEndian.Uint64(b)), int32(binary.BigEndian.Uint32(b[8:]))}, true
 }
 
-// quietLogger passes Raft's log lines to slog, at a lower level: Raft's info is detail here.
+// quietLogger adapts Raft's logger to slog. It drops Raft's debug lines, and logs its info lines at debug level.
 type quietLogger struct{ log *slog.Logger }
 
 func (q quietLogger) Debug(v ...any)                   {}
@@ -80,7 +80,7 @@ func (q quietLogger) Panicf(format string, v ...any)   { panic(withNodeIDs(forma
 
 var formatVerb = regexp.MustCompile(`%[^a-zA-Z%]*[a-zA-Z]`)
 
-// withNodeIDs formats a line of Raft, which prints its own ids with %x, with the ids of the nodes instead.
+// withNodeIDs formats a log line of Raft. It replaces the Raft ids, which Raft prints with %x, with node ids.
 func withNodeIDs(format string, args []any) string {
 	args, at := slices.Clone(args), -1
 	format = formatVerb.ReplaceAllStringFunc(format, func(verb string) string {

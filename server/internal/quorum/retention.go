@@ -17,11 +17,13 @@ import (
 // retainInterval is how often the age of snapshots is checked.
 const retainInterval = time.Minute
 
-// Retain deletes what metadata.max.retention.* do not keep: the oldest snapshot, and the log below the one that follows
-// it. The newest snapshot and what lies behind it always stay, so a start finds a snapshot and every record since.
+// Retain enforces metadata.max.retention.bytes and metadata.max.retention.ms. While a limit is exceeded, it deletes the oldest
+// snapshot and the log below the next snapshot. The newest snapshot and the log after it are always kept, so a restart finds a
+// snapshot and every record since.
 //
-// The order makes every crash harmless: the snapshot that is to be the oldest is read before anything is touched, then
-// Raft's file, then the log, then the old snapshot. It runs where the log is written.
+// The order of the steps makes a crash at any point harmless. Retain first verifies the snapshot that will become the
+// oldest, then updates the Raft state file, then deletes the segments, and deletes the old snapshot last. It must run
+// on the goroutine that writes the log.
 func (s *Store) Retain(now time.Time) error {
 	snapshots, err := s.storedSnapshots()
 	if err != nil {
@@ -49,7 +51,7 @@ func (s *Store) Retain(now time.Time) error {
 	return nil
 }
 
-// storedSnapshot is a snapshot as it lies in the directory.
+// storedSnapshot is the id and the size of a snapshot file.
 type storedSnapshot struct {
 	id   SnapshotID
 	size int64
@@ -73,7 +75,7 @@ func (s *Store) storedSnapshots() ([]storedSnapshot, error) {
 	return all, nil
 }
 
-// expired reports whether the first of the snapshots need not be kept.
+// expired reports whether the retention limits allow the oldest snapshot, snapshots[0], to be deleted.
 func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 	total := s.commitLog.Size()
 	for _, one := range snapshots {
@@ -94,7 +96,8 @@ func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 	return now.Sub(stamp) > s.o.Config.RetentionTime
 }
 
-// deleteBefore deletes the segments that lie wholly below a snapshot's end.
+// deleteBefore deletes the segments that end at or before a snapshot's end offset. It first moves the mapping of offset to Raft
+// index in the state file past them.
 func (s *Store) deleteBefore(id SnapshotID, now time.Time) error {
 	if id.end <= s.commitLog.StartOffset() || id.end > s.commitLog.EndOffset() {
 		return nil
@@ -124,7 +127,7 @@ func (s *Store) deleteBefore(id SnapshotID, now time.Time) error {
 	return err
 }
 
-// snapshotTime reads out of the header of a snapshot when the last record that it covers was written.
+// snapshotTime reads the timestamp of the last record that a snapshot covers from the snapshot's header.
 func snapshotTime(fsys vfs.FS, name string) (time.Time, error) {
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {

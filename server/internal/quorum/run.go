@@ -20,42 +20,43 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// StateMachine receives what is committed, in the order of the log and from one goroutine. An error stops the node.
+// StateMachine receives the committed metadata, in log order and from one goroutine. An error from it stops the node.
 type StateMachine interface {
-	// Apply takes a committed batch of framed records; control batches do not come here.
+	// Apply applies a committed batch of serialized metadata records. Control batches are not passed to it.
 	Apply(baseOffset int64, epoch int32, timestampMs int64, records [][]byte) error
-	// Restore replaces everything by a snapshot that ends before endOffset.
+	// Restore replaces the whole state with a snapshot that ends before endOffset.
 	Restore(endOffset int64, epoch int32, timestampMs int64, records iter.Seq2[[]byte, error]) error
-	// Snapshot returns the state after lastOffset as framed records; they may be iterated over beside Apply.
+	// Snapshot returns the state up to and including lastOffset as serialized records. The iteration may run concurrently with Apply.
 	Snapshot() (lastOffset int64, records iter.Seq[[]byte])
 	// LeaderChanged reports the leader, NoNode if there is no leader. When it is this node, all earlier records were applied.
 	LeaderChanged(leader, epoch int32)
 }
 
-// Options say how to open a node's part of the quorum.
+// Options are the dependencies and settings of a Node.
 type Options struct {
 	FS          vfs.FS
 	Dir         string // metadata.log.dir
 	NodeID      int32
 	DirectoryID kafka.DirectoryID
-	// Voters are those of the configuration; empty if the log has the voters.
+	// Voters are the voters in controller.quorum.voters. The list is empty if the log stores the voters.
 	Voters []Voter
 	// Observer says that the node is not a controller, and can never vote.
 	Observer bool
-	// StateMachine takes what is committed.
+	// StateMachine receives the committed records.
 	StateMachine StateMachine
-	// History returns the id of the history that the state machine has, zero for none. It is called between batches. Nil means none.
+	// History returns the history id that the state machine has (history.go), or zero if it has none. It is called
+	// between batches, and may be nil.
 	History func() kafka.UUID
 	// Send sends a message to another voter, or drops it. It must not block.
 	Send func(from Sender, to int32, messages []Message)
 	// Call sends a request to another controller, and returns the response.
 	Call CallFunc
-	// Contacts are the controllers that a node without a vote asks for the leader.
+	// Contacts returns the controllers that an observer queries to find the leader.
 	Contacts func() []int32
 	// VotersChanged receives each new set of voters, in order and from one goroutine. It must not block.
 	VotersChanged func(Voters)
 	Log           *slog.Logger
-	// Config says how the log is kept; the zero value means DefaultConfig.
+	// Config holds the settings of the log and the timeouts. The zero value means DefaultConfig.
 	Config Config
 	// BrokerSession is broker.session.timeout.ms.
 	BrokerSession time.Duration
@@ -63,61 +64,63 @@ type Options struct {
 	Failed func(error)
 }
 
-// Node is this node's part of the quorum: three goroutines around a Step. The stepper takes messages, proposals and time; the
-// writer makes things durable, so that no sync keeps a heartbeat waiting; the applier feeds the state machine.
+// Node is this node's member of the metadata quorum. It runs three goroutines around a Step, the Raft state machine. The stepper
+// passes messages and time to the Step. The writer appends and fsyncs, so that no fsync delays a heartbeat. The applier passes
+// committed batches to the StateMachine.
 type Node struct {
 	o        Options
 	log      *slog.Logger
 	store    *Store
 	openedAt time.Time
 
+	// mu guards the fields from here to totals, and the embedded observerState.
 	mu        sync.Mutex
-	changed   sync.Cond // for Close and Start: leadership, proposals or failure have changed
+	changed   sync.Cond // broadcast when the leadership, the proposals, the applied offset or failure change
 	step      *Step
 	inbox     []receivedMessage
 	leader    Leadership
-	accepting bool // this node leads, and all earlier records are applied
+	accepting bool // proposals are accepted: this node leads, and has applied all records of earlier epochs
 	stopping  bool
 	failure   error
-	// leaderLostAt is when this node last lost its leader; zero until then.
+	// leaderLostAt is when this node last lost its leader, or zero if it never has.
 	leaderLostAt  time.Time
-	reportedEpoch int32 // the highest epoch that a controller has named when it refused a fetch
-	// inFlight are proposals that Raft has and that are not applied, in order.
+	reportedEpoch int32 // the highest epoch that a controller has named when it rejected a fetch
+	// inFlight are the proposals that were passed to Raft and are not applied yet, in log order.
 	inFlight []*proposal
 	totals   Totals
 
-	highWatermark atomic.Int64 // committed and applied up to here (exclusive)
-	caughtUp      atomic.Int64 // when that moved last, ms
-	waitForSpace  atomic.Bool  // writes wait for room on the disk
+	highWatermark atomic.Int64 // the offset up to which (exclusive) the log is committed and applied
+	caughtUp      atomic.Int64 // when a batch was last applied, in Unix milliseconds
+	waitForSpace  atomic.Bool  // set once the node has started: on a full disk, writes then wait instead of failing
 
-	wake        chan struct{} // holds a token when the stepper has something to look at
+	wake        chan struct{} // wakes the stepper
 	writes      queue[writerJob]
 	commits     queue[applierEvent]
 	quit        chan struct{} // closed by Close
-	stopStepper chan struct{} // closed when the stepper is to end
+	stopStepper chan struct{} // closed when the stepper must exit
 	wg          sync.WaitGroup
 	started     bool
-	ctx         context.Context // ends with quit
+	ctx         context.Context // cancelled when quit is closed
 	cancel      context.CancelFunc
 
 	kraft         atomic.Int32
-	appliedVoters atomic.Pointer[wire.VotersRecord] // of the log, as far as it is applied
-	latestVoters  atomic.Pointer[wire.VotersRecord] // those in force, as VotersChanged was told
+	appliedVoters atomic.Pointer[wire.VotersRecord] // the voters in the applied part of the log
+	latestVoters  atomic.Pointer[wire.VotersRecord] // the voters in effect, committed or not, as last passed to VotersChanged
 
-	// electors are the voters of the last election, and electorsSaved those in electorsFile. Both belong to the applier.
+	// electors are the voters of the last election, and electorsSaved are those in electorsFile. Only the applier uses them.
 	electors, electorsSaved []int32
 
 	observerState
 	snapshotState
 }
 
-// receivedMessage is a message that waits for the stepper.
+// receivedMessage is a Raft message that waits in Node.inbox for the stepper.
 type receivedMessage struct {
 	from Sender
 	m    Message
 }
 
-// proposal is a batch on its way.
+// proposal is a batch that this node has proposed, and that is not applied yet. last is the offset of its last record.
 type proposal struct {
 	epoch int32
 	last  int64
@@ -125,21 +128,23 @@ type proposal struct {
 	done  func(lastOffset int64, err error)
 }
 
-// writerJob is work for the writer: a write, or something else that touches the log.
+// writerJob is work for the writer goroutine. If run is nil, it is a Write. Otherwise run is another operation on the
+// log, such as retention.
 type writerJob struct {
 	write Write
 	run   func() error
 }
 
-// applierEvent is work for the applier: a batch, a change of leadership, or a snapshot to restore. The zero value makes it check whether a
-// snapshot is due.
+// applierEvent is work for the applier goroutine: a committed batch, a change of leader, or a snapshot to restore. The zero value
+// only makes the applier check whether a snapshot is due.
 type applierEvent struct {
 	entry   Entry
 	leader  *Leadership
 	restore *SnapshotPosition
 }
 
-// Open reads snapshot and log of the directory into the state machine and gets ready to take part.
+// Open loads the newest snapshot and the committed part of the log into the state machine. The node joins the quorum
+// when Start is called.
 func Open(o Options) (*Node, error) {
 	if o.Config == (Config{}) {
 		o.Config = DefaultConfig()
@@ -173,7 +178,7 @@ func Open(o Options) (*Node, error) {
 	return n, nil
 }
 
-// open gives the state machine what is committed, and Raft the rest.
+// open passes the recovered snapshot and committed batches to the state machine, and creates the Step from the recovered state.
 func (n *Node) open(found RecoveredState) (err error) {
 	if err := n.restore(found.content); err != nil {
 		return err
@@ -203,8 +208,8 @@ func (n *Node) open(found RecoveredState) (err error) {
 	return nil
 }
 
-// staticVoters are the voters while the log names none: those of the configuration. Without any the node is alone, unless it got its
-// metadata from others.
+// staticVoters returns the voters that apply while the log stores none: those of controller.quorum.voters. If that is empty, this
+// node is the only voter, unless it is an observer or got its metadata from other nodes.
 func (n *Node) staticVoters() Voters {
 	if len(n.o.Voters) > 0 || n.o.Observer || joined(n.store.fs, n.store.dir) {
 		return VotersOf(n.o.Voters...)
@@ -219,7 +224,8 @@ func (n *Node) Alone() bool {
 	return n.step.alone()
 }
 
-// Start takes part. A quorum of one has elected itself when Start returns; of others the node is a follower first.
+// Start starts the node's goroutines. If the node is the only voter, it is the leader when Start returns. Otherwise
+// it starts as a follower.
 func (n *Node) Start() error {
 	n.started = true
 	n.snapshotAt.Store(time.Now().UnixMilli())
@@ -246,7 +252,7 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// wakeStepper wakes the stepper.
+// wakeStepper wakes the stepper goroutine. It does not block.
 func (n *Node) wakeStepper() {
 	select {
 	case n.wake <- struct{}{}:
@@ -254,7 +260,7 @@ func (n *Node) wakeStepper() {
 	}
 }
 
-// now is the Step's clock.
+// now returns the monotonic time for the Step. It is never 0, which the Step uses for "never".
 func (n *Node) now() time.Duration { return time.Since(n.openedAt) + 1 }
 
 // stepper feeds messages and time to the Step, and acts on its output.
@@ -269,7 +275,7 @@ func (n *Node) stepper() {
 		case <-timer.C:
 		}
 		n.mu.Lock()
-		for _, r := range n.inbox { // before the clock: see Tick
+		for _, r := range n.inbox { // messages must be passed before the time; see Step.Tick
 			n.step.Receive(r.from, r.m)
 		}
 		n.inbox = nil
@@ -290,7 +296,7 @@ func (n *Node) stepper() {
 	}
 }
 
-// dispatch passes the step's output to the network, the writer and the applier. Only the stepper calls it, which keeps the order.
+// dispatch passes the Step's output to the network, the writer and the applier. Only the stepper calls it, which preserves the order.
 func (n *Node) dispatch(me Sender, out *Output) {
 	for len(out.Send) > 0 {
 		to := nodeOf(out.Send[0].GetTo())
@@ -320,7 +326,8 @@ func (n *Node) dispatch(me Sender, out *Output) {
 	}
 }
 
-// setLeader records a change of the leader. This node counts as the leader only when the first batch of its epoch is applied.
+// setLeader records a change of leader, and fails the proposals in flight. If this node was elected, it reports no leader until the
+// first batch of its epoch is applied (beginOwnEpoch).
 func (n *Node) setLeader(l Leadership) {
 	told := l
 	if l.Node == n.o.NodeID {
@@ -340,12 +347,12 @@ func (n *Node) setLeader(l Leadership) {
 	if news {
 		n.commits.push(applierEvent{leader: &told})
 	}
-	for _, p := range lost { // by another leader they may be committed or not
+	for _, p := range lost { // the next leader may or may not commit them
 		p.done(-1, kafka.NotController.Errorf("node %d no longer leads the metadata quorum", n.o.NodeID))
 	}
 }
 
-// writer makes durable what waits, with one sync.
+// writer is the goroutine that writes to the Store. All consecutive writes in its queue share one fsync.
 func (n *Node) writer() {
 	for {
 		jobs, ok := n.writes.take()
@@ -376,7 +383,7 @@ func (n *Node) writer() {
 				for _, e := range w.Entries {
 					n.uncoveredBytes.Add(int64(e.Batch.Length()))
 				}
-				if w.Snapshot != nil { // before anything that is committed behind it
+				if w.Snapshot != nil { // queue the restore before any later batch can be committed
 					n.commits.push(applierEvent{restore: w.Snapshot})
 				}
 			}
@@ -388,7 +395,7 @@ func (n *Node) writer() {
 	}
 }
 
-// applier feeds the state machine and answers proposals.
+// applier is the goroutine that passes committed batches to the state machine, and completes their proposals.
 func (n *Node) applier() {
 	var d record.Decompressor
 	for {
@@ -463,7 +470,8 @@ func (n *Node) handleEvent(e applierEvent, d *record.Decompressor) error {
 	return nil
 }
 
-// beginOwnEpoch reports whether a control batch begins the epoch that this node leads now, and accepts proposals from then on.
+// beginOwnEpoch reports whether a control batch is the LeaderChange that begins the epoch which this node leads now. If so, the
+// node starts to accept proposals.
 func (n *Node) beginOwnEpoch(b record.Batch, d *record.Decompressor) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -476,7 +484,7 @@ func (n *Node) beginOwnEpoch(b record.Batch, d *record.Decompressor) bool {
 	return true
 }
 
-// restore gives the state machine a snapshot.
+// restore loads a snapshot into the state machine, and sets the applied position to its end.
 func (n *Node) restore(content *snapshotContent) error {
 	n.kraft.Store(int32(content.kraft))
 	n.appliedVoters.Store(content.voters)
@@ -492,7 +500,7 @@ func (n *Node) restore(content *snapshotContent) error {
 	return nil
 }
 
-// apply hands a committed batch on.
+// apply passes a committed data batch to the state machine, or takes the voters from a control batch. It advances the high watermark.
 func (n *Node) apply(e Entry, d *record.Decompressor) error {
 	b := e.Batch
 	if b.Control() {
@@ -521,7 +529,7 @@ func (n *Node) apply(e Entry, d *record.Decompressor) error {
 	return nil
 }
 
-// fail stops the node: its disk or its state machine cannot be trusted any more.
+// fail stops the node after an error of its disk or its state machine, because neither can be trusted any more.
 func (n *Node) fail(err error) {
 	n.mu.Lock()
 	if n.failure != nil {
@@ -543,11 +551,11 @@ func (n *Node) fail(err error) {
 	}
 }
 
-// Receive takes messages of another voter.
+// Receive queues the Raft messages of another voter for the stepper.
 func (n *Node) Receive(from Sender, messages []Message) {
 	n.mu.Lock()
 	n.noteVoterDirectory(from.Node, from.Directory)
-	// A node that does not keep up is sent everything again: more than this is not worth keeping.
+	// Messages are dropped if the stepper falls far behind. That is safe, because Raft sends them again.
 	if n.failure == nil && len(n.inbox) < 4096 {
 		for _, m := range messages {
 			n.inbox = append(n.inbox, receivedMessage{from, m})
@@ -557,7 +565,8 @@ func (n *Node) Receive(from Sender, messages []Message) {
 	n.wakeStepper()
 }
 
-// Suspect says that the process of another node is gone.
+// Suspect tells this node that another node's process has probably exited. If that node is the leader, this node forgets it at once
+// instead of waiting for the fetch timeout.
 func (n *Node) Suspect(node int32) {
 	n.mu.Lock()
 	n.step.Suspect(node)
@@ -565,8 +574,8 @@ func (n *Node) Suspect(node int32) {
 	n.wakeStepper()
 }
 
-// CheckFreeSpace returns an error if the disk is too full for new topics and partitions. The error carries KAFKA_STORAGE_ERROR.
-// A leader then asks another voter to take over, so that a retry succeeds.
+// CheckFreeSpace returns an error if the disk is too full for new topics and partitions. The error carries KAFKA_STORAGE_ERROR. A
+// leader then also transfers its leadership to another voter, so that a retry can succeed.
 func (n *Node) CheckFreeSpace() error {
 	err := n.store.reserve.admitGrowth()
 	if err == nil {
@@ -581,10 +590,13 @@ func (n *Node) CheckFreeSpace() error {
 	return err
 }
 
-// ProposeAsync appends framed records as one atomic batch of an epoch, and returns the offset of the last one. done is
-// called once, from a goroutine of the node: when they are committed and applied; or with NOT_CONTROLLER when this node no longer
-// leads, in which case another leader may commit them all the same. The error is NOT_CONTROLLER when this node does not lead
-// the epoch, KAFKA_STORAGE_ERROR when the disk is full; then nothing was appended.
+// ProposeAsync appends serialized metadata records as one atomic batch in the given epoch, and returns the offset of the last record.
+//
+// done is called once, from a goroutine of the node, when the batch is committed and applied. If this node loses the leadership
+// first, done gets NOT_CONTROLLER, although the next leader may still commit the batch.
+//
+// If ProposeAsync itself returns an error, nothing was appended. The error is NOT_CONTROLLER if this node does not lead the epoch,
+// and KAFKA_STORAGE_ERROR if the disk is full.
 func (n *Node) ProposeAsync(epoch int32, records [][]byte, done func(lastOffset int64, err error)) (int64, error) {
 	if len(records) == 0 {
 		return -1, errors.New("quorum: a proposal without records")
@@ -619,7 +631,7 @@ func (n *Node) ProposeAsync(epoch int32, records [][]byte, done func(lastOffset 
 	return last, nil
 }
 
-// Propose is ProposeAsync and the wait for it.
+// Propose is like ProposeAsync, but waits until the batch is committed and applied, or until ctx ends.
 func (n *Node) Propose(ctx context.Context, epoch int32, records [][]byte) (lastOffset int64, err error) {
 	type result struct {
 		offset int64
@@ -682,10 +694,11 @@ func (n *Node) EndOffset() int64 {
 // KRaftVersion is the level of kraft.version: 1 when the log keeps its voters, 0 when the configuration does.
 func (n *Node) KRaftVersion() int16 { return int16(n.kraft.Load()) }
 
-// handoverTimeout is how long Close waits for proposals where other voters take part.
+// handoverTimeout is how long a stopping node waits for its proposals and for the leadership transfer, if there are other voters.
 const handoverTimeout = time.Second
 
-// Close stops taking part. Proposals that were accepted are finished first, and leadership is handed to another voter.
+// Close leaves the quorum and closes the log. It first finishes the accepted proposals, and transfers the leadership
+// to another voter.
 func (n *Node) Close() error {
 	n.mu.Lock()
 	n.stopping = true
@@ -725,7 +738,7 @@ func (n *Node) Resign() {
 	n.drainAndHandOver()
 }
 
-// drainAndHandOver waits for the accepted proposals, then for another voter to lead.
+// drainAndHandOver waits for the accepted proposals, then transfers the leadership and waits until this node has lost it.
 func (n *Node) drainAndHandOver() {
 	late := false
 	if !n.Alone() {

@@ -10,16 +10,18 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// observerState is what a node knows of its observers, and of the directories of the voters that the configuration names.
+// This file is the leader's side of replication to observers, the nodes without a vote. observer_fetch.go is the observers' side.
+
+// observerState is the part of a Node that serves fetches and tracks the nodes that send them. Node.mu guards all its fields.
 type observerState struct {
-	observers      map[int32]*observer         // belongs to Node.mu, as all here
-	directories    map[int32]kafka.DirectoryID // of voters, as their messages say
+	observers      map[int32]*observer         // by node id
+	directories    map[int32]kafka.DirectoryID // the directory id in each voter's last Raft message
 	newestSnapshot SnapshotPosition
-	fetches        bool          // as Step says
-	fetchWakeup    chan struct{} // closed when an observer that waits should look again; nil while none does
+	fetches        bool          // the last value of Step.MustFetch that the stepper saw
+	fetchWakeup    chan struct{} // closed to wake the fetches that wait for new records; nil if there are none
 }
 
-// observer is a node without a vote.
+// observer is the leader's record of a node that fetches the log and has no vote.
 type observer struct {
 	directory               kafka.DirectoryID
 	end                     int64
@@ -29,11 +31,11 @@ type observer struct {
 const (
 	// observerSession is how long an observer is listed after its last fetch, as in Kafka.
 	observerSession = 5 * time.Minute
-	// maxObservers bounds that list. An observer that is dropped from it can still fetch, and is listed again when it does.
+	// maxObservers limits the number of tracked observers. One that is dropped can still fetch, and is tracked again when it does.
 	maxObservers = 4096
 )
 
-// wakeObservers wakes the fetches that wait. mu is held.
+// wakeObservers wakes the fetches that are waiting for new records. The caller holds n.mu.
 func (n *Node) wakeObservers() {
 	if n.fetchWakeup != nil {
 		close(n.fetchWakeup)
@@ -41,32 +43,32 @@ func (n *Node) wakeObservers() {
 	}
 }
 
-// Fetch is what an observer asks the leader for.
+// Fetch is an observer's request for the committed batches from Offset on.
 type Fetch struct {
 	Node          int32
 	Directory     kafka.DirectoryID
 	History       kafka.UUID
 	Offset        int64
-	LastEpoch     int32 // of the batch before the offset; below 0 without such a batch
+	LastEpoch     int32 // the epoch of the batch before Offset; negative if there is no such batch
 	LastTimestamp int64 // of that batch; 0 if unknown
 	MaxBytes      int
 	Wait          time.Duration
 }
 
-// Fetched is the answer: records, or what comes before them.
+// Fetched is the leader's response to a Fetch. It has records, a snapshot to fetch first, or the point at which the logs diverge.
 type Fetched struct {
 	Leader        Leadership
 	History       kafka.UUID
 	HighWatermark int64
 	StartOffset   int64
 	Records       []byte
-	Snapshot      *SnapshotID // the log begins behind the offset
-	// Diverging is the last epoch that both logs can have, with its end here.
+	Snapshot      *SnapshotID // set if the observer must fetch this snapshot first, because the log does not reach back to its offset
+	// Diverging is set if the logs diverge. It holds the last epoch that they can have in common, and its end offset on the leader.
 	Diverging *SnapshotID
 }
 
-// Fetch returns committed batches from an offset on, when there are any, or after the wait. The error carries
-// NOT_LEADER_OR_FOLLOWER when this node does not lead; the leader is known all the same.
+// Fetch serves an observer's fetch. It returns as soon as there are committed batches from f.Offset on, or after f.Wait. If this
+// node is not the leader, the error carries NOT_LEADER_OR_FOLLOWER, and the response still names the leader that this node knows.
 func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 	timer := time.NewTimer(f.Wait)
 	defer timer.Stop()
@@ -104,9 +106,10 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 	}
 }
 
-// checkMajorityContact returns an error if the other voters may have another leader. An observer then asks them, and keeps this leader
-// meanwhile. Raft takes up to twice the fetch timeout to step down. If that is raised, the next controller would fence the brokers
-// that still wait here.
+// checkMajorityContact returns an error if this leader has not heard from a majority recently, so that the other voters may have
+// elected another leader. An observer then queries the other controllers, and keeps this leader meanwhile. Raft itself takes up to
+// twice the fetch timeout to step down. If that timeout is raised, the next controller would fence the brokers that are still
+// fetching from this node.
 func (n *Node) checkMajorityContact() error {
 	if n.o.Config.Timeouts.slack() == 0 {
 		return nil
@@ -120,7 +123,7 @@ func (n *Node) checkMajorityContact() error {
 	return nil
 }
 
-// noteObserverFetch notes how far an observer is.
+// noteObserverFetch records the offset and the time of an observer's fetch. high is the current high watermark.
 func (n *Node) noteObserverFetch(f Fetch, high int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -153,8 +156,8 @@ func (n *Node) dropOldestObserver() {
 	delete(n.observers, node)
 }
 
-// Serve completes the answer of a leader, which has its history and its high watermark. newest is its newest snapshot. Any goroutine may
-// call it.
+// Serve fills in the leader's response to a fetch from the log. The caller must have set History and HighWatermark in the response.
+// newest is the leader's newest snapshot. Any goroutine may call Serve.
 func (s *Store) Serve(f Fetch, newest SnapshotID, response *Fetched) (err error) {
 	response.StartOffset = s.commitLog.StartOffset()
 	if differ(f.History, response.History) && !s.o.PlantedBugs.has(IgnoresHistories) {
@@ -174,7 +177,7 @@ func (s *Store) Serve(f Fetch, newest SnapshotID, response *Fetched) (err error)
 	return err
 }
 
-// diverging returns nil if the last batch of an observer is the one that this log has there.
+// diverging returns nil if the observer's last batch matches this log. Otherwise it returns the value for Fetched.Diverging.
 func (s *Store) diverging(f Fetch, newest SnapshotID) (_ *SnapshotID, err error) {
 	if f.Offset == 0 {
 		return nil, nil
@@ -206,7 +209,7 @@ func (s *Store) snapshotTimestamp(id SnapshotID) (int64, error) {
 	return content.head().Timestamp, nil
 }
 
-// batchTimestamp returns the timestamp of the batch in the log that ends there.
+// batchTimestamp returns the maximum timestamp of the batch that contains the offset before at.end.
 func (s *Store) batchTimestamp(at SnapshotID) (int64, error) {
 	slice, err := s.commitLog.Read(at.end-1, 1, s.commitLog.EndOffset(), true)
 	if err != nil || slice.Range == nil {
@@ -220,7 +223,8 @@ func (s *Store) batchTimestamp(at SnapshotID) (int64, error) {
 	return header.MaxTimestamp(), nil
 }
 
-// noteVoterDirectory notes the directory of a voter that has sent a message. It ignores other nodes. mu is held.
+// noteVoterDirectory records the directory id in a voter's Raft message, which UpgradeKRaftVersion needs. It ignores nodes that are
+// not voters. The caller holds n.mu.
 func (n *Node) noteVoterDirectory(node int32, directory kafka.DirectoryID) {
 	if voter(n.step.latest().voters, node) == nil {
 		return

@@ -18,13 +18,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// SnapshotID names a snapshot: it holds everything before the offset, the last of it in the epoch. Its file is
-// <20 digits>-<10 digits>.checkpoint, batches as in a log whose offsets begin at 0:
+// SnapshotID identifies a snapshot by its end offset (exclusive) and the epoch of its last record. The file is named
+// <20 digits>-<10 digits>.checkpoint, and contains record batches like a log whose offsets begin at 0:
 //
 //	control batch: SnapshotHeader | control batches: KRaftVersion, Voters (kraft.version 1) | data batches … | control
 //	batch: SnapshotFooter
 //
-// A snapshot without its footer was cut off while it was written, and does not count.
+// A snapshot without its footer was not written completely, and is ignored.
 type SnapshotID struct {
 	end   int64
 	epoch int32
@@ -62,30 +62,31 @@ func listSnapshots(fsys vfs.FS, dir string) ([]SnapshotID, error) {
 	return ids, nil
 }
 
-// snapshotContent is a snapshot that was read whole.
+// snapshotContent is a snapshot that has been read into memory.
 type snapshotContent struct {
 	id        SnapshotID
-	timestamp int64    // of the last record it covers, ms
-	index     uint64   // the Raft index of the last batch it covers; 0 when it is not said
-	records   [][]byte // framed
-	kraft     int16    // kraft.version, 0 when it says none
+	timestamp int64    // of the last record that it covers, in Unix milliseconds
+	index     uint64   // the Raft index of the last batch that it covers; 0 if the header has none
+	records   [][]byte // serialized metadata records
+	kraft     int16    // kraft.version; 0 if the snapshot has no such record
 	voters    *wire.VotersRecord
 	electors  []int32
 	starts    []EpochStart
 
-	skippedErr error // why newer snapshots were not taken, nil when there are none
+	skippedErr error // why newer snapshots could not be read; nil if this is the newest
 }
 
-// SnapshotHead is what the quorum itself must know of the batches that a snapshot covers.
+// SnapshotHead is what the quorum itself, as opposed to the state machine, must know about the batches that a snapshot covers.
 type SnapshotHead struct {
-	Timestamp int64   // of the last one, ms; 0 if unknown
-	Voters    Voters  // nil where the configuration names them
+	Timestamp int64   // of the last batch, in Unix milliseconds; 0 if unknown
+	Voters    Voters  // nil if the voters come from controller.quorum.voters
 	Electors  []int32 // the voters of the last election, sorted; nil if unknown
-	// EpochStarts come from Step.EpochStarts; Apply leaves them alone.
+	// EpochStarts are the first batches of the recent epochs (epoch_starts.go). They come from Step.EpochStarts, and
+	// Apply does not set them.
 	EpochStarts []EpochStart
 }
 
-// Apply takes the next batch.
+// Apply updates h to cover one more batch.
 func (h *SnapshotHead) Apply(b record.Batch) error {
 	h.Timestamp = b.MaxTimestamp()
 	if !b.Control() {
@@ -105,7 +106,7 @@ func (h *SnapshotHead) Apply(b record.Batch) error {
 
 func (c *snapshotContent) head() SnapshotHead {
 	h := SnapshotHead{Voters: c.voters, Electors: c.electors, EpochStarts: c.starts}
-	if c.index > 0 { // else Kafka or a tool has written it, and its time need not be that of a batch
+	if c.index > 0 { // otherwise Kafka or a tool wrote the snapshot, and its timestamp may not be that of a batch
 		h.Timestamp = max(c.timestamp, 0)
 	}
 	return h
@@ -194,7 +195,8 @@ var errIncomplete = errors.New("its header or its footer is missing")
 // snapshotBatchBytes is about how large a data batch of a snapshot is.
 const snapshotBatchBytes = 512 << 10
 
-// writeSnapshot writes a snapshot: to a name that does not count, synced, renamed, and the directory synced. An index of 0 says none.
+// writeSnapshot writes a snapshot atomically: it writes and fsyncs a temporary file, renames it, and fsyncs the directory. p.Index
+// is 0 if the Raft index is unknown.
 func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head SnapshotHead, records iter.Seq[[]byte]) error {
 	id, timestamp := p.ID, max(head.Timestamp, 0)
 	name := path.Join(dir, id.String())
@@ -237,7 +239,8 @@ func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head SnapshotHea
 	return fsys.SyncDir(dir)
 }
 
-// snapshotWriter puts batches together; the first error sticks.
+// snapshotWriter buffers batches and writes them to a snapshot file. After the first error, which it keeps in err, it
+// writes nothing more.
 type snapshotWriter struct {
 	f        vfs.File
 	epoch    int32
@@ -280,7 +283,7 @@ func (w *snapshotWriter) flush() {
 // Dir returns the directory of the metadata log inside a metadata.log.dir.
 func Dir(metadataLogDir string) string { return path.Join(metadataLogDir, kafka.MetadataTopic+"-0") }
 
-// Voter is a voter that a formatted directory begins with (KIP-853).
+// Voter describes a voter of the quorum: its node id, the id of its metadata directory, and its endpoints (KIP-853).
 type Voter struct {
 	ID          int32
 	DirectoryID kafka.DirectoryID
@@ -293,8 +296,8 @@ type VoterEndpoint struct {
 	Port       uint16
 }
 
-// Format creates a metadata log in a metadata.log.dir. Its first snapshot has the records, as Kafka's formatter leaves them
-// (KIP-1170). With voters the quorum keeps its voters in the log (kraft.version 1); without, they come from the configuration.
+// Format creates a metadata log in a metadata.log.dir. It writes the records into the first snapshot, as Kafka's format tool does
+// (KIP-1170). If voters are given, the log stores them (kraft.version 1). Otherwise they come from controller.quorum.voters.
 func Format(fsys vfs.FS, metadataLogDir string, records []wire.Message, voters []Voter) error {
 	dir := Dir(metadataLogDir)
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
@@ -319,7 +322,8 @@ func Format(fsys vfs.FS, metadataLogDir string, records []wire.Message, voters [
 	return fsys.SyncDir(metadataLogDir)
 }
 
-// newestSnapshot reads the newest complete snapshot, and returns nil without one.
+// newestSnapshot reads the newest snapshot that is intact. If the log's directory has no snapshot files, it reads
+// bootstrap.checkpoint, and returns nil if that does not exist either.
 func newestSnapshot(fsys vfs.FS, metadataLogDir string) (*snapshotContent, error) {
 	dir := Dir(metadataLogDir)
 	ids, err := listSnapshots(fsys, dir)

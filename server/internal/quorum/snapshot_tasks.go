@@ -15,32 +15,32 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// appliedBatch is the last batch that the state machine was given: where a snapshot of its state may end.
+// appliedBatch describes the last batch that was passed to the state machine. A snapshot of the state machine ends after this batch.
 type appliedBatch struct {
-	end       int64 // the offset after it
+	end       int64 // the offset after the batch
 	epoch     int32
-	timestamp int64  // ms
-	index     uint64 // of Raft
+	timestamp int64  // in Unix milliseconds
+	index     uint64 // its Raft index
 }
 
 // snapshotState is the part of a Node that takes snapshots of the state machine, deletes old ones, and fetches those of other nodes.
 type snapshotState struct {
-	applied appliedBatch // belongs to the applier
-	covered atomic.Int64 // the end of the newest snapshot
+	applied appliedBatch // only the applier goroutine uses it
+	covered atomic.Int64 // the end offset of the newest snapshot
 
 	uncoveredBytes atomic.Int64 // bytes of log that no snapshot covers
-	due            atomic.Bool  // a snapshot is wanted because of its age
-	failedBytes    atomic.Int64 // bytes of log that a snapshot was to cover which could not be written
+	due            atomic.Bool  // SnapshotMaxInterval has passed
+	failedBytes    atomic.Int64 // bytes of log that a failed snapshot should have covered
 	taking         atomic.Bool
 	writing        sync.WaitGroup
 
-	snapshotAt   atomic.Int64 // when the newest one was written, ms; of the start while there was none
-	snapshotSize atomic.Int64 // its bytes
+	snapshotAt   atomic.Int64 // when the newest snapshot was written, or else when the node started, in Unix milliseconds
+	snapshotSize atomic.Int64 // the size of that snapshot in bytes
 
 	timers []*time.Timer
 
-	fetching chan struct{} // holds a token while a snapshot is fetched: see getSnapshot
-	// foreignSnapshot is the last snapshot that was of another history, or nil. It belongs to the holder of that token.
+	fetching chan struct{} // a semaphore that is held while a snapshot is fetched; see getSnapshot
+	// foreignSnapshot is the last fetched snapshot that diverged from this log, or nil. It is not fetched again. fetching guards it.
 	foreignSnapshot *SnapshotInstall
 }
 
@@ -52,7 +52,7 @@ func (n *Node) startTimers() {
 	n.every(retainInterval, n.housekeep)
 }
 
-// housekeep applies retention, and retries a snapshot that failed.
+// housekeep retries a failed snapshot, and queues a job for the writer that restores the disk reserve and applies retention.
 func (n *Node) housekeep() {
 	if size := n.failedBytes.Swap(0); size > 0 {
 		n.uncoveredBytes.Add(size)
@@ -60,7 +60,7 @@ func (n *Node) housekeep() {
 	}
 	n.writes.push(writerJob{run: func() error {
 		n.store.reserve.restoreIfPossible()
-		if err := n.store.Retain(time.Now()); !vfs.IsOutOfFiles(err) { // else the next look does it
+		if err := n.store.Retain(time.Now()); !vfs.IsOutOfFiles(err) { // without a file descriptor, the next call retries
 			return err
 		}
 		return nil
@@ -91,7 +91,7 @@ func (n *Node) stopTimers() {
 	}
 }
 
-// maybeSnapshot takes a snapshot when one is due. It runs on the applier.
+// maybeSnapshot takes a snapshot if one is due by size or by age. It runs on the applier goroutine.
 func (n *Node) maybeSnapshot() {
 	due := n.due.Swap(false)
 	if size := n.uncoveredBytes.Load(); size > 0 && (due || size >= n.o.Config.SnapshotMaxBytes) {
@@ -99,7 +99,8 @@ func (n *Node) maybeSnapshot() {
 	}
 }
 
-// takeSnapshot writes the state machine's state beside normal work.
+// takeSnapshot captures the state of the state machine, and writes it to a snapshot file in the background. It does nothing while
+// another snapshot is being written.
 func (n *Node) takeSnapshot() {
 	if !n.taking.CompareAndSwap(false, true) {
 		return
@@ -107,8 +108,8 @@ func (n *Node) takeSnapshot() {
 	last, records := n.o.StateMachine.Snapshot()
 	covered := n.applied
 	if last+1 != covered.end {
-		// A metadata transaction is open: the state is that of an offset where no batch ends, perhaps. The next
-		// batch tries again.
+		// A metadata transaction is open, so the state machine's state may belong to an offset at which no batch ends. The snapshot
+		// is retried after the next batch.
 		n.taking.Store(false)
 		return
 	}
@@ -119,7 +120,7 @@ func (n *Node) takeSnapshot() {
 	n.mu.Lock()
 	head.EpochStarts = n.step.EpochStarts(covered.end)
 	n.mu.Unlock()
-	if covered.end <= n.covered.Load() { // there was nothing but changes of leader
+	if covered.end <= n.covered.Load() { // the log has only had control batches since the last snapshot
 		n.taking.Store(false)
 		return
 	}
@@ -133,7 +134,7 @@ func (n *Node) takeSnapshot() {
 		id := SnapshotID{end: covered.end, epoch: covered.epoch}
 		if err := n.store.WriteSnapshot(SnapshotPosition{id, covered.index}, head, records); err != nil {
 			n.covered.Store(-1)
-			n.failedBytes.Add(size) // and so the next look at retention is the next try
+			n.failedBytes.Add(size) // the next call of housekeep retries
 			n.log.Error("writing a snapshot of the metadata failed; the node retries. Check the disk of metadata.log.dir and its free "+
 				"space", "in", retainInterval, "err", err)
 			return
@@ -144,7 +145,7 @@ func (n *Node) takeSnapshot() {
 		}
 		n.log.Debug("snapshot of the metadata", "file", id.String(), "log bytes since the last", size, "took", time.Since(began))
 		n.mu.Lock()
-		if id.end > n.newestSnapshot.ID.end { // else one of the leader's has come meanwhile, and the log begins behind that
+		if id.end > n.newestSnapshot.ID.end { // otherwise a newer snapshot of the leader was installed meanwhile
 			n.newestSnapshot = SnapshotPosition{id, covered.index}
 			n.step.Snapshotted(n.newestSnapshot)
 		}
@@ -153,24 +154,24 @@ func (n *Node) takeSnapshot() {
 	})
 }
 
-// SnapshotStats says how old the newest snapshot of this process is (or the process, while it has written none) and how
-// large.
+// SnapshotStats returns the age and the size of the newest snapshot that this process has written. If it has written none, the age
+// is the time since the node started.
 func (n *Node) SnapshotStats() (age time.Duration, bytes int64) {
 	return time.Since(time.UnixMilli(n.snapshotAt.Load())), n.snapshotSize.Load()
 }
 
-// installTimeout bounds the fetch of a snapshot from another voter, chunkTimeout that of a piece of at most 1 MiB. So the node soon
-// abandons a voter that hangs, and asks another.
+// installTimeout limits the time to fetch a whole snapshot from another voter, and chunkTimeout the time for one chunk of at most 1
+// MiB. The shorter limit lets the node soon give up on a voter that hangs, and try another.
 const (
 	installTimeout = time.Minute
 	chunkTimeout   = 5 * time.Second
 )
 
-// install fetches a snapshot of another voter and puts it in place.
+// install fetches a snapshot from another voter into the log's directory, and reports the result to the Step.
 func (n *Node) install(i SnapshotInstall) {
 	head, err := n.fetchSnapshot(i)
 	switch {
-	case errors.As(err, new(historyError)): // the step says why
+	case errors.As(err, new(historyError)): // the Step logs this error
 	case err != nil:
 		n.log.Warn("fetching a snapshot of the metadata failed; the node retries", "from", i.From, "snapshot", i.ID.String(), "err", err)
 	default:
@@ -195,8 +196,9 @@ func (n *Node) fetchSnapshot(i SnapshotInstall) (SnapshotHead, error) {
 	return content.head(), nil
 }
 
-// getSnapshot fetches one snapshot at a time. A voter that has heard of no leader for a while fetches by itself, and the next leader may offer
-// it the same snapshot meanwhile: both would write one file.
+// getSnapshot fetches and validates a snapshot, and allows only one such fetch at a time. A voter that has had no
+// leader for a while fetches by itself, and the next leader may meanwhile offer it the same snapshot. Both fetches
+// would then write to the same file.
 func (n *Node) getSnapshot(ctx context.Context, i SnapshotInstall) (*snapshotContent, uint64, error) {
 	select {
 	case n.fetching <- struct{}{}:
@@ -218,7 +220,7 @@ func (n *Node) getSnapshot(ctx context.Context, i SnapshotInstall) (*snapshotCon
 	})
 }
 
-// acceptAnySnapshot accepts a snapshot for a node without metadata.
+// acceptAnySnapshot is the validation for a node without metadata, which has no log that a snapshot could diverge from.
 func acceptAnySnapshot(SnapshotHead) error { return nil }
 
 // fetchSnapshot fetches a snapshot of another controller into a directory, and returns it with the Raft index that its sender gives it.
@@ -240,7 +242,8 @@ func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, call CallFunc, 
 	return content, index, err
 }
 
-// copySnapshot fetches a snapshot piece by piece (KIP-630).
+// copySnapshot downloads a snapshot into a file with successive FetchSnapshot requests (KIP-630). It returns the
+// sender's Raft index for it.
 func copySnapshot(ctx context.Context, call CallFunc, me int32, i SnapshotInstall, to vfs.File) (index uint64, err error) {
 	for position := int64(0); ; {
 		request := wire.NewFetchSnapshotRequest()
@@ -277,7 +280,8 @@ func copySnapshot(ctx context.Context, call CallFunc, me int32, i SnapshotInstal
 	}
 }
 
-// placeSnapshot checks a snapshot that was fetched, and gives it its name. err is why it is not whole already.
+// placeSnapshot validates a downloaded snapshot, and renames it from its temporary name to its final one. err is the error of the
+// download, if any. If the download or the validation has failed, the temporary file is deleted.
 func placeSnapshot(fsys vfs.FS, dir string, id SnapshotID, validate func(SnapshotHead) error, err error) (content *snapshotContent, _ error) {
 	partial := id.String() + ".part"
 	if err == nil {

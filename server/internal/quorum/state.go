@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// electionState is Raft's hard state as Kafka keeps it in quorum-state, a line of JSON.
+// electionState is Raft's hard state (term and vote) in the format of Kafka's file quorum-state, one line of JSON.
 type electionState struct {
 	LeaderID         int32  `json:"leaderId"`
 	LeaderEpoch      int32  `json:"leaderEpoch"`
@@ -25,7 +25,7 @@ type electionState struct {
 
 const electionFile = "quorum-state"
 
-// readElection reads quorum-state; a directory that has none has not voted.
+// readElection reads quorum-state. If the file does not exist, it returns the state of a node that has not voted.
 func readElection(fsys vfs.FS, dir string) (electionState, error) {
 	e := electionState{LeaderID: kafka.NoNode, VotedID: kafka.NoNode, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
 	name := path.Join(dir, electionFile)
@@ -50,8 +50,8 @@ func writeElection(fsys vfs.FS, dir string, e electionState) error {
 	return vfs.WriteFileAtomic(fsys, path.Join(dir, electionFile), b)
 }
 
-// raftState is what Raft must remember and Kafka's files have no place for. It is written in place after each sync of
-// the log, and reaches the disk with the next one: a crash may leave it one group behind.
+// raftState is the state that Raft must persist and that Kafka's files have no field for. The file is overwritten in place after
+// each fsync of the log, but is not fsynced each time, so after a crash it may be behind the log.
 //
 //	off  size
 //	0    4    magic "mlq2"
@@ -62,8 +62,8 @@ func writeElection(fsys vfs.FS, dir string, e electionState) error {
 //	36   8    zeros
 //	44   4    CRC-32C of the bytes before
 //
-// Files of a quorum that had one voter only may be of the version before: "mlq1", and the CRC after the floor. All of such a
-// log is committed.
+// A quorum that had only one voter may have the previous format: magic "mlq1", and the CRC directly after the durable floor. Such a
+// log is committed up to that offset.
 type raftState struct {
 	offset    int64
 	index     uint64
@@ -92,8 +92,8 @@ func (s raftState) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
 }
 
-// parseRaftState reads the file. One that is missing, torn or damaged is as good as none: then the batches are counted from
-// the newest snapshot on, which has the index of its last one, and nothing behind it is known to be committed.
+// parseRaftState decodes the state file, and returns false if it is missing, torn or damaged. The caller then counts Raft indexes
+// from the newest snapshot, which stores the index of its last batch, and treats nothing after that snapshot as committed.
 func parseRaftState(b []byte) (raftState, bool) {
 	valid := func(magic string, n int) bool {
 		return len(b) >= n && string(b[:4]) == magic && crc32.Checksum(b[:n-4], castagnoli) == binary.BigEndian.Uint32(b[n-4:])

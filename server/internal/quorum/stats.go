@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Stats are the figures of a node's part of the quorum, for metrics.
+// Stats is the state of this node's member of the quorum, for metrics.
 type Stats struct {
 	// State is Kafka's name for the node's role: leader, follower, candidate, prospective, unattached or observer.
 	State string
@@ -16,16 +16,17 @@ type Stats struct {
 	Totals
 }
 
-// Totals count since the start.
+// Totals are counters that cover the time since the node started.
 type Totals struct {
 	// Appended are the records that the node appended as the leader, Fetched those that it got from a leader.
 	Appended, Fetched int64
-	// Commits are the node's proposals that were committed, CommitTime how long they took until they were applied.
+	// Commits counts this node's proposals that were committed. CommitTime is the total time from their proposal
+	// until they were applied.
 	Commits    int64
 	CommitTime time.Duration
 }
 
-// Stats returns the figures of this moment.
+// Stats returns the current metrics of the node.
 func (n *Node) Stats() Stats {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,7 +52,7 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// countWrites counts the records that go to the log. mu is held.
+// countWrites adds the records in writes to Totals.Appended or Totals.Fetched. The caller holds n.mu.
 func (n *Node) countWrites(writes []Write) {
 	for _, w := range writes {
 		for _, e := range w.Entries {

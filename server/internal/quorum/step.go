@@ -18,15 +18,16 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// The timers of an election. A leader that is silent for Timeouts.Fetch is forgotten; the first campaign follows after a random part
-// of firstCampaignBackoff, and each later one after about twice as long.
+// The timers and limits of a Step. A follower forgets a leader that has been silent for Timeouts.Fetch. It starts its first
+// campaign (an attempt to be elected) after a random part of firstCampaignBackoff, and each further one after about twice as long.
 const (
 	heartbeatInterval    = 100 * time.Millisecond
 	firstCampaignBackoff = 100 * time.Millisecond
-	// hungDiskTimeout is how long the disk may finish no write while one is waiting. After that a leader hands over to another voter, and a voter
-	// does not campaign. A disk that takes a second for each sync is fast enough: one write of a leader takes two syncs at most.
+	// hungDiskTimeout is how long a write may be pending without any write finishing. After that, a leader transfers
+	// its leadership and a follower does not campaign. A disk that needs a second for each fsync is fast enough,
+	// because a leader's write needs at most two.
 	hungDiskTimeout = 4 * time.Second
-	// snapshotOfferTimeout is how long a voter may take to fetch a snapshot before it is offered again.
+	// snapshotOfferTimeout is how long a voter may take to fetch a snapshot before the leader offers it again.
 	snapshotOfferTimeout = 10 * time.Second
 	// keptEntries is how many entries below a snapshot stay in memory, for voters that are a little behind.
 	keptEntries = 1000
@@ -35,160 +36,165 @@ const (
 // Message is a Raft message on its way from one voter to another.
 type Message = *pb.Message
 
-// StepOptions say whose part of Raft a Step is.
+// StepOptions are the identity and the settings of a Step.
 type StepOptions struct {
 	NodeID      int32
 	DirectoryID kafka.DirectoryID
-	// Static are the voters of the configuration; they count while the log names none.
+	// Static are the voters in controller.quorum.voters. They apply as long as the log stores no voters.
 	Static Voters
-	Rand   *rand.Rand // draws the pauses before campaigns
+	Rand   *rand.Rand // randomizes the backoff before campaigns
 	// Kept is how many entries below a snapshot stay in memory, for voters that are a little behind; 0 means keptEntries.
 	Kept        uint64
 	Log         *slog.Logger
 	PlantedBugs PlantedBugs
 	Timeouts    Timeouts
-	// Observer says that the node is no controller, and does not vote even if the log names it.
+	// Observer is true if the node is not a controller. It then never votes, even if the log lists it as a voter.
 	Observer bool
-	// Joined says that the node got its metadata from others.
+	// Joined is true if the node got its initial metadata from other nodes (Join).
 	Joined bool
 }
 
-// PlantedBugs are rules that are broken on purpose, for the simulator to find it.
+// PlantedBugs is a set of deliberate bugs, which test that the simulator detects them. They take effect only with the
+// build tag "planted".
 type PlantedBugs uint16
 
 const (
-	// RespondsBeforeFsync sends votes and acknowledgements before what they promise is durable.
+	// RespondsBeforeFsync sends votes and acknowledgements before the state that they promise is durable.
 	RespondsBeforeFsync PlantedBugs = 1 << iota
-	// ForgetsVotes writes no vote.
+	// ForgetsVotes does not write votes to the disk.
 	ForgetsVotes
-	// TrustsItsTail takes the whole log for committed at a start.
+	// TrustsItsTail treats the whole log as committed after a restart.
 	TrustsItsTail
-	// KeepsFloors lowers no floor before a log is cut.
+	// KeepsFloors truncates the log without first lowering the durable floor, the offset up to which the log is known to be fsynced.
 	KeepsFloors
-	// SyncsNothing treats writes as durable without a sync.
+	// SyncsNothing treats writes as durable without an fsync.
 	SyncsNothing
-	// HurriesVoters changes the voters while the change before is not committed.
+	// HurriesVoters allows a voter change while the previous one is not committed.
 	HurriesVoters
 	// LeadsHung keeps the leadership while the disk hangs.
 	LeadsHung
-	// IgnoresHistories takes a node with the same cluster id for one of this cluster.
+	// IgnoresHistories treats every node with the same cluster id as a member of this cluster, whatever its history id is.
 	IgnoresHistories
-	// IgnoresForks takes two batches with the same index and term for the same batch.
+	// IgnoresForks assumes that two batches with the same index and term are the same batch.
 	IgnoresForks
 	// TrustsEmptyVoters counts the vote of an empty disk like any other.
 	TrustsEmptyVoters
-	// ForgetsElectors counts votes by the configuration alone.
+	// ForgetsElectors counts votes by the current controller.quorum.voters alone, and ignores the voters of earlier elections.
 	ForgetsElectors
-	// TrustsSnapshots takes any snapshot that has the id of the history.
+	// TrustsSnapshots installs any snapshot from a node with the same history id, without checking for divergence.
 	TrustsSnapshots
-	// FollowsCandidates takes any message of the last leader for a heartbeat.
+	// FollowsCandidates treats any message of the last leader as a heartbeat, even a pre-vote after it has stepped down.
 	FollowsCandidates
-	// OmitsBootstrap has the simulator's leaders keep their bootstrap metadata out of the log.
+	// OmitsBootstrap makes the simulator's leaders leave their bootstrap metadata out of the log.
 	OmitsBootstrap
 )
 
-// Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
-// be done comes out of Output, which the caller takes after one or more inputs. Its methods are not safe for concurrent use.
+// Step is one node's Raft state machine, built around raft.RawNode. It owns no goroutine, clock, disk or socket. The
+// caller passes in time and messages, and after one or more inputs calls Output to learn what to write, send and
+// apply. Its methods are not safe for concurrent use.
 //
-// Only a leader's Raft clock runs. When a follower campaigns is decided here, from a seeded source, so that a run can be
-// repeated.
+// Raft's own clock ticks only on the leader. The Step itself decides when a follower campaigns, using a seeded random source, so
+// that a simulation can be repeated exactly.
 type Step struct {
 	o      StepOptions
 	raw    *raft.RawNode
-	memory *raft.MemoryStorage // the log since the newest snapshot, as far as it is durable
+	memory *raft.MemoryStorage // the durable entries since the newest snapshot, and some before it
 
-	voterSets       []votersAtIndex // the voters that the log names, one after the other; those in force are the last
-	voters          []int32         // the nodes of those in force
-	isVoter         bool            // this node is one of them
-	conf            *pb.ConfState   // the same voters as Raft has them
+	voterSets       []votersAtIndex // the successive voter sets in the log; the last one is in effect
+	voters          []int32         // the sorted node ids of the voters in effect
+	isVoter         bool            // this node has a vote
+	conf            *pb.ConfState   // the voters in effect, as Raft's configuration
 	static          Voters
-	incomingHead    SnapshotHead // of a snapshot on its way to Raft
+	incomingHead    SnapshotHead // of the snapshot that is being passed to Raft
 	epochStartIndex uint64       // the index of the first batch of the epoch that this node leads
 
-	now    time.Duration
+	now    time.Duration // the monotonic time of the last Tick, on which all times below are based
 	wallMs int64
-	wake   time.Duration // when Tick was asked for
+	wake   time.Duration // when the last Output requested the next Tick
 
-	heartbeatAt   time.Duration        // of a leader
-	peers         map[uint64]peerState // what a leader knows of the others beside Raft
-	heard         bool                 // of the leader or a better candidate, since the last Tick
+	heartbeatAt   time.Duration        // when the leader sends its next heartbeat
+	peers         map[uint64]peerState // what this node knows about the others in addition to Raft's progress, by Raft id
+	heard         bool                 // the leader has been heard since the last Tick
 	heardAt       time.Duration
-	leaderKnownAt time.Duration // when the leader was last known
-	campaignAt    time.Duration // while there is no leader
-	campaigns     int           // in a row
+	leaderKnownAt time.Duration // the last Tick at which a leader was known
+	campaignAt    time.Duration // when the next campaign starts if there is no leader
+	campaigns     int           // consecutive campaigns, which determine the backoff
 	granted       []int32       // the voters that voted for this node in this term
 
-	// reachedBy is the leader that sends to this node, until it is forgotten. Without it: 1. a voter moves to an address that the leader
-	// does not know, 2. it fetches and acknowledges what is committed, 3. it seems in sync, and another voter is stopped.
+	// reachedBy is the Raft id of the leader whose messages reach this node, until that leader is forgotten. Only that leader is sent
+	// acknowledgements. Otherwise a voter that has moved to an address which the leader does not know would fetch and acknowledge the
+	// committed batches. It would then appear to be in sync, and an operator might stop another voter.
 	reachedBy uint64
 
-	// See election_safety.go.
-	electors       []electorsAt // of the last committed election, and of those behind it
+	// The state of the additional election checks in election_safety.go.
+	electors       []electorsAt // the voters of the last committed election, and of later ones
 	round          electionRound
-	waitingSince   time.Duration // for voters that are away, with a majority that needs empty ones; 0 for not
+	waitingSince   time.Duration // when the wait for unavailable voters began, as the majority needs empty ones; 0 if not waiting
 	firstPreVoteAt time.Duration // when a voter first granted a pre-vote; 0 for never
-	hadLeader      bool          // since the start
+	hadLeader      bool          // this node has known a leader since it started
 
-	// See history.go.
+	// The state of the checks for divergent logs in history.go.
 	history  kafka.UUID
 	base     batchMark  // the batch before the first one that is kept in memory
 	refused  Leadership // the last leader whose log contradicts this one
 	obstacle string
-	starts   []EpochStart    // of the last committed epochs, without a gap; see epoch_starts.go
-	logged   map[string]bool // obstacles
+	starts   []EpochStart    // the first batches of the last committed epochs, without a gap; see epoch_starts.go
+	logged   map[string]bool // the obstacles that have been logged
 
 	leader        Leadership
 	announced     Leadership
-	begunEpoch    int32 // the epoch whose first batch this node made as its leader; proposals follow it
-	end           int64 // the offset after the last entry, durable or not
-	committed     int64 // the offset after the last batch that was handed on, which is:
-	lastCommitted batchMark
+	begunEpoch    int32     // the last epoch whose first batch this node has created as leader; proposals may follow that batch
+	end           int64     // the offset after the last entry, durable or not
+	committed     int64     // the offset after the last batch that was output as committed
+	lastCommitted batchMark // that batch
 
-	term, vote  uint64 // as last given to the store
-	writes      []pendingWrite
-	writeNumber uint64
-	wrote       bool          // a write became durable since the last Tick
-	wroteAt     time.Duration // when that was last, or when the first of those that wait was given to the store
-	handingOver bool          // the disk hangs, and another voter was asked to lead
+	term, vote  uint64         // as last passed to the store
+	writes      []pendingWrite // passed to the store and not durable yet
+	writeNumber uint64         // the last value used for Write.Number
+	wrote       bool           // a write became durable since the last Tick
+	wroteAt     time.Duration  // when a write last became durable, or when a write was passed to the idle store
+	handingOver bool           // the disk hangs, and the leadership transfer has been logged
 	applies     []pendingApply
 	wiped       []uint64        // the voters that lack what they had acknowledged in this term
-	install     Message         // a snapshot that was offered, while one is being fetched
-	installing  SnapshotInstall // which is this one
+	install     Message         // the latest snapshot offer, while a snapshot is being fetched
+	installing  SnapshotInstall // the snapshot that is being fetched
 
 	// nextFullHandOver is the time before which HandOverForFullDisk does nothing.
 	nextFullHandOver time.Duration
 	out              Output
 }
 
-// peerState is when another voter last sent a message, and when it was last caught up.
+// peerState holds when another voter last sent a message, and when it was last caught up with the leader's log.
 type peerState struct {
 	heard, caughtUp time.Duration
-	snapshotSince   time.Duration // when it was sent to a snapshot; 0 for not
+	snapshotSince   time.Duration // since when it has been fetching an offered snapshot; 0 if it is not
 }
 
-// Output is what an input brought about. The zero value is nothing.
+// Output is the work that a Step's inputs have produced, for the caller to carry out. The zero value means that there is none.
 type Output struct {
-	// Write goes to the store, in order; its number goes to Persisted when it is durable.
+	// Write must be passed to the Store in order. When a write is durable, the caller passes its Number to Persisted.
 	Write []Write
-	// Send leaves at once: what must be durable first is kept until Persisted.
+	// Send can be sent at once. The Step holds back messages that depend on a write until Persisted is called.
 	Send []Message
-	// Commit is for the state machine, in order; the end of the last batch goes to Applied. It is durable here.
+	// Commit must be passed to the state machine in order, and is already durable on this node. The caller then passes the end
+	// offset of the last batch to Applied.
 	Commit []Committed
-	// Install names a snapshot to fetch from a voter and to put beside the log; Installed says that it is done.
+	// Install names a snapshot that must be fetched from another voter into the log's directory. The caller then calls Installed.
 	Install *SnapshotInstall
-	// Leader is set when it changed.
+	// Leader is set if the leader or the epoch has changed.
 	Leader *Leadership
-	// Wake is when Tick wants to be called at the latest.
+	// Wake is the latest time at which Tick must be called again.
 	Wake time.Duration
 }
 
-// Write is something to make durable: first the vote, then what replaces the log from its first batch on.
+// Write is a change that the Store must make durable, in this order: the vote, the snapshot, and the entries. The entries replace
+// the log from their first offset on.
 type Write struct {
 	Number    uint64
 	Vote      *Vote
-	Snapshot  *SnapshotPosition // the log begins anew behind it
+	Snapshot  *SnapshotPosition // if set, the log is emptied and restarts after this snapshot
 	Entries   []Entry
-	Committed int64 // at least so far; a start may give the state machine that much
+	Committed int64 // the log is committed at least up to this offset, so a restart may apply that much
 }
 
 // empty reports whether there is nothing to write.
@@ -209,7 +215,7 @@ type Entry struct {
 // Committed is an entry that will never change.
 type Committed = Entry
 
-// SnapshotInstall is a snapshot that this voter needs, and the node that has it.
+// SnapshotInstall names a snapshot that this node needs, and the node to fetch it from.
 type SnapshotInstall struct {
 	From int32
 	ID   SnapshotID
@@ -221,7 +227,8 @@ type SnapshotPosition struct {
 	Index uint64
 }
 
-// Leadership is the leader of an epoch. This node's own leadership is reported when the epoch's first batch is committed; see Node.
+// Leadership is an epoch and its leader. Node reports its own leadership only once the first batch of the epoch is
+// committed and applied.
 type Leadership struct {
 	Node  int32 // NoNode while there is no leader
 	Epoch int32
@@ -229,7 +236,7 @@ type Leadership struct {
 
 type pendingWrite struct {
 	number uint64
-	m      Message // its MsgStorageAppend
+	m      Message // Raft's MsgStorageAppend for this write
 }
 
 type pendingApply struct {
@@ -237,11 +244,12 @@ type pendingApply struct {
 	responses []Message
 }
 
-// RecoveredState is what a voter begins with: what its store read at its start.
+// RecoveredState is what the Store has read from the disk at startup, and what a new Step starts from.
 type RecoveredState struct {
 	Head SnapshotHead // of the newest snapshot
 	Vote Vote
-	// Snapshot is where the entries begin, Applied the last entry that the state machine has.
+	// Snapshot is the newest snapshot, which Entries follow. Applied is the last of the entries that are known to be committed, and
+	// that the state machine gets at startup.
 	Snapshot SnapshotPosition
 	Applied  Entry
 	Entries  []Entry
@@ -250,7 +258,7 @@ type RecoveredState struct {
 	content *snapshotContent
 }
 
-// NewStep makes a voter of what its store found.
+// NewStep returns a Step that continues from the state that its Store has recovered.
 func NewStep(o StepOptions, found RecoveredState) (*Step, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -301,7 +309,7 @@ func NewStep(o StepOptions, found RecoveredState) (*Step, error) {
 	if err := s.memory.SetHardState(&pb.HardState{Term: ptr(s.term), Vote: ptr(s.vote), Commit: ptr(applied)}); err != nil {
 		return nil, err
 	}
-	checkBeats := int(o.Timeouts.Fetch / heartbeatInterval) // after so many a leader looks whether a majority answers
+	checkBeats := int(o.Timeouts.Fetch / heartbeatInterval) // the leader checks after this many ticks that a majority responds
 	var err error
 	s.raw, err = raft.NewRawNode(&raft.Config{ID: raftID(o.NodeID), ElectionTick: checkBeats, HeartbeatTick: 1, Storage: s.memory, Applied: applied,
 		MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxUncommittedEntriesSize: math.MaxInt64, MaxCommittedSizePerReady: 8 << 20,
@@ -322,12 +330,12 @@ func (s *Step) state() (state raft.StateType, leader, term uint64) {
 	return status.RaftState, status.Lead, status.HardState.GetTerm()
 }
 
-// Tick checks for nodes that have been silent. now comes from the monotonic clock; wallMs is the wall time that is written into
-// batches. Pass all messages that have arrived to Receive first: then a process that was paused calls no election because of
-// heartbeats that it has not read.
+// Tick advances the time: a leader sends heartbeats, and a follower checks its election timeouts. now comes from the monotonic
+// clock, and wallMs is the wall time that is written into batches. Pass all messages that have arrived to Receive first. Otherwise
+// a process that was paused would start an election only because it has not read the leader's heartbeats yet.
 func (s *Step) Tick(now time.Duration, wallMs int64) {
 	s.wallMs = wallMs
-	if late := now - s.wake; s.wake > 0 && late > heartbeatInterval { // it was asleep, and has no right to call others silent
+	if late := now - s.wake; s.wake > 0 && late > heartbeatInterval { // this process was paused, which must not count against others
 		s.heardAt += late
 		s.campaignAt += late
 		s.wroteAt += late
@@ -372,13 +380,15 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	}
 }
 
-// diskHangs reports whether the disk has finished no write for too long.
+// diskHangs reports whether a write is pending and the disk has finished none for hungDiskTimeout, plus the slack of
+// a raised fetch timeout.
 func (s *Step) diskHangs() bool {
 	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hungDiskTimeout+s.o.Timeouts.slack() && !s.o.PlantedBugs.has(LeadsHung)
 }
 
-// handOverIfHung transfers the leadership while this leader's disk hangs, since entries that the others have committed wait here, and so do
-// their clients. If the others have committed nothing beyond this disk, none of them would do better.
+// handOverIfHung transfers the leadership if this leader's disk hangs. The other voters can commit entries without it, but this
+// node cannot apply them before they are durable here, so clients would wait. If the others have committed nothing beyond this
+// disk, none of them would do better, and the leadership stays.
 func (s *Step) handOverIfHung() {
 	if durable, _ := s.memory.LastIndex(); !s.diskHangs() || s.raw.BasicStatus().HardState.GetCommit() <= durable {
 		return
@@ -394,7 +404,8 @@ func (s *Step) handOverIfHung() {
 // fullHandOverPause keeps voters from passing the leadership around quickly when all their disks are full.
 const fullHandOverPause = 30 * time.Second
 
-// HandOverForFullDisk asks another voter to lead, because this one has no space for metadata. Until then no ISR and no leader can change.
+// HandOverForFullDisk transfers the leadership to another voter, because this node has no disk space for metadata. As long as this
+// node leads, no ISR and no partition leader can change.
 func (s *Step) HandOverForFullDisk() {
 	if s.now >= s.nextFullHandOver && s.Transfer() {
 		s.nextFullHandOver = s.now + fullHandOverPause
@@ -402,7 +413,7 @@ func (s *Step) HandOverForFullDisk() {
 	}
 }
 
-// scheduleCampaign sets the time of the next campaign.
+// scheduleCampaign sets the time of the next campaign, with a randomized exponential backoff. A sole voter campaigns at once.
 func (s *Step) scheduleCampaign() {
 	if s.alone() {
 		if s.campaignAt = s.now; s.campaigns > 0 {
@@ -417,11 +428,12 @@ func (s *Step) scheduleCampaign() {
 	}
 }
 
-// awaitElection postpones the next campaign after this node has voted, for itself or another. relax has allowed firstCampaignBackoff already.
-// A pre-vote needs no such wait: it begins no epoch, so its late answers count for the next one.
+// awaitElection postpones the next campaign by the election timeout after this node has voted, for itself or for another.
+// scheduleCampaign has already allowed for firstCampaignBackoff. A pre-vote needs no such wait: it begins no epoch, so late
+// responses to it still count for the next pre-vote.
 func (s *Step) awaitElection() { s.campaignAt += s.o.Timeouts.Election - firstCampaignBackoff }
 
-// forgetLeader takes the leader for gone.
+// forgetLeader treats the current leader as failed, and schedules a campaign.
 func (s *Step) forgetLeader() {
 	if err := s.raw.ForgetLeader(); err != nil {
 		s.o.Log.Debug("the leader is not forgotten", "err", err)
@@ -430,30 +442,33 @@ func (s *Step) forgetLeader() {
 	s.scheduleCampaign()
 }
 
-// Suspect says that the process of a node is gone: if it led, its silence is not waited for.
+// Suspect tells the Step that another node's process has probably exited. If that node is the leader, it is forgotten at once,
+// without waiting for the fetch timeout.
 func (s *Step) Suspect(node int32) {
 	if state, leader, _ := s.state(); state == raft.StateFollower && leader == raftID(node) {
 		s.forgetLeader()
 	}
 }
 
-// Receive takes a message of another voter.
+// Receive processes a Raft message from another voter. It drops messages from a different history or from a replaced disk.
 func (s *Step) Receive(sender Sender, m Message) {
-	// The message before may have elected this node. Its first entry needs its batch before the next leader's can replace it, or the
-	// messages that Raft has made of it would leave empty.
+	// The previous message may have elected this node. The empty entry that begins its term must get its LeaderChange
+	// batch now, before a message of the next leader can replace the entry. Otherwise the append messages that Raft
+	// has created for it would be sent empty.
 	if state, _, term := s.state(); state == raft.StateLeader && s.begunEpoch != int32(term) {
 		s.processReady()
 	}
 	from := nodeOf(m.GetFrom())
-	// It may be a voter that this node's log does not name yet.
+	// The sender is not checked against the voters, because it may be a voter that this node's log does not list yet.
 	if m.GetTo() != raftID(s.o.NodeID) || raft.IsLocalMsg(m.GetType()) {
 		return
 	}
-	// A disk that has replaced a voter's acknowledges what it fetches, under the same node id. Requests pass: this log may be the older one.
+	// A node whose disk was replaced acknowledges what it fetches under the old voter's node id, and such responses must not count.
+	// Requests are accepted, because this node's list of voters may be the outdated one.
 	if raft.IsResponseMsg(m.GetType()) && otherDisk(voter(s.latest().voters, from), sender.Directory) {
 		return
 	}
-	if s.alone() && !s.dynamic() { // the sender is of another quorum, whose leader would overwrite this log
+	if s.alone() && !s.dynamic() { // the sender belongs to another quorum, whose leader would overwrite this log
 		s.noteObstacle(fmt.Sprintf("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters: node %d", from))
 		return
 	}
@@ -466,11 +481,11 @@ func (s *Step) Receive(sender Sender, m Message) {
 		return
 	case pb.MsgHeartbeat:
 		m = s.clampCommit(m)
-	case pb.MsgTimeoutNow: // the leader hands over
+	case pb.MsgTimeoutNow: // the leader is transferring its leadership to this node
 		if s.diskHangs() || !s.mayCampaign() {
 			return
 		}
-		// An overdue campaign would end this election at the next tick. The last tick may be a beat ago.
+		// An overdue campaign would abort this election at the next Tick. s.now may be one heartbeat interval old.
 		s.campaignAt = s.now + heartbeatInterval + firstCampaignBackoff
 	case pb.MsgAppResp:
 		s.detectWipedVoter(m)
@@ -490,7 +505,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 		s.heard, s.campaigns, s.reachedBy = true, 0, m.GetFrom()
 	}
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
-		s.campaigns = max(s.campaigns, 2) // it may win: the next campaign of this node is not at once
+		s.campaigns = max(s.campaigns, 2) // the candidate may win, so this node backs off for longer
 		s.scheduleCampaign()
 		s.awaitElection()
 	} else if status.RaftState == raft.StateCandidate && before != raft.StateCandidate {
@@ -502,19 +517,21 @@ func (s *Step) Receive(sender Sender, m Message) {
 		s.peers[m.GetFrom()] = c
 	}
 	if len(m.GetEntries()) > 0 {
-		s.processReady() // they may change the voters, which matters for the next message
+		s.processReady() // the entries may change the voters, which matters for the next message
 	}
 }
 
-// provesLeader reports whether a message shows that this node's leader is still in office. One that has stepped down keeps sending
-// pre-votes. If those counted, its followers would never forget it, and Raft ignores all candidates while it knows a leader.
+// provesLeader reports whether a message shows that this node's leader is still the leader. A leader that has stepped
+// down keeps sending pre-votes. If those counted, its followers would never forget it, and Raft ignores all
+// candidates as long as it knows a leader.
 func (s *Step) provesLeader(m Message) bool {
 	_, leader, term := s.state()
 	return leader == m.GetFrom() && (fromLeader(m) && m.GetTerm() == term || s.o.PlantedBugs.has(FollowsCandidates))
 }
 
-// clampCommit has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
-// replaced: it knows the old content, and Raft would stop the process. What the log has may be another leader's then.
+// clampCommit clears the commit index of a heartbeat unless this log has the batch that the index refers to. If this node's disk
+// was replaced, the leader still assumes the old content, and sends a commit index beyond the log, on which Raft would panic. The
+// log may also have another leader's batch at that index, which must not be committed.
 func (s *Step) clampCommit(m Message) Message {
 	if _, known := s.markAt(m.GetCommit()); known && !s.hasOtherBatch(m.GetCommit(), m) {
 		return m
@@ -522,8 +539,9 @@ func (s *Step) clampCommit(m Message) Message {
 	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Context: m.Context, Commit: ptr(uint64(0))}
 }
 
-// detectWipedVoter detects a voter that has lost entries that it acknowledged to this leader. Only a new leader probes a voter's log from the
-// start, so the leadership is transferred. If no voter can take it, this node resigns, and is elected for the next term.
+// detectWipedVoter detects a voter that has lost entries which it had acknowledged to this leader. Raft probes a voter's log from
+// scratch only under a new leader, so this node transfers the leadership. If no voter can take it, this node steps down, so that it
+// can be elected for the next term.
 func (s *Step) detectWipedVoter(m Message) {
 	state, _, term := s.state()
 	if !m.GetReject() || state != raft.StateLeader || m.GetTerm() != term {
@@ -537,12 +555,13 @@ func (s *Step) detectWipedVoter(m Message) {
 		}
 	})
 	if slices.Contains(s.wiped, m.GetFrom()) && !s.Transfer() {
-		s.step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: m.From, To: m.To, Term: ptr(term + 1)}) // Raft has no other way to resign
+		// Raft has no other way to step down than a message with a higher term.
+		s.step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: m.From, To: m.To, Term: ptr(term + 1)})
 	}
 }
 
-// snapshotOffered keeps the message until the snapshot file is fetched. Raft answers the offer of a snapshot that this log does not
-// need.
+// snapshotOffered handles a leader's MsgSnap. It requests the snapshot file through Output.Install, and keeps the message from Raft
+// until the file has been fetched. If this log does not need the snapshot, Raft gets the message at once and responds to it.
 func (s *Step) snapshotOffered(m Message) {
 	id, ok := parseSnapshotData(m.GetSnapshot().GetData())
 	if !ok {
@@ -563,8 +582,8 @@ func (s *Step) snapshotOffered(m Message) {
 
 func (s *Step) fetchOffered(i SnapshotInstall) { s.installing, s.out.Install = i, &i }
 
-// Installed ends an Install: the snapshot lies in the store's directory, or could not be fetched. Where another one was offered
-// meanwhile, as by the next leader, that is fetched instead.
+// Installed reports the end of an Output.Install: the snapshot is now in the Store's directory, or err says why it could not be
+// fetched. If another snapshot was offered meanwhile, for example by the next leader, that one is fetched instead.
 func (s *Step) Installed(id SnapshotID, head SnapshotHead, err error) {
 	m := s.install
 	s.install = nil
@@ -581,7 +600,7 @@ func (s *Step) Installed(id SnapshotID, head SnapshotHead, err error) {
 	case offered != s.installing && offered.ID.end > s.committed:
 		s.install = m
 		s.fetchOffered(offered)
-	} // else it is offered again
+	} // in the remaining cases, the leader will offer a snapshot again if one is needed
 }
 
 func (s *Step) step(m Message) {
@@ -590,8 +609,9 @@ func (s *Step) step(m Message) {
 	}
 }
 
-// retrySnapshots offers a snapshot again to voters that did not take it in time, and a newer one to those that took it when this log
-// already began behind it.
+// retrySnapshots runs on the leader with each heartbeat. It makes Raft offer a snapshot again to voters that did not
+// install it in time, and a newer one to voters that installed it after this log had been compacted beyond it. It
+// also records which voters are caught up.
 func (s *Step) retrySnapshots() {
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		c := s.peers[id]
@@ -617,8 +637,8 @@ func (s *Step) retrySnapshots() {
 // errNotLeader is the error of a proposal to a voter that does not lead the epoch.
 var errNotLeader = errors.New("not the leader of this epoch")
 
-// Propose appends framed records as one atomic batch and returns the offset of the last one. Whether it is committed is seen
-// in Output.Commit.
+// Propose appends serialized metadata records as one atomic batch, and returns the offset of the last record. The batch appears in
+// Output.Commit if it is committed.
 func (s *Step) Propose(epoch int32, records [][]byte) (last int64, err error) {
 	if !s.leads(epoch) {
 		return -1, errNotLeader
@@ -639,20 +659,21 @@ func (s *Step) Propose(epoch int32, records [][]byte) (last int64, err error) {
 	return s.end - 1, nil
 }
 
-// leads reports whether this node leads an epoch and has begun it.
+// leads reports whether this node is the leader of an epoch, and has created the epoch's first batch.
 func (s *Step) leads(epoch int32) bool {
 	state, _, term := s.state()
 	return state == raft.StateLeader && int32(term) == epoch && s.begunEpoch == epoch
 }
 
-// Transfer hands leadership to another voter that is up to date, before a clean stop. It reports whether there is one.
+// Transfer starts a leadership transfer to the responsive voter with the longest log. It returns false if there is no such voter,
+// or if this node is not the leader.
 func (s *Step) Transfer() bool {
 	if state, _, _ := s.state(); state != raft.StateLeader || s.alone() {
 		return false
 	}
 	to, best := raft.None, uint64(0)
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		// Each check of the quorum clears RecentActive, until the answers to that heartbeat arrive.
+		// Raft's periodic quorum check clears RecentActive until the next heartbeat responses arrive, so recent messages count too.
 		active := p.RecentActive || s.now-s.peers[id].heard <= 2*heartbeatInterval
 		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && active && p.Match > best {
 			to, best = id, p.Match
@@ -664,11 +685,11 @@ func (s *Step) Transfer() bool {
 	return to != raft.None
 }
 
-// Persisted says that a write and all before it are durable.
+// Persisted tells the Step that the Write with the given number, and all earlier ones, are durable.
 func (s *Step) Persisted(number uint64) {
 	for len(s.writes) > 0 && s.writes[0].number <= number {
 		m := s.writes[0].m
-		clear(s.writes[:1]) // or the array would keep the entries
+		clear(s.writes[:1]) // let the garbage collector free the entries
 		s.writes, s.wrote = s.writes[1:], true
 		s.onDurable(m)
 	}
@@ -677,7 +698,7 @@ func (s *Step) Persisted(number uint64) {
 	}
 }
 
-// onDurable applies what has become durable, and releases the messages that waited for it.
+// onDurable adds a durable write to Raft's in-memory storage, and delivers the messages that were waiting for it.
 func (s *Step) onDurable(m Message) {
 	if snapshot := m.GetSnapshot(); !raft.IsEmptySnap(snapshot) {
 		if err := s.memory.ApplySnapshot(snapshot); err != nil {
@@ -700,7 +721,7 @@ func (s *Step) deliver(messages []Message) {
 	}
 }
 
-// Applied says that the state machine has everything below an offset.
+// Applied tells the Step that the state machine has applied all records below the offset end.
 func (s *Step) Applied(end int64) {
 	for len(s.applies) > 0 && s.applies[0].end <= end {
 		responses := s.applies[0].responses
@@ -725,7 +746,7 @@ func (s *Step) Snapshotted(p SnapshotPosition) {
 	s.compact(cmp.Or(s.o.Kept, keptEntries))
 }
 
-// compact forgets entries that are covered by the newest snapshot.
+// compact drops from memory the entries that the newest snapshot covers, except the last keep of them.
 func (s *Step) compact(keep uint64) {
 	var to uint64
 	if snapshot, err := s.memory.Snapshot(); err == nil {
@@ -741,7 +762,7 @@ func (s *Step) compact(keep uint64) {
 	}
 }
 
-// Output returns what is to be done after the inputs since the last call.
+// Output returns and clears the work that the inputs since the last call have produced.
 func (s *Step) Output() Output {
 	s.processReady()
 	s.noteLeaderChange()
@@ -756,13 +777,14 @@ func (s *Step) Output() Output {
 	return out
 }
 
-// acknowledgesFetch reports whether a message acknowledges batches to a leader that does not send to this node. They are committed
-// already, and the leader would take the node for a working voter.
+// acknowledgesFetch reports whether a message acknowledges batches to a leader whose Raft messages do not reach this
+// node. Output drops such messages. The batches were fetched, so they are already committed, and the leader would
+// mistake this node for a working voter.
 func (s *Step) acknowledgesFetch(m Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() > 0 && m.GetTo() != s.reachedBy
 }
 
-// processReady takes over what Raft wants done.
+// processReady drains Raft's Ready structs, and converts them into the writes, commits and messages of the next Output.
 func (s *Step) processReady() {
 	for s.raw.HasReady() {
 		ready := s.raw.Ready()
@@ -774,19 +796,20 @@ func (s *Step) processReady() {
 			s.refreshVoterIDs()
 		}
 		for _, e := range ready.Entries {
-			if len(e.GetData()) == 0 { // the entry that begins a term; only a leader makes one, and its batch goes to all
+			if len(e.GetData()) == 0 { // a new leader's empty first entry; followers receive it with this batch
 				e.Data = s.leaderChange(int32(e.GetTerm()))
 				s.epochStartIndex = e.GetIndex()
 			}
 			s.end = record.Batch(e.GetData()).NextOffset()
 		}
 		s.trackVoterChanges(ready.Entries)
-		var requests []Message // for votes
+		var requests []Message // vote requests
 		for _, m := range ready.Messages {
 			switch m.GetTo() {
 			case raft.LocalAppendThread:
-				// Raft sends these beside the write of this node's own vote. A node that ended before the write could then be elected twice
-				// in one term, and give an index a second batch of that term.
+				// Hold the vote requests until this node's own vote is durable; Raft would send them concurrently
+				// with the write. A node that crashed before the write could then be elected twice in one term, and
+				// write two batches with the same index and term.
 				m.Responses = append(m.Responses, requests...)
 				s.write(m)
 			case raft.LocalApplyThread:
@@ -802,7 +825,7 @@ func (s *Step) processReady() {
 	}
 }
 
-// write makes a Write of Raft's message to its storage.
+// write converts Raft's MsgStorageAppend into a Write for the Store.
 func (s *Step) write(m Message) {
 	w := Write{Number: s.writeNumber, Committed: s.committed}
 	if m.Term != nil && (m.GetTerm() != s.term || m.GetVote() != s.vote) {
@@ -821,7 +844,9 @@ func (s *Step) write(m Message) {
 	}
 	for _, e := range m.GetEntries() {
 		w.Entries = append(w.Entries, Entry{e.GetIndex(), e.GetData()})
-		if e.GetIndex() <= m.GetCommit() { // as all that an observer fetches. After a start, another history could else replace it
+		// Entries can be committed when they arrive, as all fetched ones are. That must be stored with them, or another history could
+		// replace them after a restart.
+		if e.GetIndex() <= m.GetCommit() {
 			w.Committed = record.Batch(e.GetData()).NextOffset()
 		}
 	}
@@ -843,7 +868,7 @@ func (s *Step) write(m Message) {
 	s.out.Write = append(s.out.Write, w)
 }
 
-// commit hands entries to the state machine.
+// commit adds the entries of Raft's MsgStorageApply to Output.Commit.
 func (s *Step) commit(m Message) {
 	for _, e := range m.GetEntries() {
 		s.out.Commit = append(s.out.Commit, Committed{e.GetIndex(), e.GetData()})
@@ -853,7 +878,7 @@ func (s *Step) commit(m Message) {
 	s.applies = append(s.applies, pendingApply{s.committed, m.GetResponses()})
 }
 
-// noteLeaderChange notes a change of leadership.
+// noteLeaderChange sets Output.Leader if the leader or the epoch has changed since it was last reported.
 func (s *Step) noteLeaderChange() {
 	_, leader, term := s.state()
 	if s.leader = (Leadership{nodeOf(leader), int32(term)}); s.leader != s.announced {
@@ -863,6 +888,7 @@ func (s *Step) noteLeaderChange() {
 	}
 }
 
+// nextWake returns the latest time at which Tick must be called again.
 func (s *Step) nextWake() time.Duration {
 	switch state, leader, _ := s.state(); {
 	case state == raft.StateLeader && s.alone():
@@ -880,7 +906,8 @@ func (s *Step) nextWake() time.Duration {
 	return s.campaignAt
 }
 
-// leaderChange is the batch that represents the empty entry of a new term: Kafka's control record that names the leader.
+// leaderChange returns the batch that stands for the empty entry of a new term: Kafka's LeaderChange control record. It also resets
+// the leader's state for the new epoch.
 func (s *Step) leaderChange(epoch int32) record.Batch {
 	m := wire.LeaderChangeMessage{LeaderID: s.o.NodeID}
 	for _, id := range s.voters {
@@ -892,7 +919,7 @@ func (s *Step) leaderChange(epoch int32) record.Batch {
 		m.GrantingVoters = append(m.GrantingVoters, wire.LeaderChangeMessageGrantingVoters{VoterID: id})
 	}
 	s.begunEpoch, s.heartbeatAt, s.wiped = epoch, s.now+heartbeatInterval, nil
-	// Version 0, which names no directories: Kafka writes no other, and its tools read no other.
+	// The record has version 0, without directory ids, because Kafka writes no other version and its tools read no other.
 	return record.Batch(record.AppendControl(nil, s.end, epoch, record.ControlLeaderChange, m.AppendTo(nil, 0), s.wallMs))
 }
 
@@ -918,15 +945,15 @@ func (s *Step) Voters() []VoterState {
 	return all
 }
 
-// VoterState is what a leader knows of a voter. Times are those of Tick; 0 means never.
+// VoterState is what a leader knows about a voter. The times are on the clock that is passed to Tick, and 0 means never.
 type VoterState struct {
 	ID              int32
-	DirectoryID     kafka.DirectoryID // zero where the configuration names the voters
+	DirectoryID     kafka.DirectoryID // zero if the voters come from controller.quorum.voters
 	End             int64             // -1 when it is not known
 	Heard, CaughtUp time.Duration
 }
 
-// offsetAfter returns the offset after the batch of an index; -1 for one that is forgotten.
+// offsetAfter returns the offset after the batch with the given Raft index, or -1 if that batch is no longer in memory.
 func (s *Step) offsetAfter(index uint64) int64 {
 	if batch, known := s.markAt(index); known {
 		return batch.end

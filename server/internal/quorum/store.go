@@ -15,10 +15,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// maxBatch bounds a batch of the metadata log.
+// maxBatch is the maximum size of a batch in the metadata log, in bytes.
 const maxBatch = 8 << 20
 
-// StoreOptions say where the metadata log lies.
+// StoreOptions are the location and the settings of a Store.
 type StoreOptions struct {
 	FS          vfs.FS
 	Dir         string // metadata.log.dir
@@ -31,7 +31,8 @@ type StoreOptions struct {
 	PlantedBugs PlantedBugs
 }
 
-// Store is the metadata log on the disk, with what Raft needs beside it. One goroutine writes; nothing is decided here.
+// Store keeps the metadata log, its snapshots and Raft's persistent state on the disk. It makes no decisions of consensus, and only
+// one goroutine may write to it.
 type Store struct {
 	o       StoreOptions
 	log     *slog.Logger
@@ -41,15 +42,15 @@ type Store struct {
 	reserve diskReserve
 
 	commitLog *commitlog.Log
-	stateFile vfs.File // of state
+	stateFile vfs.File // the file that stores state
 	state     raftState
 	voted     electionState
-	// retryWrite runs a write that must succeed: it decides whether room is waited for.
+	// retryWrite runs a write that must succeed. It determines whether the write waits for free space; see diskReserve.retryWrite.
 	retryWrite func(write func() error) error
 }
 
-// OpenStore opens the metadata log and returns what Raft begins with: the newest snapshot that can be read, the batches behind it,
-// and the vote. The voters are for the caller to say.
+// OpenStore opens the metadata log, and returns the state that Raft starts from: the newest readable snapshot, the batches after
+// it, and the vote. The caller supplies the voters of the configuration.
 func OpenStore(o StoreOptions) (*Store, RecoveredState, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -105,7 +106,8 @@ func (s *Store) open() (*snapshotContent, error) {
 	return content, nil
 }
 
-// openLog opens the log over the snapshot. What a crash tore off its end was not committed.
+// openLog opens the log and reconciles it with the newest snapshot. known says whether the Raft state file was valid. A tail that a
+// crash has torn was never committed, so it can be discarded.
 func (s *Store) openLog(content *snapshotContent, known bool) error {
 	config := commitlog.DefaultConfig()
 	config.Delete, config.Compact, config.RetentionMs, config.RetentionBytes = false, false, -1, -1
@@ -121,7 +123,7 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 		return err
 	}
 	afterSnapshot := raftState{offset: content.id.end, index: content.index + 1, floor: content.id.end, committed: content.id.end}
-	if known && content.index == 0 && s.state.offset == content.id.end { // Join has noted it
+	if known && content.index == 0 && s.state.offset == content.id.end { // Join has stored the index that the snapshot lacks
 		afterSnapshot.index = s.state.index
 	}
 	switch start, end := s.commitLog.StartOffset(), content.id.end; {
@@ -138,8 +140,8 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 			return err
 		}
 	case end > start && s.commitLog.EpochAt(end-1) >= 0 && s.commitLog.EpochAt(end-1) != content.id.epoch:
-		// A crash came after a snapshot of the leader was put in place and before the log was emptied for it. What the log has
-		// there was never committed.
+		// The node crashed after it had installed the leader's snapshot, and before it had emptied the log. The divergent part of
+		// the log was never committed.
 		s.log.Warn("the metadata log diverges from its newest snapshot; truncating it fully to the snapshot's end offset",
 			"snapshot", content.id.String(), "epoch in the log", s.commitLog.EpochAt(end-1))
 		known = true
@@ -159,7 +161,7 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	return nil
 }
 
-// eachBatch reads the log from an offset to its end.
+// eachBatch calls f for each batch from an offset to the end of the log. The batch is valid only during the call.
 func (s *Store) eachBatch(from int64, f func(record.Batch) error) error {
 	var buf []byte
 	for end := s.commitLog.EndOffset(); from < end; {
@@ -190,12 +192,12 @@ func (s *Store) eachBatch(from int64, f func(record.Batch) error) error {
 	return nil
 }
 
-// readRecovered reads the log behind a snapshot.
+// readRecovered reads the batches after a snapshot, assigns their Raft indexes, and returns the state that Raft starts from.
 func (s *Store) readRecovered(content *snapshotContent) (RecoveredState, error) {
 	f := RecoveredState{content: content, Head: content.head(), End: s.commitLog.EndOffset(),
 		Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
 	if s.state.index == 1 {
-		// Raft takes no snapshot at index 0, but the voters it must know: the first batch of a cluster has the index 2.
+		// Raft accepts no snapshot at index 0, but needs a snapshot to learn the voters. So the first batch of a cluster has index 2.
 		s.state.index++
 	}
 	index := s.state.index // of the next batch
@@ -207,7 +209,7 @@ func (s *Store) readRecovered(content *snapshotContent) (RecoveredState, error) 
 		if err := b.CheckCRC(); err != nil {
 			return err
 		}
-		if b.NextOffset() <= content.id.end { // the snapshot has it
+		if b.NextOffset() <= content.id.end { // the snapshot covers this batch
 			f.Snapshot.Index = index
 			var named SnapshotHead
 			if named.Apply(b) == nil && named.Electors != nil {
@@ -230,11 +232,11 @@ func (s *Store) readRecovered(content *snapshotContent) (RecoveredState, error) 
 	return f, err
 }
 
-// Write makes several writes durable with one sync, in order.
+// Write applies several writes in order, and makes their batches durable with one fsync of the log.
 func (s *Store) Write(writes ...Write) error {
 	dirty := false
 	for _, w := range writes {
-		if w.Vote != nil { // before anything of its epoch
+		if w.Vote != nil { // the vote must be durable before any batch of its epoch
 			if err := s.vote(*w.Vote); err != nil {
 				return err
 			}
@@ -280,7 +282,8 @@ func (s *Store) Write(writes ...Write) error {
 	return s.retryWrite(s.writeState)
 }
 
-// writeState writes the state in place. It reaches the disk with the next sync, or, where it must come first, with its own.
+// writeState overwrites the Raft state file in place, without an fsync. A caller that needs the state to be durable before its next
+// step must fsync stateFile itself.
 func (s *Store) writeState() error {
 	state := s.state
 	state.committed = min(state.committed, state.floor)
@@ -303,8 +306,8 @@ func (s *Store) vote(v Vote) error {
 	return nil
 }
 
-// truncate cuts off what another leader has replaced. The floor goes first: above it a bad batch is a torn tail, and below it
-// damage.
+// truncate removes the batches that a new leader has replaced. It first lowers the durable floor, the offset up to which the log is
+// known to be fsynced. Recovery treats a bad batch above that offset as a torn tail, but one below it as corruption.
 func (s *Store) truncate(to int64) error {
 	if to < s.state.committed {
 		return fmt.Errorf("cannot truncate the metadata log to offset %d, because it is committed up to %d", to, s.state.committed)
@@ -321,13 +324,14 @@ func (s *Store) truncate(to int64) error {
 	return s.commitLog.TruncateTo(to)
 }
 
-// restartAfter empties the log, so that it continues after a snapshot that is in place.
+// restartAfter empties the log, so that it continues after a snapshot that is already in the directory.
 func (s *Store) restartAfter(p SnapshotPosition) error {
 	return s.resetLog(raftState{offset: p.ID.end, index: p.Index + 1, floor: p.ID.end, committed: p.ID.end})
 }
 
-// resetLog empties the log, so that it continues at state.offset. The floor must never be above the end of the log, and a crash can
-// leave any part of the old segments. So the floor drops to zero first, and is raised when the names of the files are durable.
+// resetLog empties the log, so that it continues at state.offset. The durable floor must never be above the end of
+// the log, and a crash can leave any part of the old segments. So the durable floor is first set to zero, and is
+// raised again once the directory has been fsynced.
 func (s *Store) resetLog(state raftState) error {
 	durable := func(state raftState) error {
 		s.state = state
@@ -350,17 +354,17 @@ func (s *Store) resetLog(state raftState) error {
 	return durable(state)
 }
 
-// WriteSnapshot writes a snapshot of a state machine beside the log.
+// WriteSnapshot writes a snapshot of the state machine into the log's directory.
 func (s *Store) WriteSnapshot(p SnapshotPosition, head SnapshotHead, records iter.Seq[[]byte]) error {
 	return writeSnapshot(s.fs, s.dir, p, head, records)
 }
 
-// Snapshot returns the file of a snapshot.
+// Snapshot returns the content of a snapshot file.
 func (s *Store) Snapshot(id SnapshotID) ([]byte, error) {
 	return vfs.ReadFile(s.fs, path.Join(s.dir, id.String()))
 }
 
-// PlaceSnapshot puts a snapshot of another voter beside the log, unless vet refuses it.
+// PlaceSnapshot stores a snapshot from another voter in the log's directory, unless validate returns an error.
 func (s *Store) PlaceSnapshot(id SnapshotID, file []byte, validate func(SnapshotHead) error) (SnapshotHead, error) {
 	content, err := placeSnapshot(s.fs, s.dir, id, validate, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
 	if err != nil {
@@ -369,7 +373,8 @@ func (s *Store) PlaceSnapshot(id SnapshotID, file []byte, validate func(Snapshot
 	return content.head(), nil
 }
 
-// Read returns the batches of the log from an offset on, below another; none at its end. Any goroutine may call it.
+// Read returns about maxBytes of batches between the offsets from (inclusive) and below (exclusive), or nil at the end of the log.
+// Any goroutine may call it.
 func (s *Store) Read(from, below int64, maxBytes int) ([]byte, error) {
 	slice, err := s.commitLog.Read(from, maxBytes, below, true)
 	if err != nil || slice.Range == nil {

@@ -12,7 +12,7 @@ import (
 // MinFetchTimeout is the default of Timeouts.Fetch, and its lowest value.
 const MinFetchTimeout = 800 * time.Millisecond
 
-// Timeouts say how long a node waits for the controllers. The zero value means the defaults.
+// Timeouts are the timeouts of the metadata quorum (controller.quorum.*). The zero value means the defaults.
 type Timeouts struct {
 	// Fetch is how long a follower waits for its leader, and a leader for a majority.
 	Fetch time.Duration
@@ -26,7 +26,7 @@ type Timeouts struct {
 
 var defaultTimeouts = Timeouts{Fetch: MinFetchTimeout, Election: firstCampaignBackoff, Backoff: 800 * time.Millisecond, Request: 2 * time.Second}
 
-// timeoutKeys are the settings of Timeouts.
+// timeoutKeys maps the config keys to the fields of Timeouts.
 var timeoutKeys = []struct {
 	name       string
 	field      func(*Timeouts) *time.Duration
@@ -43,7 +43,7 @@ var timeoutKeys = []struct {
 		"How long a node waits to connect to a controller, and for the answer to a heartbeat; at least controller.quorum.fetch.timeout.ms."},
 }
 
-// ParseTimeouts returns the timeouts as their keys set them.
+// ParseTimeouts returns the configured timeouts. number returns the effective value of a key, in milliseconds.
 func ParseTimeouts(number func(key string) int64) (t Timeouts) {
 	for _, k := range timeoutKeys {
 		*k.field(&t) = amount.Millis(number(k.name))
@@ -51,7 +51,7 @@ func ParseTimeouts(number func(key string) int64) (t Timeouts) {
 	return t
 }
 
-// Effective raises each timeout to its lowest value.
+// Effective returns the timeouts that are actually used: each one is raised to its minimum if it is set lower.
 func (t Timeouts) Effective() Timeouts {
 	t = cmp.Or(t, defaultTimeouts)
 	t.Fetch = max(t.Fetch, MinFetchTimeout)
@@ -61,7 +61,7 @@ func (t Timeouts) Effective() Timeouts {
 	return t
 }
 
-// logRaised names the settings that Effective overrides.
+// logRaised logs a warning for each configured timeout that Effective raises.
 func (t Timeouts) logRaised(log *slog.Logger) {
 	t = cmp.Or(t, defaultTimeouts)
 	effective := t.Effective()
@@ -73,11 +73,11 @@ func (t Timeouts) logRaised(log *slog.Logger) {
 	}
 }
 
-// slack is by how much Fetch was raised. The other waits for a slow node or disk are longer by as much.
+// slack returns how far Fetch is above its default. The other timeouts for a slow node or disk are extended by the same amount.
 func (t Timeouts) slack() time.Duration { return max(t.Fetch-MinFetchTimeout, 0) }
 
-// fetchTimeout is how long an observer waits for one Fetch. It is bounded by the session: a broker that waits for a hung leader
-// does not find the next one, which would fence it.
+// fetchTimeout returns how long an observer waits for one Fetch. The extension for a raised timeout is limited by the broker's
+// session: a broker that keeps waiting for a hung leader does not find the next one, which would then fence it.
 func (o *Options) fetchTimeout() time.Duration {
 	return fetchWait + max(fetchGrace, min(fetchGrace+o.Config.Timeouts.slack(), o.BrokerSession/4))
 }

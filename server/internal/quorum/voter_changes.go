@@ -9,12 +9,13 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Changes of the voters while the quorum works (KIP-853). Each returns when it is committed; the errors carry Kafka's codes.
+// This file changes the set of voters while the quorum is running (KIP-853). Unless stated otherwise, a method returns when its
+// change is committed. The errors carry Kafka's error codes.
 
-// caughtUpWithin is how lately a new voter must have had everything: else the quorum would wait for it.
+// caughtUpWithin is how recently a new voter must have been at the end of the log. A voter that is behind would delay commits.
 const caughtUpWithin = 2 * time.Second
 
-// AddVoter gives a vote to a node that follows the log. Without wait it returns as soon as the record is in the leader's log.
+// AddVoter makes an observer that is caught up a voter. If wait is false, it returns as soon as the record is in the leader's log.
 func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
 	return n.changeVoters(ctx, "adding", 0, wait, func(current Voters) (Voters, error) {
 		if voter(current, v.ID) != nil {
@@ -33,8 +34,8 @@ func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
 	})
 }
 
-// RemoveVoter takes the vote of a node away. A leader may remove itself, and resigns then. It returns POLICY_VIOLATION if fewer than
-// least voters would remain.
+// RemoveVoter removes a node from the voters. A leader may remove itself, and then resigns. The error is POLICY_VIOLATION if fewer
+// than minVoters voters would remain.
 func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.DirectoryID, minVoters int) error {
 	return n.changeVoters(ctx, "removing", 0, true, func(current Voters) (Voters, error) {
 		one := voter(current, node)
@@ -50,7 +51,7 @@ func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.Dire
 	})
 }
 
-// UpdateVoter notes where a voter listens now.
+// UpdateVoter updates the endpoints of a voter. It does not wait for the commit.
 func (n *Node) UpdateVoter(ctx context.Context, v Voter) error {
 	return n.changeVoters(ctx, "updating", 0, false, func(current Voters) (Voters, error) {
 		one := voter(current, v.ID)
@@ -61,8 +62,8 @@ func (n *Node) UpdateVoter(ctx context.Context, v Voter) error {
 	})
 }
 
-// UpgradeKRaftVersion raises kraft.version to 1: from then on the log names the voters, and not the configuration. The leader needs
-// the directory id of each voter, so each must have sent it a message.
+// UpgradeKRaftVersion raises kraft.version to 1. From then on, the voters are stored in the log instead of the configuration. The
+// leader needs the directory id of each voter, so it must have received a message from each.
 func (n *Node) UpgradeKRaftVersion(ctx context.Context) error {
 	if n.KRaftVersion() >= 1 {
 		return nil
@@ -82,7 +83,8 @@ func (n *Node) UpgradeKRaftVersion(ctx context.Context) error {
 	})
 }
 
-// changeVoters appends the voters that edit makes of those in force. edit runs with mu held.
+// changeVoters appends the set of voters that edit derives from the current one. edit runs with n.mu held. what names the operation
+// in errors, and a kraft above 0 also raises kraft.version.
 func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait bool, edit func(Voters) (Voters, error)) error {
 	done := make(chan error, 1)
 	n.mu.Lock()
@@ -130,11 +132,11 @@ func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait 
 	}
 }
 
-// publishVoters publishes a new set of voters.
+// publishVoters makes a new set of voters visible through Node.Voters, and passes it to Options.VotersChanged.
 func (n *Node) publishVoters(current Voters) {
 	n.latestVoters.Store(current)
 	n.mu.Lock()
-	n.changed.Broadcast() // a node without a vote fetches
+	n.changed.Broadcast() // a node that has lost its vote must start to fetch
 	n.mu.Unlock()
 	if n.o.VotersChanged != nil {
 		n.o.VotersChanged(current)
@@ -147,7 +149,7 @@ func (n *Node) Voters() Voters { return n.latestVoters.Load() }
 // Directory returns the id of this node's metadata directory.
 func (n *Node) Directory() kafka.DirectoryID { return n.o.DirectoryID }
 
-// DirectoryOf returns the directory that a voter must have; zero where any will do.
+// DirectoryOf returns the directory id that a voter is required to have, or zero if any directory is accepted.
 func (n *Node) DirectoryOf(node int32) kafka.DirectoryID {
 	if v := voter(n.latestVoters.Load(), node); v != nil {
 		return v.VoterDirectoryID

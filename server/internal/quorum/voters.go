@@ -20,7 +20,7 @@ import (
 // Voters from controller.quorum.voters have no directories, and are not in the log (kraft.version 0).
 type Voters = *wire.VotersRecord
 
-// VotersOf puts voters together, sorted by their nodes.
+// VotersOf returns a set of the given voters, sorted by node id.
 func VotersOf(all ...Voter) Voters {
 	r := &wire.VotersRecord{}
 	for _, v := range all {
@@ -39,7 +39,7 @@ func (v Voter) record() wire.VotersRecordVoters {
 	return one
 }
 
-// voter returns the voter of a node, nil when it has no vote.
+// voter returns the entry of a node in a set of voters, or nil if the node is not a voter.
 func voter(all Voters, node int32) *wire.VotersRecordVoters {
 	if all != nil {
 		for i := range all.Voters {
@@ -69,7 +69,7 @@ func without(all Voters, node int32) Voters {
 	return next
 }
 
-// describe names voters in messages.
+// describe formats a set of voters for error messages.
 func describe(all Voters) string {
 	names := make([]string, len(all.Voters))
 	for i, v := range all.Voters {
@@ -81,13 +81,13 @@ func describe(all Voters) string {
 	return strings.Join(names, ", ")
 }
 
-// votersAtIndex are the voters from a Raft index on.
+// votersAtIndex is a set of voters, and the Raft index from which it is in effect.
 type votersAtIndex struct {
 	index  uint64
 	voters Voters
 }
 
-// What a change of the voters may meet.
+// The errors of Step.ChangeVoters.
 var (
 	errVotersPending = errors.New("the previous voter change, or the leader's first record of this epoch, is not committed yet")
 	errManyVoters    = errors.New("only one voter can be added or removed at a time")
@@ -95,23 +95,24 @@ var (
 
 // Raft ids that belong to no node.
 const (
-	replacedDiskBit  uint64 = 1 << 40 // with the id of a node: the voter whose disk this node's has replaced
-	placeholderVoter uint64 = 1 << 62 // the only voter where none is known
+	replacedDiskBit  uint64 = 1 << 40 // added to this node's Raft id to denote a voter with its node id whose vote it may not use
+	placeholderVoter uint64 = 1 << 62 // stands in as the only voter if no voter is known
 )
 
-// formerDisk reports whether a voter has this node's id and another directory: the disk was replaced, and the votes and entries on it
-// are lost. The only voter of a quorum is this node in any directory, unless the node has joined: its first snapshot may be older than
-// the other voters.
+// formerDisk reports whether a voter has this node's id but another directory id. The disk was then replaced, and the votes and
+// entries on it are lost. alone says that v is the only voter. This node then counts as that voter with any directory, unless it
+// has joined from other nodes, because its first snapshot may then predate the addition of the other voters.
 func (s *Step) formerDisk(v *wire.VotersRecordVoters, alone bool) bool {
 	return v.VoterID == s.o.NodeID && otherDisk(v, s.o.DirectoryID) && (!alone || s.o.Joined)
 }
 
-// otherDisk reports whether a voter is known to vote with another directory than this one.
+// otherDisk reports whether a voter's directory id and the given one are both known and differ.
 func otherDisk(v *wire.VotersRecordVoters, directory kafka.DirectoryID) bool {
 	return v != nil && !v.VoterDirectoryID.IsZero() && !directory.IsZero() && v.VoterDirectoryID != directory
 }
 
-// peerID is the Raft id of a voter. A node does not use the vote of its former disk, and an observer uses none.
+// peerID returns the Raft id of a voter. If the voter is this node's former disk, or this node is configured as an observer, the id
+// differs from this node's own, so that this node does not use that vote.
 func (s *Step) peerID(v *wire.VotersRecordVoters, alone bool) uint64 {
 	if s.formerDisk(v, alone) || v.VoterID == s.o.NodeID && s.o.Observer {
 		return raftID(v.VoterID) | replacedDiskBit
@@ -119,8 +120,8 @@ func (s *Step) peerID(v *wire.VotersRecordVoters, alone bool) uint64 {
 	return raftID(v.VoterID)
 }
 
-// confState converts the voters to Raft's configuration. A node without a vote lists itself as a learner, so that it takes what is
-// committed.
+// confState converts a set of voters to Raft's configuration. A node without a vote lists itself as a learner, so that Raft accepts
+// committed entries for it.
 func (s *Step) confState(voters Voters) *pb.ConfState {
 	conf := &pb.ConfState{}
 	for i := range voters.Voters {
@@ -135,23 +136,24 @@ func (s *Step) confState(voters Voters) *pb.ConfState {
 	return conf
 }
 
-// latest are the voters in force.
+// latest returns the voters in effect: the last set in the log, whether it is committed or not.
 func (s *Step) latest() votersAtIndex { return s.voterSets[len(s.voterSets)-1] }
 
-// dynamic reports whether the voters in force come from the log.
+// dynamic reports whether the voters in effect come from the log instead of controller.quorum.voters.
 func (s *Step) dynamic() bool { return s.latest().voters != s.static }
 
-// needsJointConfig reports whether this node's own vote is to be taken away by the newest voters, and that is not applied yet. Until then it needs a
-// majority of them and of those before: its log may be the longest, so that the others cannot do without it.
+// needsJointConfig reports whether the latest voter change removes this node, and is not applied yet. Until then, the node keeps
+// its vote in a joint configuration, which needs a majority of both the new and the previous voters. Its log may be the longest, so
+// the others may be unable to elect a leader without it.
 func (s *Step) needsJointConfig(conf *pb.ConfState, applied uint64) bool {
 	me := raftID(s.o.NodeID)
 	return len(s.voterSets) > 1 && !slices.Contains(conf.Voters, me) && applied < s.latest().index &&
 		slices.Contains(s.confState(s.voterSets[len(s.voterSets)-2].voters).Voters, me)
 }
 
-// applyLatestVoters puts the newest voters of the log in force. They count as soon as their batch is in the log, before it is committed, as in
-// Kafka and in the Raft paper. So a node need not know the commit index to know which nodes may elect it. A truncation restores the
-// previous voters.
+// applyLatestVoters makes the last voter set in the log Raft's configuration. As in Kafka and in the Raft paper, a set takes effect
+// as soon as its batch is in the log, before it is committed. So a node need not know the commit index to know which nodes may
+// elect it. A truncation restores the previous voters.
 func (s *Step) applyLatestVoters() {
 	conf, me := s.confState(s.latest().voters), raftID(s.o.NodeID)
 	change := func(transition pb.ConfChangeTransition, t pb.ConfChangeType, id uint64) {
@@ -162,7 +164,7 @@ func (s *Step) applyLatestVoters() {
 		if joint {
 			return
 		}
-		s.Transfer() // a leader without a vote ends with the next line
+		s.Transfer() // the next line makes a leader without a vote step down
 		s.conf = s.raw.ApplyConfChange(&pb.ConfChangeV2{})
 	}
 	before := s.conf.Voters
@@ -178,7 +180,7 @@ func (s *Step) applyLatestVoters() {
 			change(pb.ConfChangeTransitionAuto, pb.ConfChangeRemoveNode, id)
 		}
 	}
-	switch { // at last: nothing can change while both count
+	switch { // this node is removed last, because a joint configuration allows no further change
 	case slices.Contains(conf.Voters, me) || !slices.Contains(before, me):
 	case joint:
 		change(pb.ConfChangeTransitionJointExplicit, pb.ConfChangeAddLearnerNode, me)
@@ -188,7 +190,7 @@ func (s *Step) applyLatestVoters() {
 	s.refreshVoterIDs()
 }
 
-// refreshVoterIDs updates the node ids of the voters in force.
+// refreshVoterIDs recomputes s.voters and s.isVoter after the voters in effect have changed.
 func (s *Step) refreshVoterIDs() {
 	alone := s.alone()
 	s.voters = s.voters[:0:0]
@@ -198,13 +200,13 @@ func (s *Step) refreshVoterIDs() {
 	slices.Sort(s.voters)
 	me := raftID(s.o.NodeID)
 	s.isVoter = slices.Contains(s.conf.Voters, me) || slices.Contains(s.conf.VotersOutgoing, me)
-	if s.alone() != alone { // it campaigns otherwise
+	if s.alone() != alone { // a sole voter uses a different campaign schedule
 		s.campaigns = 0
 		s.scheduleCampaign()
 	}
 }
 
-// trackVoterChanges records the voter changes in new entries of the log, and forgets those of the entries that they replace.
+// trackVoterChanges records the voter changes in newly appended entries, and forgets those in the entries that they replace.
 func (s *Step) trackVoterChanges(entries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
@@ -226,7 +228,7 @@ func (s *Step) trackVoterChanges(entries []*pb.Entry) {
 	}
 }
 
-// noteVoters records the voters and the election that an entry names.
+// noteVoters records the new voter set or the voters of an election, if an entry is a control batch that has them.
 func (s *Step) noteVoters(e Entry) error {
 	var named SnapshotHead
 	if err := named.Apply(e.Batch); err != nil {
@@ -241,15 +243,15 @@ func (s *Step) noteVoters(e Entry) error {
 	return nil
 }
 
-// votersCommitted reports whether the voters in force are committed, and with them something of the epoch that this node leads. Before that
-// another change could leave two majorities without a node in common.
+// votersCommitted reports whether the voters in effect are committed, and also the first batch of the epoch that this node leads.
+// Before that, another voter change could create two majorities without a node in common.
 func (s *Step) votersCommitted() bool {
 	commit := s.raw.BasicStatus().HardState.GetCommit()
 	return commit >= s.epochStartIndex && commit >= s.latest().index
 }
 
-// ChangeVoters appends a new set of voters, and returns the offset of that record. One voter may be added, removed or updated. With a
-// level the batch also raises kraft.version.
+// ChangeVoters appends a new set of voters, and returns the offset of that record. One voter may be added, removed or updated. If
+// kraft is above 0, the batch also raises kraft.version to that level.
 func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, err error) {
 	if !s.leads(epoch) {
 		return -1, errNotLeader
@@ -284,8 +286,9 @@ func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, 
 	return last, nil
 }
 
-// MustFetch reports whether this node must fetch committed batches, because no leader sends them: it has no vote, or has had no leader
-// for so long that it may have been removed from the voters without knowing it. Such a voter continues until the leader sends to it.
+// MustFetch reports whether this node must fetch committed batches, because no leader sends them to it. That is true of an
+// observer. It is also true of a voter that has had no leader for so long that it may have been removed without knowing it. Such a
+// voter keeps fetching until a Raft message of the leader reaches it.
 func (s *Step) MustFetch() bool {
 	state, leader, _ := s.state()
 	switch {
@@ -299,17 +302,17 @@ func (s *Step) MustFetch() bool {
 	return leader != s.reachedBy
 }
 
-// leaderlessFetchDelay is how long a voter does without a leader before it fetches.
+// leaderlessFetchDelay is how long a voter must be without a leader before it starts to fetch like an observer.
 const leaderlessFetchDelay = 2 * time.Second
 
-// NextFetch returns what an observer asks for: the batches after the last committed one.
+// NextFetch returns the next request of an observer, which is for the batches after the last committed one.
 func (s *Step) NextFetch() Fetch {
 	return Fetch{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history,
 		Offset: s.committed, LastEpoch: int32(s.lastCommitted.term), LastTimestamp: s.lastCommitted.timestamp}
 }
 
-// Fetched takes committed batches that an observer has fetched from the leader; they must begin at NextFetch. A fetch without batches
-// counts as a heartbeat.
+// Fetched passes committed batches that were fetched from the leader to Raft, as an append message. They must begin at the offset of
+// NextFetch. A fetch without batches counts as a heartbeat.
 func (s *Step) Fetched(leader Leadership, batches []record.Batch) {
 	state, _, term := s.state()
 	if state == raft.StateLeader || leader.Node == kafka.NoNode || len(batches) > 0 && batches[0].BaseOffset() != s.committed {
@@ -328,7 +331,8 @@ func (s *Step) Fetched(leader Leadership, batches []record.Batch) {
 	s.processReady()
 }
 
-// FetchedSnapshot takes a snapshot that lies in the store's directory, of a leader whose log begins behind this observer's end.
+// FetchedSnapshot passes a snapshot that was fetched into the Store's directory to Raft. An observer fetches one if the leader's
+// log starts after the end of its own.
 func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head SnapshotHead) {
 	state, _, term := s.state()
 	if state == raft.StateLeader || p.ID.end <= s.committed {
@@ -338,7 +342,8 @@ func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head Snaps
 		Snapshot: &pb.Snapshot{Data: p.ID.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(p.Index), Term: ptr(uint64(p.ID.epoch))}}}, head)
 }
 
-// restore gives Raft a snapshot that is in place.
+// restore passes the MsgSnap for a snapshot that is already in the Store's directory to Raft, unless the snapshot has
+// a different history.
 func (s *Step) restore(m Message, head SnapshotHead) {
 	m.Vote = ptr(uint64(head.Timestamp))
 	if s.fromOtherHistory(Sender{}, m) {
@@ -346,7 +351,7 @@ func (s *Step) restore(m Message, head SnapshotHead) {
 	}
 	s.incomingHead = head
 	s.incomingHead.Voters = cmp.Or(head.Voters, s.static)
-	if head.Electors == nil { // an earlier release has written it
+	if head.Electors == nil { // an earlier release wrote the snapshot
 		s.incomingHead.Electors = s.electors[0].ids
 	}
 	m.Snapshot.Metadata.ConfState = s.confState(s.incomingHead.Voters)
