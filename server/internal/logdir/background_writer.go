@@ -5,14 +5,16 @@ import (
 	"time"
 )
 
-// backgroundWriter starts the write-back of journaled bytes at a steady rate. Otherwise they would stay in the page cache until a drain or
-// the kernel writes them all at once, and the journal's next fsync would queue behind them: 32 MiB take a quarter of a second on a cloud
-// volume. It makes nothing durable.
+// backgroundWriter makes the kernel write segment data to the disk at a steady rate. It handles the bytes that are durable only in
+// the journal, the directory's write-ahead log. Otherwise these bytes would stay in the page cache until the kernel, or a drain of
+// the journal, writes them all at once. The journal's next fsync would queue behind that burst: 32 MiB take a quarter of a second on
+// a cloud volume. The background writer does not fsync, so it makes nothing durable.
 type backgroundWriter struct {
 	mu sync.Mutex
 	// due are the logs with at least drainBytes in Log.unwritten, the oldest first.
 	due []*Log
-	// credit is how many bytes it may write. It grows with the journal, so the rate follows the load.
+	// credit is how many bytes the writer may write now. It grows with the bytes written to the journal, so the rate
+	// follows the load.
 	credit int64
 	state  writerState
 }
@@ -26,11 +28,12 @@ const (
 
 const (
 	backgroundWriterDelay = 10 * time.Millisecond
-	// backgroundWriterSpeed is its greatest rate, as a multiple of the journal's.
+	// backgroundWriterSpeed is the background writer's maximum rate, as a multiple of the rate at which the journal is written.
 	backgroundWriterSpeed = 2
 )
 
-// writeBackLater counts bytes that the journal has taken of a log.
+// writeBackLater records that bytes of the log were written to the journal. Once the log has drainBytes of them, it is queued for the
+// background writer.
 func (l *Log) writeBackLater(bytes int64) {
 	w := &l.dir.writer
 	w.mu.Lock()
@@ -48,7 +51,8 @@ func (l *Log) writeBackLater(bytes int64) {
 	}
 }
 
-// leaveToDrain forgets the bytes of an earlier run, unless the log is due already.
+// leaveToDrain resets the log's count of unwritten bytes when the log enters a new run of the journal, because the drain of the
+// earlier run writes those bytes. A log that is already queued for the background writer keeps its count.
 func (l *Log) leaveToDrain() {
 	w := &l.dir.writer
 	w.mu.Lock()
@@ -66,7 +70,7 @@ func (d *Dir) writeBackDue() {
 	}
 }
 
-// next returns nil when no log is due, or the credit is used up.
+// next takes the next log to write back from the queue. It returns nil when no log is due, or the credit is used up.
 func (w *backgroundWriter) next() *Log {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -83,7 +87,8 @@ func (w *backgroundWriter) next() *Log {
 	return l
 }
 
-// pauseAfter spreads the fsyncs of a drain or a checkpoint, so that they take a tenth of the volume's time. It pauses at most for limit.
+// pauseAfter sleeps after fsyncs that started at begun, for nine times their duration but at most for limit. So the fsyncs of a
+// journal drain or a checkpoint take about a tenth of the volume's time.
 func (d *Dir) pauseAfter(begun time.Time, limit time.Duration) {
 	pause := min(9*d.syncTime(begun, roundLoad{}), limit)
 	if pause < time.Millisecond {

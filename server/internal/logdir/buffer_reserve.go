@@ -7,21 +7,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// The tails that logs hold in memory are acknowledged, so the disk must have space for them whatever other programs write. Half of the
-// reserve is theirs. That is too little for hundreds of busy logs: a directory whose tails meet that limit reserves the rest in a second
-// file, if its disk has much space. The file is deleted with the reserve, at a stop, and before a start replays the journal.
+// Under load, a log buffers small appends in memory, as the tail of its active segment. These appends are durable in the journal and
+// are acknowledged, so the disk must have space for them, whatever other programs write. Half of the reserve file (log.reserve.bytes)
+// is meant for them. That is too little for hundreds of busy logs. So when the buffers reach that limit, the directory reserves more
+// space in a second file, provided that the disk has plenty. The second file is deleted together with the reserve, at a shutdown, and
+// before a start replays the journal.
 
 const (
 	tailReserveFile = "millrace-reserve.tails"
-	// The tails of a directory take at most maxHeldBytes bytes, and 1/heldShare of its part of the memory budget.
+	// The buffers of a directory take at most maxHeldBytes, and at most 1/heldShare of the directory's part of the memory budget.
 	maxHeldBytes = 32 << 20
 	heldShare    = 8
 )
 
-// tailMemory is how much the memory budget lets the logs hold.
+// tailMemory returns how many bytes the memory budget lets the logs of the directory buffer.
 func (r *spaceMonitor) tailMemory() int64 { return min(maxHeldBytes, r.dir.memory/heldShare) }
 
-// limitTails lets the logs hold as much as is reserved for them. The caller holds mu.
+// limitTails lets the logs buffer only as many bytes as there is disk space reserved for. The caller holds mu.
 func (r *spaceMonitor) limitTails() {
 	reserved := r.dir.config.ReserveBytes/2 + r.tailReserve
 	if r.reserveReleased {
@@ -30,7 +32,7 @@ func (r *spaceMonitor) limitTails() {
 	r.dir.handles.LimitHeld(min(reserved, r.tailMemory()))
 }
 
-// reserveForTails makes the second file. After a failure the limit stays as it is.
+// reserveForTails creates the second reserve file, and raises the limit of the buffers. After a failure the limit stays as it is.
 func (r *spaceMonitor) reserveForTails() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,7 +48,7 @@ func (r *spaceMonitor) reserveForTails() {
 	}
 }
 
-// releaseTailReserve deletes the second file. The caller holds mu.
+// releaseTailReserve deletes the second reserve file. The caller holds mu.
 func (r *spaceMonitor) releaseTailReserve() error {
 	r.tailReserve = 0
 	r.limitTails()
@@ -56,7 +58,7 @@ func (r *spaceMonitor) releaseTailReserve() error {
 	return nil
 }
 
-// close is called when the logs have written their tails for the last time.
+// close deletes the second reserve file at a shutdown. Call it after the logs have written their buffers for the last time.
 func (r *spaceMonitor) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,11 +7,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Whether a replica may have lost its tail in a power failure depends on the class in which its records were acknowledged, not on the
-// topic's class when it comes back. So the durable floor marks the logs that have records of class cache (durable_floor.go). After an unclean stop
-// the broker lists them in its registration, and the controller removes them from the ISR and the ELR.
+// With durability=cache, records are acknowledged from the page cache, so a power failure can lose the end of the log.
+// Whether that may have happened depends on the durability with which the records were acknowledged, not on the topic's
+// setting when the broker restarts. So each log with such records gets a cache mark, which is stored in the file of
+// durable floors (durable_floor.go). After an unclean shutdown the broker lists the marked logs in its registration, and
+// the controller removes those replicas from the ISR and the ELR.
 
-// mark marks a replica, durably.
+// mark durably sets the cache mark of a replica.
 func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -32,12 +34,12 @@ func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
 	return nil
 }
 
-// unmark removes the mark. That need not be durable at once.
+// unmark removes the cache mark of a replica. The removal need not be durable at once.
 func (f *durableFloor) unmark(log kafka.TopicIDPartition) error {
 	return f.append(func(b []byte) []byte { return f.unmarked(b, log) })
 }
 
-// unmarked appends the entry that removes a mark. The caller holds mu.
+// unmarked appends to b the entry that removes a replica's cache mark, if it has one. The caller holds mu.
 func (f *durableFloor) unmarked(b []byte, log kafka.TopicIDPartition) []byte {
 	if _, marked := f.cached[log]; !marked {
 		return b
@@ -53,7 +55,7 @@ func (f *durableFloor) isMarked(log kafka.TopicIDPartition) bool {
 	return marked
 }
 
-// beginCached marks the log before its first append in class cache.
+// beginCached sets the log's cache mark, before its first append with durability=cache.
 func (l *Log) beginCached() error {
 	d := l.dir
 	if err := d.floor.mark(l.key()); err != nil {
@@ -67,7 +69,8 @@ func (l *Log) beginCached() error {
 	return nil
 }
 
-// endCached removes the mark of a log that was flushed in class disk, but only after the broker has registered and so reported it.
+// endCached removes the cache mark of a log that was flushed with durability=disk. It does so only after the broker has registered,
+// because the registration must report a mark from before the restart.
 func (l *Log) endCached() error {
 	if !l.cached.Load() || l.dir.host.BrokerEpoch() < 0 {
 		return nil
@@ -76,7 +79,7 @@ func (l *Log) endCached() error {
 	return l.dir.floor.unmark(l.key())
 }
 
-// BecameDurable flushes what was acknowledged from the page cache, after the topic has changed to class disk.
+// BecameDurable flushes the records that were acknowledged from the page cache, after the topic has changed to durability=disk.
 func (l *Log) BecameDurable() {
 	if l.cached.Load() || l.unflushed() {
 		l.QueueSync()

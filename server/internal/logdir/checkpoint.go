@@ -22,7 +22,7 @@ const (
 	compactedFile     = "cleaner-offset-checkpoint"
 )
 
-// savedOffset is such a line, with the topic id of its log. The id is zero if it is unknown.
+// savedOffset is one line of a checkpoint file, together with the topic id of its log. The id is zero if it is unknown.
 type savedOffset struct {
 	name   kafka.TopicPartition
 	id     kafka.TopicID
@@ -37,27 +37,30 @@ func withoutIDs(entries []savedOffset) []commitlog.CheckpointEntry {
 	return lines
 }
 
-// checkpoint tracks one of those files: whether it is out of date, and how long it may stay so.
+// checkpoint tracks one of Kafka's checkpoint files: whether it is out of date, and for how long it may stay so (interval).
 type checkpoint struct {
 	name     string
 	interval time.Duration
 	outdated atomic.Bool
 	mu       sync.Mutex // held while the file is written
-	// warned is set from a failed save until one succeeds. On a full disk, every attempt to free space saves again.
+	// warned is set from a failed save until one succeeds, so that the warning is logged once. On a full disk, every
+	// attempt to free space saves again.
 	warned atomic.Bool
-	// gone are the names of removed logs that the file may still list. A new topic with the same name must not inherit them: its log would
-	// start at the old offset and seem to lack records. Guarded by namesMu.
+	// removed has the names of removed logs that the file may still list. A new topic with the same name must not inherit their
+	// offsets: its log would start at the old offset and seem to lack records. Guarded by namesMu.
 	namesMu sync.Mutex
 	removed map[kafka.TopicPartition]struct{}
-	// removing are the gone names that the running save leaves out. The file lists them until it has ended. Guarded by namesMu.
+	// removing has the names of removed logs that the save in progress leaves out. The file lists them until that save has finished.
+	// Guarded by namesMu.
 	removing map[kafka.TopicPartition]struct{}
-	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by namesMu.
+	// kept has the offsets that each save must list although their logs are not in Dir.Logs. Such a log is not attached yet, or could
+	// not be opened and needs its offset when the operator restores it. Guarded by namesMu.
 	kept map[kafka.TopicPartition]savedOffset
 	// save writes the file. It is a stored value, because taking a method value for each append would allocate.
 	save func()
 }
 
-// changed notes that something changed; the first change arms the timer of the next save.
+// changed marks the file as out of date. The first change after a save starts the timer for the next save.
 func (c *checkpoint) changed(d *Dir) {
 	if !c.outdated.Load() && c.outdated.CompareAndSwap(false, true) {
 		d.After(c.interval, c.save)
@@ -75,7 +78,8 @@ func (c *checkpoint) forget(tp kafka.TopicPartition) {
 	delete(c.kept, tp)
 }
 
-// endSave follows beginSave. After an error the old file still lists the names that were leaving.
+// endSave finishes the save that beginSave started. If it has failed, the old file still lists the removed logs, so their
+// names return to removed.
 func (c *checkpoint) endSave(err error) {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
@@ -98,14 +102,14 @@ func (c *checkpoint) keep(tp kafka.TopicPartition, id kafka.TopicID, offset int6
 	delete(c.removed, tp)
 }
 
-// release ends keep for a log that the saves list by itself.
+// release undoes keep, once the log is attached and saves take the offset from the log itself.
 func (c *checkpoint) release(tp kafka.TopicPartition) {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
 	delete(c.kept, tp)
 }
 
-// mayHave reports whether the file may have an older log of that name.
+// mayHave reports whether the file may still list a removed log of that name.
 func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
@@ -114,7 +118,7 @@ func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
 	return removed || removing
 }
 
-// beginSave returns the kept entries, which the save must add.
+// beginSave starts a save that leaves out the logs removed so far. It returns the kept entries, which the save must add.
 func (c *checkpoint) beginSave() []savedOffset {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
@@ -130,7 +134,8 @@ func (d *Dir) forgetName(tp kafka.TopicPartition) {
 	d.logStarts.forget(tp)
 }
 
-// freeNames prepares for logs that are about to be created: no directory and no checkpoint may have an older log of the same name.
+// freeNames prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same names.
+// It renames an older directory as a stray log, and rewrites the checkpoints that may still list an older log.
 func (d *Dir) freeNames(logs []*Log) error {
 	var points, starts bool
 	for _, l := range logs {
@@ -164,12 +169,12 @@ func (d *Dir) unclaimed() (logs []*Log) {
 // HighWatermarkMoved schedules a save of the high watermarks.
 func (d *Dir) HighWatermarkMoved() { d.highWatermarks.changed(d) }
 
-// StartMoved schedules a save of the log starts.
+// StartMoved schedules a save of the log start offsets.
 func (d *Dir) StartMoved() { d.logStarts.changed(d) }
 
 func (d *Dir) recoveryPointMoved() { d.recoveryPoints.changed(d) }
 
-// saveHighWatermarks writes replication-offset-checkpoint, and a new stamp.
+// saveHighWatermarks writes replication-offset-checkpoint, and then raises the directory's timestamp (stamp.go).
 func (d *Dir) saveHighWatermarks() {
 	if err := d.saveHighWatermarksNow(); err != nil {
 		d.handleSaveError(&d.highWatermarks, err)
@@ -185,9 +190,9 @@ func (d *Dir) saveHighWatermarksNow(also ...*Log) error {
 	return d.save(&d.highWatermarks, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
 }
 
-// SaveStarts saves the log starts durably. Only then does it drop the segments below them, and it returns their size: after a crash, a
-// log that begins above its saved start has always lost something. A save that fails for lack of space or descriptors is retried
-// later, and any other failure takes the directory offline.
+// SaveStarts saves the log start offsets durably. Only then does it drop the segments below them, and it returns their size. Because
+// of this order, a log that begins above its saved start offset after a crash has always lost data. A save that fails for lack of
+// space or file descriptors is retried later, and any other failure takes the directory offline.
 func (d *Dir) SaveStarts() (freed int64, err error) {
 	if freed, err = d.saveStartsAndFree(); err != nil {
 		d.handleSaveError(&d.logStarts, err)
@@ -195,8 +200,8 @@ func (d *Dir) SaveStarts() (freed int64, err error) {
 	return freed, err
 }
 
-// SaveStartsAsync runs SaveStarts beside the caller, and calls done with an error for a client, or nil. Calls that arrive before a save
-// has begun share it.
+// SaveStartsAsync runs SaveStarts in the background, and then calls done with nil, or with an error that is suitable for a client.
+// All calls that arrive before a save has begun share that save.
 func (d *Dir) SaveStartsAsync(done func(error)) {
 	d.startsMu.Lock()
 	d.startWaiters = append(d.startWaiters, done)
@@ -204,15 +209,16 @@ func (d *Dir) SaveStartsAsync(done func(error)) {
 	d.savingStarts = true
 	d.startsMu.Unlock()
 	if !running && !d.Go(d.saveStartsForWaiters) {
-		go d.saveStartsForWaiters() // it answers with an error
+		go d.saveStartsForWaiters() // the directory is stopping, so the waiters get an error
 	}
 }
 
-// saveStartsForWaiters saves until no caller waits. One save runs at a time: each writes the starts of all logs.
+// saveStartsForWaiters repeats SaveStarts until no caller of SaveStartsAsync is waiting. One save runs at a time, since each writes
+// the start offsets of all logs.
 func (d *Dir) saveStartsForWaiters() {
 	for {
 		d.startsMu.Lock()
-		waiters := d.startWaiters // taken before the save reads the starts, so theirs are in it
+		waiters := d.startWaiters // taken before the save reads the offsets, so it includes theirs
 		d.startWaiters, d.savingStarts = nil, len(waiters) > 0
 		d.startsMu.Unlock()
 		if len(waiters) == 0 {
@@ -233,7 +239,7 @@ func (d *Dir) saveStartsForWaiters() {
 	}
 }
 
-// startSaved drops the segments below a start that was saved.
+// startSaved drops the segments below a log start offset that has just been saved, and returns their size.
 func (l *Log) startSaved(start int64) (freed int64) {
 	if l.Removed() || !l.Online() { // an offline directory has not saved it
 		return 0
@@ -251,7 +257,8 @@ func (d *Dir) saveStartsNow(also ...*Log) error {
 	return err
 }
 
-// saveStartsAndFree writes log-start-offset-checkpoint durably, once for all logs, and drops the segments below the starts that have moved.
+// saveStartsAndFree writes log-start-offset-checkpoint durably, once for all logs. It then drops the segments below the start offsets
+// that have advanced, and returns their size.
 func (d *Dir) saveStartsAndFree(also ...*Log) (freed int64, err error) {
 	type moved struct {
 		log   *Log
@@ -274,8 +281,9 @@ func (d *Dir) saveStartsAndFree(also ...*Log) (freed int64, err error) {
 	return freed, nil
 }
 
-// Checkpoint moves recovery points and writes recovery-point-offset-checkpoint. It also flushes the dirty logs of class cache, which is
-// cheap because the operating system has written most of them by now, and which shortens recovery. The next checkpoint records that flush.
+// Checkpoint advances the recovery points and writes recovery-point-offset-checkpoint. It also flushes the dirty logs of topics with
+// durability=cache. That is cheap, because the operating system has written most of their data by now, and it shortens log recovery.
+// The next checkpoint records that flush.
 func (d *Dir) Checkpoint() {
 	again, err := d.prepareRecoveryPoints()
 	if err != nil {
@@ -301,7 +309,7 @@ func (d *Dir) Checkpoint() {
 	}
 }
 
-// shrinkFloor is CompactFloor with the handling of its errors. It reports whether it has succeeded.
+// shrinkFloor runs CompactFloor, also on a full disk, and handles its errors. It reports whether it has succeeded.
 func (d *Dir) shrinkFloor() bool {
 	err := d.WithReserve(d.CompactFloor)
 	if err != nil {
@@ -311,14 +319,15 @@ func (d *Dir) shrinkFloor() bool {
 }
 
 const (
-	// recoveryPointBytes is how much an active log grows before its recovery point is moved. Moving one costs three syncs; recovering a megabyte
-	// costs a millisecond.
+	// recoveryPointBytes is how much an active log must grow before its recovery point is advanced. Advancing it costs three fsyncs,
+	// whereas recovering a megabyte costs a millisecond.
 	recoveryPointBytes = 4 << 20
-	// maxIdleRecoveryPoints is how many idle logs get their last recovery point in one checkpoint.
+	// maxIdleRecoveryPoints limits how many idle logs get their final recovery point in one checkpoint.
 	maxIdleRecoveryPoints = 256
 )
 
-// prepareRecoveryPoints moves the recovery points that are worth it, and reports whether it left some for the next time.
+// prepareRecoveryPoints advances the recovery points of the logs that have grown enough or have become idle. again is true if any
+// recovery point was behind its log, so that another checkpoint should follow.
 func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 	idle, logs := 0, d.Logs()
 	for _, l := range logs {
@@ -360,7 +369,7 @@ func (d *Dir) saveRecoveryPointsNow(also ...*Log) error {
 	return d.save(&d.recoveryPoints, also, func(l *Log) (int64, bool) { return d.floor.bounded(l, l.log.RecoveryPoint()) })
 }
 
-// CompactFloor rewrites the durable floor with one entry for each log.
+// CompactFloor rewrites the file of durable floors (the offsets up to which the logs are fsynced) with one entry for each log.
 func (d *Dir) CompactFloor() error {
 	return d.floor.rewrite(func(b []byte) []byte {
 		for _, l := range d.Logs() {
@@ -372,7 +381,8 @@ func (d *Dir) CompactFloor() error {
 	})
 }
 
-// save writes one checkpoint file from the attached logs and those in also.
+// save writes one checkpoint file. It lists the attached logs, the logs in also, and the kept entries. value returns the offset of a
+// log, and whether to list the log at all.
 func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64, listed bool)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -400,8 +410,8 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	return err
 }
 
-// handleSaveError handles a checkpoint that could not be written. If space or a descriptor was lacking, the old file stays and the save is retried.
-// Any other error fails the directory.
+// handleSaveError handles a checkpoint that could not be written. If disk space or a file descriptor was lacking, the old file stays
+// and the save is retried. Any other error takes the directory offline.
 func (d *Dir) handleSaveError(c *checkpoint, err error) {
 	if isFull(err) || vfs.IsOutOfFiles(err) {
 		if !c.warned.Swap(true) {
@@ -414,9 +424,11 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 	d.Fail(fmt.Errorf("write %s: %w", d.File(c.name), err))
 }
 
-// readCheckpoint reads one checkpoint file. A missing file is empty. So is a malformed file, and a warning names without
-// as the consequence. Without recovery points a start reads everything that the floor covers. Lost high watermarks cost a sole replica
-// nothing, since its watermark is what it has flushed.
+// readCheckpoint reads one checkpoint file. A missing file counts as empty. So does a malformed file, with a warning that includes
+// the text in without, which describes the consequence.
+//
+// That is safe for these files. Without recovery points, a start reads everything up to the durable floor. And a partition with a
+// single replica does not need its saved high watermark, because that equals the flushed offset.
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
@@ -426,8 +438,8 @@ func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int
 	return offsets, err
 }
 
-// saveFoundStarts makes sure that log-start-offset-checkpoint exists and has the starts of the loaded logs. Without it, a log that has lost
-// its first segments cannot be recognized.
+// saveFoundStarts makes sure that log-start-offset-checkpoint exists and has the start offsets of the loaded logs. Without that file,
+// a start cannot recognize a log that has lost its first segments.
 func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded Starts) error {
 	starts := Starts{}
 	maps.Copy(starts, recorded)

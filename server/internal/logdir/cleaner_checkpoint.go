@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// cleanerCheckpoint is Kafka's cleaner-offset-checkpoint: how far each log is compacted. A log stays in it when its topic stops being compacted, so
-// that the gaps from compaction are not taken for damage.
+// cleanerCheckpoint is Kafka's cleaner-offset-checkpoint, which records how far each log is compacted. A log stays in it when its
+// topic is no longer compacted, so that log recovery does not mistake the offset gaps from compaction for lost records.
 type cleanerCheckpoint struct {
 	mu      sync.Mutex // held while the file is written
 	offsets map[kafka.TopicPartition]int64
@@ -49,12 +49,13 @@ func (d *Dir) changeCleaned(change func(offsets map[kafka.TopicPartition]int64))
 	return err
 }
 
-// SaveFirstDirty saves how far a pass has compacted the log. generation is the log's when the pass began. If the log was truncated since,
-// nothing is saved, because the records that replace the truncated ones are not compacted.
+// SaveFirstDirty saves how far a pass of the cleaner has compacted the log. generation is the log's count of truncations
+// when the pass began. If the log was truncated since, nothing is saved, because the records that replace the truncated
+// ones are not compacted.
 func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 	d := l.dir
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
-		// Before a truncation the floor limits the offset, and after it the generation differs.
+		// While a truncation is being prepared, bounded limits the offset. After the truncation, the generation differs.
 		bounded, ok := d.floor.bounded(l, offset)
 		if ok && l.log.TruncationGeneration() == generation && !l.Removed() {
 			offsets[l.name] = bounded
@@ -62,7 +63,7 @@ func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 	})
 }
 
-// forgetCompacted removes the names of logs that are about to be created, so that a gap in a new log counts as damage.
+// forgetCompacted removes the entries for logs that are about to be created, so that an offset gap in a new log counts as corruption.
 func (d *Dir) forgetCompacted(made []*Log) error {
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
 		for _, l := range made {
@@ -71,9 +72,12 @@ func (d *Dir) forgetCompacted(made []*Log) error {
 	})
 }
 
-// inferCompacted takes how far a log is compacted from its basis if the checkpoint lacks it: operators delete that file to have all logs
-// compacted again. The basis also bounds the gaps that the log has copied from its leaders. The log was durable below an offset, and a gap
-// above that may be the work of a crash.
+// inferCompacted tells log recovery where offset gaps are legitimate, using the log's compaction basis (the record of what compaction
+// has removed). The basis bounds the gaps that the log has replicated from its leaders. It also replaces a missing entry of the
+// cleaner checkpoint, a file that operators delete to have all logs compacted again.
+//
+// Both results are limited to durable, the offset below which the log was fsynced, because a gap above it may be the
+// result of a crash.
 func (d *Dir) inferCompacted(o *commitlog.Options, durable int64) {
 	basis := d.bases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition})
 	if basis == nil {

@@ -12,12 +12,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// basisFile has a line `topic-id partition epoch offset clean purged whole` for each log with a Basis. It exists once a log has had one.
-// Earlier releases read and write the first four fields.
+// basisFile stores the compaction basis of each log that has one, as a line
+// `topic-id partition epoch offset clean purged complete-end`. The file is created when the first log gets a basis. Earlier releases
+// read and write only the first four fields.
 const basisFile = "millrace-compaction-basis"
 
-// CompactionBasis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.CompactionBasis explains it.
-// The zero value means nothing.
+// CompactionBasis records what compaction has removed from a log, on this broker or on the replicas from which the log was fetched.
+// Followers use it to decide whether they can continue their logs from a leader's. replication.CompactionBasis explains the fields.
+// The zero value means that nothing was removed.
 type CompactionBasis struct {
 	Epoch       int32 `json:"epoch"`
 	Offset      int64 `json:"offset"`
@@ -26,24 +28,24 @@ type CompactionBasis struct {
 	CompleteEnd int64 `json:"whole,omitempty"`
 }
 
-// basisCheckpoint are those of a directory's logs.
+// basisCheckpoint has the compaction bases of all logs of a directory, and tracks whether basisFile is up to date.
 type basisCheckpoint struct {
 	saveMu sync.Mutex // held while the file is written; taken before mu
 
 	mu sync.Mutex
-	// current is what applies. changes counts what SaveBases must write, and saved what it has written.
+	// current has the bases in memory. changes counts the changes to them, and saved is the count that the file reflects.
 	current        map[kafka.TopicIDPartition]*CompactionBasis
 	changes, saved uint64
 }
 
-// of returns the basis of a replica, or nil.
+// of returns the compaction basis of a replica, or nil.
 func (b *basisCheckpoint) of(log kafka.TopicIDPartition) *CompactionBasis {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.current[log]
 }
 
-// Basis returns the basis of the log. It takes no lock.
+// Basis returns the compaction basis of the log. It takes no lock.
 func (l *Log) Basis() CompactionBasis {
 	if b := l.basis.Load(); b != nil {
 		return *b
@@ -51,7 +53,8 @@ func (l *Log) Basis() CompactionBasis {
 	return CompactionBasis{}
 }
 
-// ChangeBasis changes the basis in memory. SaveBases must precede the change of the log that it describes. change must read memory only.
+// ChangeBasis changes the log's compaction basis in memory. The caller must call SaveBases before it makes the change to the log that
+// the new basis describes. change runs under a lock, and must not do I/O.
 func (l *Log) ChangeBasis(change func(CompactionBasis) CompactionBasis) {
 	b := &l.dir.bases
 	b.mu.Lock()
@@ -70,7 +73,7 @@ func (l *Log) ChangeBasis(change func(CompactionBasis) CompactionBasis) {
 	l.dir.HighWatermarkMoved()
 }
 
-// put gives a log a basis, or none. The caller holds mu.
+// put sets the compaction basis of a log, or removes it if basis is nil. The caller holds mu.
 func (b *basisCheckpoint) put(l *Log, basis *CompactionBasis) {
 	l.basis.Store(basis)
 	if basis == nil {
@@ -83,8 +86,9 @@ func (b *basisCheckpoint) put(l *Log, basis *CompactionBasis) {
 	b.current[l.key()] = basis
 }
 
-// claimBasis gives a log that Load found its basis. This release saves Clean before FirstDirty. So if the log is compacted
-// further, an earlier release or Apache Kafka has done that, and any tombstone may be gone.
+// claimBasis gives a log that Load has found its saved compaction basis. This release always saves the basis before the cleaner
+// checkpoint (FirstDirty). So if that checkpoint is further than the basis, an earlier release or Apache Kafka has compacted the log.
+// The basis is then raised, because any tombstone may have been removed.
 func (l *Log) claimBasis() {
 	b, firstDirty := &l.dir.bases, l.FirstDirty()
 	b.mu.Lock()
@@ -104,8 +108,9 @@ func (l *Log) claimBasis() {
 	})
 }
 
-// forgetBasis follows the renaming of a log's directory: until then a crash brings the log back. The next log of the replica may have a
-// basis already. unclaimed says that there is none.
+// forgetBasis drops the compaction basis of a removed log. Call it after the log's directory is renamed, because until then a crash
+// brings the log back. The replica may have a new log with a basis of its own by now, which stays. With unclaimed, the caller
+// guarantees that there is no such log, and any basis of the replica is dropped.
 func (l *Log) forgetBasis(unclaimed bool) {
 	b := &l.dir.bases
 	b.mu.Lock()
@@ -116,7 +121,7 @@ func (l *Log) forgetBasis(unclaimed bool) {
 	}
 }
 
-// SaveBases makes the changes of all logs durable, in one write.
+// SaveBases makes the compaction bases of all logs durable, in one write.
 func (d *Dir) SaveBases() error {
 	err := d.saveBasesNow()
 	if err != nil {
@@ -125,7 +130,8 @@ func (d *Dir) SaveBases() error {
 	return err
 }
 
-// unsaved returns the bases and the count of their changes, or false if the file has them.
+// unsaved reports whether the bases have changes that the file lacks, and returns the change count. With clone it also returns a copy
+// of the bases in that case.
 func (b *basisCheckpoint) unsaved(clone bool) (now map[kafka.TopicIDPartition]*CompactionBasis, changes uint64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -160,7 +166,7 @@ func (d *Dir) saveBasesNow() error {
 	return nil
 }
 
-// loadBases reads the file. A line that cannot be parsed is left out with a warning.
+// loadBases reads basisFile. A line that cannot be parsed is skipped with a warning.
 func (d *Dir) loadBases() error {
 	text, err := vfs.ReadFile(d.fs, d.File(basisFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -179,7 +185,8 @@ func (d *Dir) loadBases() error {
 	return err
 }
 
-// parseBasis reads a line. One of an earlier release does not say which tombstones are gone, so any may be.
+// parseBasis parses a line of basisFile. A line from an earlier release does not say which tombstones were removed, so the result
+// assumes that any below Offset were.
 func parseBasis(line string) (log kafka.TopicIDPartition, b CompactionBasis, ok bool) {
 	var id string
 	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged, &b.CompleteEnd)

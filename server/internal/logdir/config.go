@@ -10,18 +10,18 @@ import (
 type Config struct {
 	// HighWatermarkCheckpointInterval is how long a moved high watermark may be missing from replication-offset-checkpoint.
 	HighWatermarkCheckpointInterval time.Duration
-	// OffsetCheckpointInterval is the same for recovery-point-offset-checkpoint. It is also how long a log of class cache may stay
-	// dirty before it is flushed in the background.
+	// OffsetCheckpointInterval is how long recovery-point-offset-checkpoint may be out of date. It is also how long a log with
+	// durability=cache may stay dirty before it is flushed in the background.
 	OffsetCheckpointInterval time.Duration
-	// StartOffsetCheckpointInterval is the same for log-start-offset-checkpoint.
+	// StartOffsetCheckpointInterval is how long log-start-offset-checkpoint may be out of date.
 	StartOffsetCheckpointInterval time.Duration
 	// FlushSchedulerInterval is how often logs are checked against flush.ms.
 	FlushSchedulerInterval time.Duration
 	// RecoveryThreads is how many logs of one directory are opened at a time.
 	RecoveryThreads int
-	// SyncStallTimeout is how long a sync or a write may hang before the directory is reported as stalled.
+	// SyncStallTimeout is how long an fsync or a write may hang before the directory is reported as stalled.
 	SyncStallTimeout time.Duration
-	// ReserveBytes is the size of the file that is given up when the disk is full.
+	// ReserveBytes is the size of the reserve file, which is deleted to free space when the disk is full.
 	ReserveBytes int64
 }
 
@@ -38,7 +38,7 @@ func ParseConfig(v *config.Values) Config {
 	}
 }
 
-// BrokerKeys returns the broker settings that act in this room.
+// BrokerKeys returns the broker settings that this package implements.
 func BrokerKeys() []config.Key {
 	return []config.Key{
 		{Name: "replica.high.watermark.checkpoint.interval.ms", Type: config.Long, Default: config.Value("5000"), Importance: config.High,

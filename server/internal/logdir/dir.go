@@ -23,9 +23,9 @@ type Host interface {
 	Trash
 	// Notices returns an empty batch of notices.
 	Notices() Notices
-	// Failed reports that the directory has gone offline for good. It is called once.
+	// Failed reports that the directory has gone offline until the node restarts. It is called once.
 	Failed(cause error)
-	// Stalled reports that a sync or a write has been hanging for that long, and Resumed that nothing hangs any more.
+	// Stalled reports that an fsync or a write has been hanging for the given time. Resumed reports that nothing hangs any more.
 	Stalled(time.Duration)
 	Resumed(time.Duration)
 	// SpaceChanged reports that the result of Full has changed.
@@ -46,16 +46,17 @@ type Trash interface {
 	Discard(path string, delay time.Duration)
 	// UnlinkLater unlinks the segments that a log has dropped, when their delay is over.
 	UnlinkLater(*Log)
-	// SkipDelays cuts all delays short, because the disk is full.
+	// SkipDelays deletes the pending files without waiting for their delays, because the disk is full.
 	SkipDelays()
 }
 
-// Notices is a batch of events about logs. Flushed and Lost update memory and collect the requests that the event answers; Deliver
-// answers them and ends the batch. A sync round calls Deliver after it has let the next round start.
+// Notices is a batch of events about logs. Flushed and Lost only update memory, and collect the requests that the event completes.
+// Deliver sends their responses and ends the batch. A round of group commit calls Deliver after it has let the next round start, so
+// that sending responses does not delay the next fsync.
 type Notices interface {
 	// Flushed reports that more of a log is durable.
 	Flushed(*Log)
-	// Lost reports that files of a log were removed behind the broker's back, and that the log is offline.
+	// Lost reports that files of a log were removed from outside the broker, and that the log is offline.
 	Lost(*Log)
 	Deliver()
 }
@@ -67,13 +68,14 @@ type Options struct {
 	Host    Host
 	Config  Config
 	Log     *slog.Logger
-	// Budget pays for the small appends that logs buffer in memory. With nil, every append is written at once.
+	// Budget is the memory budget for the small appends that logs buffer in memory. With nil, every append is written at once.
 	Budget *budget.Budget
 	// Locked says that the caller holds the directory's lock file already. Otherwise Load takes it.
 	Locked bool
 }
 
-// Dir is one log directory. Its life is New, Set.Load, Set.Claim for each replica, Set.Start, and in the end Stop and Close.
+// Dir is one log directory. The calls in its lifecycle are New, Set.Load, Set.Claim for each replica, Set.Start, and
+// finally Stop and Close.
 type Dir struct {
 	Path string
 
@@ -85,12 +87,12 @@ type Dir struct {
 	locked  bool
 	lock    io.Closer
 	begun   time.Time
-	// producerExpiration is the host's method. All logs share this one value of it.
+	// producerExpiration is Host.ProducerExpiration as a method value, which is created once and shared by all logs.
 	producerExpiration func() time.Duration
 
 	offline atomic.Bool           // set once, by Fail
-	failure atomic.Pointer[error] // its cause
-	damage  atomic.Int64          // how often damage was found
+	failure atomic.Pointer[error] // the cause that was passed to Fail
+	damage  atomic.Int64          // how often corrupt or missing records were found
 
 	recovery recovery
 
@@ -117,13 +119,14 @@ type Dir struct {
 	bases                                     basisCheckpoint
 	stamp                                     stamp
 
-	// startWaiters are the callers of SaveStartsAsync that share the next save.
+	// startWaiters are the callbacks of SaveStartsAsync that share the next save. savingStarts is true while a goroutine saves for
+	// them. Both are guarded by startsMu.
 	startsMu     sync.Mutex
 	startWaiters []func(error)
 	savingStarts bool
 
-	// unopened are the logs that could not be opened, with their floors. While there are any, no stop counts as clean: the next
-	// start must check them again.
+	// unopened has the logs that could not be opened, each with its durable floor (the offset up to which it was fsynced). While
+	// there are any, no shutdown counts as clean, because the next start must check them again.
 	unopenedMu sync.Mutex
 	unopened   map[kafka.TopicIDPartition]int64
 
@@ -149,7 +152,7 @@ func New(o Options) *Dir {
 	d.space.dir, d.fileJobs.dir = d, d
 	if o.Budget != nil {
 		d.memory = o.Budget.Limit()
-		// Nothing is held until the reserve exists.
+		// Logs buffer no appends until the reserve file exists, which guarantees the space to write them.
 		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.space.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
 	}
 	d.highWatermarks.name, d.highWatermarks.interval = highWatermarkFile, o.Config.HighWatermarkCheckpointInterval
@@ -168,7 +171,7 @@ func (d *Dir) Logger() *slog.Logger { return d.log }
 // File returns the path of a file in the directory.
 func (d *Dir) File(name string) string { return path.Join(d.Path, name) }
 
-// RetryOnFDLimit runs f, and runs it again for a while if it fails for lack of a file descriptor.
+// RetryOnFDLimit runs f, and repeats it for as long as it fails for lack of a file descriptor.
 func (d *Dir) RetryOnFDLimit(f func() error) error { return d.handles.RetryOnFDLimit(f) }
 
 // Logs returns the attached logs that are open, ordered by topic and partition. The caller must not change the slice.
@@ -190,7 +193,7 @@ func compareNames(a, b kafka.TopicPartition) int {
 // Offline reports whether the directory has failed.
 func (d *Dir) Offline() bool { return d.offline.Load() }
 
-// Fail takes the directory offline until the node restarts: after a failed sync or write, the content of the disk is unknown.
+// Fail takes the directory offline until the node restarts, because the content of the disk is unknown after a failed fsync or write.
 func (d *Dir) Fail(cause error) {
 	if d.offline.Swap(true) {
 		return
@@ -200,7 +203,7 @@ func (d *Dir) Fail(cause error) {
 	d.host.Failed(cause)
 }
 
-// CountDamage adds one finding to Stats.Damage.
+// CountDamage adds one to Stats.Damage, for corrupt or missing records that the caller has found.
 func (d *Dir) CountDamage() { d.damage.Add(1) }
 
 // IsDiskFailure reports whether an error means that the disk failed, as opposed to damaged content or a lack of file descriptors.
@@ -208,8 +211,8 @@ func IsDiskFailure(err error) bool {
 	return errors.Is(err, commitlog.ErrIO) && !vfs.IsOutOfFiles(err)
 }
 
-// affectsOneLog reports whether an error means that files of one log are missing while the directory itself is still there. The disk
-// works in that case.
+// affectsOneLog reports whether an error means that files of one log are missing, while the log directory itself still exists. The
+// disk works in that case, so the other logs can stay online.
 func (d *Dir) affectsOneLog(err error) bool {
 	if commitlog.DamageOf(err) == nil {
 		return false
@@ -224,17 +227,19 @@ type Stats struct {
 	Offline, Full bool
 	// SyncRounds counts the rounds of group commit, and SyncedLogs the logs that they flushed.
 	SyncRounds, SyncedLogs int64
-	// Damage counts the findings of recovery, of readers and of the scrubber.
+	// Damage counts how often log recovery, readers and the scrubber have found corrupt or missing records.
 	Damage int64
-	// Held is the memory, in bytes, for appends that are durable in the journal and not yet written to their segments.
+	// Held is the memory, in bytes, for appends that are durable in the journal (the write-ahead log) and not yet written
+	// to their segments.
 	Held int64
-	// Syncs is how long the direct syncs took, and the journal's fsyncs as far as they did not overlap one.
+	// Syncs is a histogram of the time spent in fsyncs: those of segments, and those of the journal as far as they did
+	// not overlap these.
 	Syncs Latency
 	// Free and Total are the bytes of the file system, or -1 if they are unknown.
 	Free, Total int64
 }
 
-// Stats returns the metrics. It asks the file system for its size, unless the directory is offline.
+// Stats returns the metrics. It queries the size of the file system, unless the directory is offline.
 func (d *Dir) Stats() Stats {
 	s := Stats{
 		Path: d.Path, Offline: d.Offline(), Full: d.Full(), SyncRounds: d.sync.roundsDone.Load(), SyncedLogs: d.sync.logsSynced.Load(),

@@ -18,13 +18,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// floorFile is the name of the durable floor in a log directory.
+// floorFile is the name of the file that has the durable floors of all logs in a log directory.
 const floorFile = "millrace-durable-floor"
 
-// The durable floor records how far each log of a directory was flushed when records were acknowledged. After a crash, a bad batch below a
-// log's floor was once good on the disk, so it is damage and must be reported. A bad batch above it may be a torn write.
+// The durable floor of a log is the offset up to which the log was fsynced when records were acknowledged. It lets log recovery tell
+// corruption from an incomplete write. After a crash, a bad batch below the durable floor was once intact on the disk, so it is
+// damage and must be reported. A bad batch above the durable floor may be a torn write, and can be truncated.
 //
-// The file is a header and then entries of one size, appended by each round of group commit:
+// The file has a header, followed by entries of a fixed size. Each round of group commit appends to it:
 //
 //	header   0       8         10        12                          28       32
 //	         ┌───────┬─────────┬─────────┬───────────────────────────┬────────┐
@@ -37,31 +38,33 @@ const floorFile = "millrace-durable-floor"
 //	         │                          │ int32     │ int64      │ of 0–28│
 //	         └──────────────────────────┴───────────┴────────────┴────────┘
 //
-// The first of the zeros is 1 if log starts are saved before segments are deleted. With an older file, a log that begins above its saved
-// start has not necessarily lost anything.
+// The first of the header's zero bytes is 1 if the writer saves log start offsets before it deletes segments. With an older file that
+// lacks this flag, a log that begins above its saved start offset has not necessarily lost anything.
 //
-// All numbers are big-endian. Sixteen entries fill a sector, so a partly written file never tears an entry. Each has its own checksum, so a
-// bad one affects no other. The greatest good entry of a replica applies: a drain of the journal records how far a log was flushed when the
-// drain began, and rounds may have recorded more since.
+// All numbers are big-endian. Sixteen entries fill a sector, so a partly written file never tears an entry. Each entry has its own
+// checksum, so a corrupt one affects no other. The highest valid entry of a replica applies, not the last one. The reason is that a
+// drain of the journal records how far a log was flushed when the drain began, and rounds may have recorded more since.
 //
-// An entry with a negative offset ends a replica that was deleted or moved away, and cancels the entries before it. The offset is -1-run:
-// what the journal has of the replica in that run and earlier ones is cancelled too, because the replica may come back under the same id
-// (journal.go).
+// An entry with a negative offset is an end marker. It cancels the earlier entries of a replica that was deleted or moved away, or
+// whose files are rewritten (rewrite.go). Its offset is -1-run, where run numbers one use of a file of the journal, the directory's
+// write-ahead log (journal.go). The replica's journal entries in that run and earlier ones are cancelled too, because the replica may
+// come back under the same topic id.
 //
-// An entry for partition -1-n marks partition n: its log may have records that were acknowledged from the page cache. The mark is durable
-// before the first such record is appended. The offset -1 removes it, once everything is flushed in class disk. After an unclean stop a
-// marked replica may lack its tail, whatever the topic's class is by then.
+// An entry for partition -1-n is the cache mark of partition n (cache_mark.go). It says that the log may have records that were
+// acknowledged from the page cache. The mark is durable before the first such record is appended. Such an entry with the offset -1
+// removes the mark, once everything is flushed with durability=disk. After an unclean shutdown, a marked replica may lack its last
+// records, whatever durability its topic has by then.
 const (
 	floorMagic      = "MRFLOOR\x00"
 	floorVersion    = 1
 	floorHeaderSize = 32
 	floorEntrySize  = 32
-	floorStarts     = 12 // where the header says that starts are saved
+	floorStarts     = 12 // the position of the header's flag for saved log start offsets
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// durableFloor is that file. mu keeps writes and rewrites apart.
+// durableFloor is the open file of durable floors (floorFile). mu keeps appends and rewrites from overlapping.
 type durableFloor struct {
 	fs   vfs.FS
 	path string
@@ -72,34 +75,37 @@ type durableFloor struct {
 	file  vfs.File
 	size  int64
 	batch []byte // the buffer of write
-	// unwritten are entries that found no space on the disk. They are written before the next ones.
+	// unwritten has the entries whose write has failed, as on a full disk. They are written before the next entries.
 	unwritten []byte
-	// dirty is true when size is past what was synced.
+	// dirty is true while the file has entries that are not fsynced.
 	dirty atomic.Bool
-	// pendingEnds are the replicas whose end is not durable yet, which lasts only on a full disk; ends is true if there are any. A replica that
-	// comes back under the same id must not be flushed until then, or a start would apply the old floor and journal to it.
+	// pendingEnds has the replicas whose end marker is not durable yet, a state that persists only on a full disk. hasPendingEnds is
+	// true if there are any. A replica that comes back under the same topic id must not be flushed until then, or a start would apply
+	// the old durable floor and the old journal entries to it.
 	pendingEnds    map[kafka.TopicIDPartition]struct{}
 	hasPendingEnds atomic.Bool
-	// rewrittenSize is the size after the last rewrite.
+	// rewrittenSize is the size of the file after the last rewrite.
 	rewrittenSize int64
 	// torn is how many entries at the end of the file a crash left incomplete.
 	torn int
-	// savesStarts is true if the process that wrote the file saved log starts before it deleted segments.
+	// savesStarts is true if the process that wrote the file saved log start offsets before it deleted segments.
 	savesStarts bool
-	// ended are the replicas that were ended while a run of the journal had bytes of them, with that run.
+	// ended has the replicas that got an end marker while the journal had entries of them, each with the last run that
+	// the marker cancels.
 	ended map[kafka.TopicIDPartition]uint64
-	// cached are the replicas that are marked.
+	// cached has the replicas with a cache mark, which may have records that were acknowledged from the page cache (cache_mark.go).
 	cached map[kafka.TopicIDPartition]struct{}
-	// limits are the logs whose files are being cut or replaced (rewrite.go), and held counts them.
+	// limits has the logs whose files are being truncated or replaced (rewrite.go). numLimits is their number, and is
+	// read without mu.
 	limits    map[*Log]*rewriteLimit
 	numLimits atomic.Int32
 
-	renamed        bool                     // the directory was not synced since the file got its name; guarded by mu
+	renamed        bool                     // the rename of the last rewrite is not durable yet; guarded by mu
 	retryOnFDLimit func(func() error) error // Dir.RetryOnFDLimit
 }
 
-// openFloor reads the floor of a directory; rewrite then opens it for writing. bad counts the entries with a wrong checksum, except the last
-// ones, which a crash may have torn.
+// openFloor reads the durable floors of a directory. It does not open the file for writing; rewrite does that. bad counts the entries
+// with a wrong checksum, except those at the end of the file, which a crash may have torn.
 func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
 	f = &durableFloor{fs: fsys, path: path.Join(dir, floorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
@@ -117,14 +123,15 @@ func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.Topic
 	return f, floors, bad, err
 }
 
-// parseFloors parses the file. It ignores a partial entry at the end, which a crash may leave.
+// parseFloors returns the durable floor of each replica in the file's content, and the number of corrupt entries. It ignores a
+// partial entry at the end, which a crash may leave.
 func parseFloors(data []byte) (floors map[kafka.TopicIDPartition]int64, bad int, err error) {
 	floors = map[kafka.TopicIDPartition]int64{}
 	if len(data) < floorHeaderSize {
 		return floors, 0, nil // a crash before the first sync
 	}
 	header := data[:floorHeaderSize]
-	// A header that has the checksum of this version is of this version, with a flipped bit.
+	// If the header has the checksum of this version's header, a different version number is a flipped bit and not a newer format.
 	ours := string(header[28:]) == string(appendFloorHeader(nil)[28:])
 	switch v := binary.BigEndian.Uint16(header[8:]); {
 	case string(header[:8]) != floorMagic, v != floorVersion && ours:
@@ -144,7 +151,7 @@ func parseFloors(data []byte) (floors map[kafka.TopicIDPartition]int64, bad int,
 	return floors, bad + lost, nil
 }
 
-// parseEnded returns the replicas that the file ends, each with the last run of the journal that may have its bytes.
+// parseEnded returns the replicas whose end markers cancel journal entries, each with the last run of the journal that is cancelled.
 func parseEnded(data []byte) map[kafka.TopicIDPartition]uint64 {
 	ended := map[kafka.TopicIDPartition]uint64{}
 	eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
@@ -155,7 +162,7 @@ func parseEnded(data []byte) map[kafka.TopicIDPartition]uint64 {
 	return ended
 }
 
-// parseCached returns the replicas that the file marks.
+// parseCached returns the replicas that have a cache mark in the file (cache_mark.go).
 func parseCached(data []byte) map[kafka.TopicIDPartition]struct{} {
 	cached := map[kafka.TopicIDPartition]struct{}{}
 	eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
@@ -170,8 +177,8 @@ func parseCached(data []byte) map[kafka.TopicIDPartition]struct{} {
 	return cached
 }
 
-// eachFloor calls do for every entry with a correct checksum. bad counts the wrong ones before the last correct one, and torn those after
-// it.
+// eachFloor calls do for every entry with a correct checksum. bad counts the invalid entries before the last valid one, and torn
+// counts the invalid entries after it.
 func eachFloor(data []byte, do func(log kafka.TopicIDPartition, flushed int64)) (bad, torn int) {
 	if len(data) < floorHeaderSize {
 		return 0, 0
@@ -207,7 +214,7 @@ func appendFloor(b []byte, id kafka.TopicID, partition int32, flushed int64) []b
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
 }
 
-// write appends the floors of the logs that were synced directly. They reach the disk with the next sync.
+// write appends the durable floors of the logs whose own files were fsynced. The entries become durable with the next call of sync.
 func (f *durableFloor) write(items []syncItem) error {
 	if !slices.ContainsFunc(items, syncItem.syncedDirectly) {
 		return nil
@@ -223,7 +230,8 @@ func (f *durableFloor) write(items []syncItem) error {
 	})
 }
 
-// appendOf appends the floor of a log that was flushed up to an offset. It allows for a truncation since then. The caller holds mu.
+// appendOf appends to b the entry for a log that was flushed up to an offset. It lowers the offset if the log has been truncated
+// since, or is about to be. The caller holds mu.
 func (f *durableFloor) appendOf(b []byte, l *Log, flushed int64) []byte {
 	flushed = min(flushed, l.log.Flushed())
 	if h := f.limits[l]; h != nil && !h.released {
@@ -235,7 +243,8 @@ func (f *durableFloor) appendOf(b []byte, l *Log, flushed int64) []byte {
 	return appendFloor(b, l.id, l.name.Partition, flushed)
 }
 
-// bounded lowers an offset to what may be saved while the files of the log are being changed. It returns false if nothing may be saved.
+// bounded lowers an offset to what a checkpoint may save while the log's files are being truncated or replaced. It returns false if
+// no offset may be saved.
 func (f *durableFloor) bounded(l *Log, offset int64) (int64, bool) {
 	if f == nil || f.numLimits.Load() == 0 {
 		return offset, true
@@ -248,8 +257,9 @@ func (f *durableFloor) bounded(l *Log, offset int64) (int64, bool) {
 	return offset, offset >= 0
 }
 
-// beginRewrite ends a replica for all runs of the journal up to run, and gives it a floor of at most keep, in one durable write. Until release, no
-// later floor is higher. Here a full disk is an error, but the entries still apply.
+// beginRewrite prepares for a truncation or replacement of a log's files. In one durable write, it appends an end marker that cancels
+// the log's journal entries up to run, and a new durable floor of at most keep. Until release is called, no later entry exceeds keep.
+// Unlike append, it returns an error on a full disk, although the entries are still written later.
 func (f *durableFloor) beginRewrite(l *Log, keep int64, run uint64) error {
 	if err := f.lockWithDurableName(); err != nil {
 		return err
@@ -277,8 +287,8 @@ func (f *durableFloor) beginRewrite(l *Log, keep int64, run uint64) error {
 	return nil
 }
 
-// release reports that the files of a log have been changed. The journal may take the log again from the next round on, which has not seen
-// the old files.
+// release records that the truncation or replacement of a log's files is over. The log may use the journal again from the next round
+// on, because that round cannot have seen the old files.
 func (f *durableFloor) release(l *Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -288,7 +298,7 @@ func (f *durableFloor) release(l *Log) {
 	}
 }
 
-// forgetReleased is called before a full round looks at any log.
+// forgetReleased drops the limits of the logs whose rewrite is over. A full round calls it before it flushes any log.
 func (f *durableFloor) forgetReleased() {
 	if f.numLimits.Load() == 0 {
 		return
@@ -299,7 +309,7 @@ func (f *durableFloor) forgetReleased() {
 	f.numLimits.Store(int32(len(f.limits)))
 }
 
-// limitOf returns the limit that applies to a log from settle until the first round after release, or nil.
+// limitOf returns the limit that applies to a log from beginRewrite until the first full round after release, or nil.
 func (f *durableFloor) limitOf(l *Log) *rewriteLimit {
 	if f.numLimits.Load() == 0 {
 		return nil
@@ -316,7 +326,7 @@ func (f *durableFloor) noteEnded(log kafka.TopicIDPartition, run uint64) {
 	f.ended[log] = run
 }
 
-// writeWithReserve runs a write, with the help of the reserve if the disk is full.
+// writeWithReserve runs a write. If the disk is full, it deletes the directory's reserve file and tries again.
 func (f *durableFloor) writeWithReserve(write func() error) error {
 	if f.withReserve != nil {
 		return f.withReserve(write)
@@ -324,8 +334,8 @@ func (f *durableFloor) writeWithReserve(write func() error) error {
 	return write()
 }
 
-// append appends the entries that add returns. add runs under mu, so that no entry of a replica can follow the one that ends it. A full disk
-// is not an error: deleting a topic to free space must work, and a floor that lags only detects less damage.
+// append appends the entries that add returns. add runs under mu, so that no entry of a replica can follow its end marker. A full
+// disk is not an error: deleting a topic to free space must work, and a durable floor that lags behind only detects less corruption.
 func (f *durableFloor) append(add func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -335,8 +345,9 @@ func (f *durableFloor) append(add func(b []byte) []byte) error {
 	return nil
 }
 
-// put writes the late entries and then these, and syncs the file if asked to. After an error all of them are late: the file may have any
-// of them, and a shorter write would leave some behind its own. The caller holds mu.
+// put writes the unwritten entries and then the given ones, and fsyncs the file if sync is true. After an error it keeps
+// all of them as unwritten. The file may contain any of them, and a shorter write at the same position would leave stale
+// entries after its own. The caller holds mu.
 func (f *durableFloor) put(entries []byte, sync bool) error {
 	if len(f.unwritten) > 0 {
 		entries = append(f.unwritten, entries...)
@@ -363,7 +374,8 @@ func (f *durableFloor) put(entries []byte, sync bool) error {
 	return nil
 }
 
-// end ends replicas, durably unless the disk is full. It also retries those that a full disk kept from being ended.
+// end writes the end markers of removed replicas, and fsyncs them unless the disk is full. It also retries the end markers for which
+// there was no space earlier.
 func (f *durableFloor) end(replicas []endedReplica) error {
 	err := f.append(func(b []byte) []byte {
 		for _, r := range replicas {
@@ -386,7 +398,7 @@ func (f *durableFloor) end(replicas []endedReplica) error {
 	return f.sync()
 }
 
-// isEnding reports whether a replica of that id was ended, and that is not durable yet.
+// isEnding reports whether an earlier replica with this topic id and partition has an end marker that is not durable yet.
 func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
 	if !f.hasPendingEnds.Load() {
 		return false
@@ -397,7 +409,7 @@ func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
 	return ending
 }
 
-// synced notes that all of the file is durable. The caller holds mu.
+// synced records that everything written to the file is durable. The caller holds mu.
 func (f *durableFloor) synced() {
 	f.dirty.Store(false)
 	if len(f.unwritten) == 0 {
@@ -406,14 +418,16 @@ func (f *durableFloor) synced() {
 	}
 }
 
-// forgetEndsBefore forgets the ends for runs older than the oldest one that a start can find.
+// forgetEndsBefore forgets the end markers for runs of the journal before oldest, which is the oldest run that a start
+// can still find.
 func (f *durableFloor) forgetEndsBefore(oldest uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.ended, func(_ kafka.TopicIDPartition, run uint64) bool { return run < oldest })
 }
 
-// unsynced takes no lock, because its caller may hold one that appends need.
+// unsynced reports whether the file has entries that are not fsynced. It takes no lock, because its caller may hold one
+// that appends need.
 func (f *durableFloor) unsynced() bool { return f.dirty.Load() }
 
 // sync makes what was written so far durable.
@@ -432,7 +446,8 @@ func (f *durableFloor) sync() error {
 	return nil
 }
 
-// rewrite replaces the file by one with the ends, the marks, and the floors that live returns. mu keeps it from overlapping a round's write.
+// rewrite replaces the file by one that has only the end markers, the cache marks, and the entries that live returns. It holds mu
+// while it does so, and therefore does not overlap the write of a round.
 func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
 	if err := f.replace(live); err != nil {
 		return err
@@ -440,8 +455,8 @@ func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
 	return f.sync()
 }
 
-// lockWithDurableName takes mu once the name of the file is durable: until then a sync of the file secures nothing. It does not hold mu while it
-// waits for a descriptor, or after an error.
+// lockWithDurableName takes mu, and first makes the rename of a rewritten file durable, because until then an fsync of the file
+// guarantees nothing. It does not hold mu while it waits for a file descriptor, or when it returns an error.
 func (f *durableFloor) lockWithDurableName() error {
 	f.mu.Lock()
 	if !f.renamed {

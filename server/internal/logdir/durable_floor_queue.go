@@ -2,20 +2,24 @@ package logdir
 
 import "sync"
 
-// A journal that has lost its end, or a whole file, looks like one that was never longer. So the logs that it takes get floor entries
-// too. A timer writes and syncs these beside the rounds, and a round that only uses the journal does not wait for them.
+// The durable floor of a log is the offset up to which it is known to be fsynced. The entries of the journal, the
+// directory's write-ahead log, contain that offset too. But a journal that has lost its last frames, or a whole file,
+// looks like one that was never longer. So the logs that are flushed through the journal also get entries in the file of
+// durable floors, which reveal such a loss. A timer writes and fsyncs these entries in the background, so that a group
+// commit that uses only the journal does not wait for them.
 
-// maxFloorsPerWrite is how many logs get an entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
+// maxFloorsPerWrite is how many logs get a durable floor entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
 const maxFloorsPerWrite = 256
 
-// floorQueue has the logs whose last flush only the journal records, each once (Log.floorQueued), the oldest first.
+// floorQueue has the logs whose last flush is recorded only in the journal, the oldest first. Each log is in it once
+// (Log.floorQueued).
 type floorQueue struct {
 	mu    sync.Mutex
 	logs  []*Log
 	armed bool // writeQueuedFloors is due or running
 }
 
-// queueFloor follows the end of a flush through the journal.
+// queueFloor queues the log for a durable floor entry. Call it when a flush through the journal has ended.
 func (l *Log) queueFloor() {
 	if l.floorQueued.Swap(true) {
 		return
@@ -63,7 +67,7 @@ func flushedOffsets(logs []*Log) []int64 {
 	return offsets
 }
 
-// saveFloors writes floor entries durably.
+// saveFloors writes the given durable floors of the logs, and fsyncs them. It skips logs that were removed.
 func (d *Dir) saveFloors(logs []*Log, floors []int64) error {
 	err := d.floor.append(func(b []byte) []byte {
 		for i, l := range logs {

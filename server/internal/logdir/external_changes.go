@@ -11,12 +11,13 @@ import (
 // While a node is stopped, an operator may move, delete or replace the directories of partitions. The manifest and the checkpoints do not
 // show that, so a start compares them with the disk:
 //
-//	compareManifest   one listing finds the directories that are gone, and those that are new
-//	takeMoved         a log that came from another log directory gets what the files there say about it
+//	compareManifest   one listing of the log directory finds the partition directories that are missing, and those that are new
+//	takeMoved         a log that was moved from another log directory gets its checkpoint entries from there
 //	compareSegments   in the background, one listing for each log finds an older copy or a deleted segment
 
-// compareManifest leaves only the logs that have a directory in n.closed, and lists the directories that the manifest lacks. A log without
-// a directory is missing, as after a crash, or is created again if it never had a record.
+// compareManifest compares the manifest with the partition directories on the disk. It removes the logs without a directory from
+// n.closed, and puts the directories that the manifest lacks into n.listed. A log without a directory counts as missing, as after a
+// crash, or is created again if it never had a record.
 func (d *Dir) compareManifest(n *loadState) error {
 	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
@@ -44,7 +45,7 @@ func (d *Dir) compareManifest(n *loadState) error {
 	return nil
 }
 
-// noteStart adds a log start to those that were read, and has the start of the node save it.
+// noteStart adds a log start offset to those that were read from the checkpoint, and makes Load write the checkpoint again.
 func (d *Dir) noteStart(n *loadState, start savedOffset) {
 	if n.starts == nil {
 		n.starts = Starts{}
@@ -54,9 +55,9 @@ func (d *Dir) noteStart(n *loadState, start savedOffset) {
 	}
 }
 
-// takeMoved completes the notes of this directory for the logs that were moved here. notes belong to the directories of the set, and are
-// nil for those that have failed. Without it: 1. DeleteRecords moves a log's start, or compaction leaves gaps, 2. the operator moves the
-// log, 3. the deleted records are back, or the gaps count as damage.
+// takeMoved completes n for the logs that an operator has moved into this directory, with the checkpoint entries from the directories
+// that they came from. notes has the load state of each directory of s, or nil for one that has failed. Without these entries, a
+// moved log would serve records again that DeleteRecords has deleted, and its offset gaps from compaction would count as corruption.
 func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
 	compacted := map[kafka.TopicPartition]int64{}
 	for i, from := range s {
@@ -86,7 +87,7 @@ func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { maps.Copy(offsets, compacted) })
 }
 
-// departedLogs returns the names of the logs that the checkpoints know, and that have no directory.
+// departedLogs returns the names of the logs that the checkpoints list, but that have no directory here.
 func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 	names := map[kafka.TopicPartition]bool{}
 	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.points)), maps.Keys(n.starts)) {
@@ -101,7 +102,8 @@ func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 	return names
 }
 
-// copyLoadState copies what another directory knows about one log. It reports whether that includes an entry of the manifest.
+// copyLoadState copies what the directory from knows about one log: its compaction basis, its checkpoint entries and its manifest
+// entry. It reports whether there was a manifest entry.
 func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) (closed bool) {
 	basis := from.bases.of(l.key())
 	d.bases.mu.Lock()
@@ -120,8 +122,8 @@ func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) 
 	return closed
 }
 
-// compareSegments reports the logs of the manifest that lack records. A follower of an idle partition never opens its files, so it would
-// otherwise count as in sync until the scrubber reads them.
+// compareSegments compares the segment files of each log with the manifest, and reports the logs that lack records. A follower of an
+// idle partition never opens its files, so it would otherwise count as in sync until the scrubber reads them.
 func (d *Dir) compareSegments() {
 	for _, l := range d.Logs() {
 		if !d.Active() {

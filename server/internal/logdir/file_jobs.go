@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// jobQueue runs the jobs that create, rename and delete the directories of logs, in order and beside the caller, so that a hung disk
-// does not stop the broker from applying metadata. It has no goroutine while it has no job.
+// jobQueue runs the jobs that create, rename and delete the directories of logs. They run in order on a background goroutine, so that
+// a hung disk does not stop the broker from applying metadata. The goroutine exists only while there are jobs.
 type jobQueue struct {
 	dir *Dir
 
@@ -25,7 +25,8 @@ type jobQueue struct {
 	running bool
 	// progress counts finished jobs and created logs. If it does not move, the disk hangs.
 	progress atomic.Int64
-	// hungAt is progress+1 when Await last gave up. Only Await touches it.
+	// hungAt is progress+1 at the time when Await last timed out, so that Await does not wait again until there is
+	// progress. Only Await uses it.
 	hungAt int64
 	// removals counts the unfinished jobs of Remove.
 	removals atomic.Int32
@@ -61,7 +62,7 @@ func (d *Dir) Queue(do func()) *Job {
 
 // QueueUrgent runs do ahead of the jobs that wait, and between the logs of a job that creates many. Urgent functions may overlap.
 func (d *Dir) QueueUrgent(do func()) {
-	if d.tasks.simAfter != nil { // the simulator holds the queue with a job, which nothing may pass
+	if d.tasks.simAfter != nil { // the simulator blocks the queue with a job, which nothing may overtake
 		d.Queue(do)
 		return
 	}
@@ -108,7 +109,7 @@ func (f *jobQueue) run() {
 const (
 	// jobStallTimeout is how long Await waits for a directory that makes no progress.
 	jobStallTimeout = 500 * time.Millisecond
-	// maxAwaitedRemovals is how many removals may be pending in a directory before Await stops waiting for it.
+	// maxAwaitedRemovals is how many removals may be pending in a directory before Await stops waiting for that directory's jobs.
 	maxAwaitedRemovals = 128
 )
 
@@ -183,7 +184,7 @@ func (d *Dir) create(l *Log, subdirectory string, config commitlog.Config) (log 
 	return log, nil
 }
 
-// handleCreateError logs the error. Unless the disk is full, it also fails the directory.
+// handleCreateError logs that the log could not be created. Unless the disk is just full, it also takes the directory offline.
 func (l *Log) handleCreateError(err error) {
 	d := l.dir
 	d.log.Error("a replica could not be created and is offline; check the disk and the free space of its log directory",
@@ -193,8 +194,9 @@ func (l *Log) handleCreateError(err error) {
 	}
 }
 
-// Remove ends a log: checkpoints, the floor and the journal forget it, so that a replica with the same name or id can be created
-// later. It queues dispose, which must call Delete or Rename. In an offline directory it queues nothing and returns nil.
+// Remove takes a log out of service. The checkpoints, the durable floor (the record of how far it was fsynced) and the journal all
+// drop the log, so that a replica with the same name or topic id can be created later. Remove queues dispose, which must call Delete
+// or Rename. In an offline directory it queues nothing and returns nil.
 func (l *Log) Remove(dispose func()) *Job {
 	d := l.dir
 	d.logsMu.Lock()
@@ -224,8 +226,9 @@ func (l *Log) Delete(delay time.Duration) {
 // Rename closes a removed log and gives its directory another name. It returns the new path, or false if there is no directory
 // or the log directory has failed.
 //
-// The end of the log is durable first. Otherwise a crash would leave its floor and journal entries without it, and a replica that comes
-// back would count as damaged. Only a disk without space for that goes on, since the removal may be what frees some.
+// Rename first waits until the log's end marker is durable, which cancels its entries in the durable floor and the journal. Otherwise
+// a crash could leave those entries without the log, and a replica that comes back would be reported as damaged. Only if the disk has
+// no space for the end marker does Rename continue without it, since the removal may be what frees space.
 func (l *Log) Rename(name string) (renamed string, ok bool) {
 	d := l.dir
 	if !l.ended.Load() {
@@ -238,8 +241,8 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 		renamed, err = l.renameDir(name)
 		return err
 	}
-	// The new name may need another block of the directory. If another program takes the reserve too, a log that is to be deleted frees
-	// its space at once, and one that is to be kept waits.
+	// The new name may need another block of the directory, and another program may use up even the reserved space. A log that is to
+	// be deleted is then erased at once, and a log that is to be kept waits for space.
 	err, kept := d.WithReserve(leave), !strings.HasSuffix(name, commitlog.DeleteDirSuffix)
 	if isFull(err) && !kept {
 		renamed, err = "", d.erase(l.log, l.name.String())
@@ -260,15 +263,17 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 	return renamed, true
 }
 
-// Purge deletes a directory that was passed to Trash.Discard. Calls may overlap. Its rename is made durable first. Without that: 1. a
-// power cut undoes the rename and keeps the removal of partition.metadata, 2. a new topic of that name takes the log, which has no id.
+// Purge deletes a directory that was passed to Trash.Discard. Calls may overlap.
+//
+// It first makes the directory's rename durable. Otherwise a power failure could undo the rename but keep the removal of
+// partition.metadata. A new topic of that name would then adopt the old log, because the log has no topic id.
 func (d *Dir) Purge(path string) error {
 	if changes := d.sync.dirChanges.Load(); d.sync.purgeable.Load() <= changes {
 		if err := d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) }); err != nil {
 			d.Fail(err)
 			return err
 		}
-		d.sync.purgeable.Store(changes + 1) // an overlapping call may lower it, which costs one more sync
+		d.sync.purgeable.Store(changes + 1) // an overlapping call may lower it, which costs one more fsync
 	}
 	return d.RetryOnFDLimit(func() error { return d.fs.RemoveAll(path) })
 }
@@ -282,7 +287,7 @@ func (d *Dir) erase(log *commitlog.Log, subdirectory string) error {
 	return commitlog.EraseDir(d.handles, d.File(subdirectory))
 }
 
-// renameDir renames the directory of a log. renamed is "" if there is none.
+// renameDir renames the directory of a log, and returns the new path. It returns "" if the log has no directory.
 func (l *Log) renameDir(name string) (renamed string, err error) {
 	if l.log != nil {
 		return l.log.CloseAndRename(name)

@@ -13,15 +13,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// reserveFile is the name of the file that only occupies space.
+// reserveFile is the name of the reserve: a file that only occupies space, so that deleting it frees space on a full disk.
 const reserveFile = "millrace-reserve"
 
 // spaceMonitor watches the free space of a directory's disk.
 //
-// It measures the disk after a share of the free space has been written, not for each request. When less than a margin is free, writes are
-// refused, while reads and deletion continue. The reserve file is deleted only when a checkpoint, a deletion, a start or the tails of the
-// logs find no space, because another program has filled the disk. The tails always fit (buffer_reserve.go). Once there is space
-// again, the reserve is recreated and writing resumes.
+// It measures the disk after a share of the free space has been written, not for each request. When less than a margin is free,
+// writes are refused, while reads and deletion continue. Another program may still fill the disk. The reserve file is deleted only
+// then, when there is no space for a checkpoint, a deletion, a start, or the appends that logs have buffered in memory. Those appends
+// always fit (buffer_reserve.go). Once there is space again, the reserve is recreated and writing resumes.
 type spaceMonitor struct {
 	dir *Dir
 
@@ -43,17 +43,17 @@ type spaceMonitor struct {
 const (
 	// FullProbe is how often a full disk is checked for space.
 	FullProbe = time.Second
-	// minFreeBytes is the least that stays free, even without a reserve.
+	// minFreeBytes is the minimum space that stays free, even without a reserve.
 	minFreeBytes = 1 << 20
-	// maxUnmeasuredBytes is the most that is written between two measurements.
+	// maxUnmeasuredBytes is the maximum number of bytes that are written between two measurements of the free space.
 	maxUnmeasuredBytes = 64 << 20
-	// nearlyFullPercent is how much of a tight disk is in use. From here on the balancer moves replicas away.
+	// nearlyFullPercent is the usage from which a disk counts as nearly full. The balancer then moves replicas away from it.
 	nearlyFullPercent = 85
-	// A file that only serves speed may take 1/affordShare of the free space.
+	// A file that only improves performance may take 1/affordShare of the free space.
 	affordShare = 16
 )
 
-// isFull reports whether an error says that the disk, or our share of it, is full.
+// isFull reports whether an error says that the disk is full, or that the disk quota is exhausted.
 func isFull(err error) bool { return commitlog.IsFull(err) }
 
 // Admit must precede a write of n bytes. It returns KAFKA_STORAGE_ERROR while the disk is full.
@@ -85,7 +85,7 @@ func (d *Dir) fullError() error {
 
 func (r *spaceMonitor) margin() int64 { return max(minFreeBytes, r.dir.config.ReserveBytes) }
 
-// measure measures the disk and grants the next allowance, or declares the disk full.
+// measure queries the free space, and either grants the next allowance of bytes to write or declares the disk full.
 func (r *spaceMonitor) measure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,7 +112,7 @@ func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	r.free.Store(usage.Free)
 }
 
-// affords reports whether the disk has space for a file of that size that only serves speed.
+// affords reports whether the disk has enough free space for an optional file of that size, which only improves performance.
 func (r *spaceMonitor) affords(size int64) bool {
 	return !r.full.Load() && size <= r.free.Load()/affordShare
 }
@@ -163,7 +163,8 @@ func (d *Dir) SpaceFreed() {
 	r.resume()
 }
 
-// resume ends the shortage if there is enough space, and returns false if it continues. The caller holds mu.
+// resume recreates the reserve and allows writes again if there is enough free space. It returns false if space is still
+// short. The caller holds mu.
 func (r *spaceMonitor) resume() bool {
 	d := r.dir
 	if d.Offline() || !r.full.Load() && !r.reserveReleased {
@@ -216,7 +217,8 @@ func (r *spaceMonitor) prepare() error {
 	return nil
 }
 
-// createReserve makes the reserve file. Making it again is cheap: its blocks are there. The caller holds mu.
+// createReserve creates the reserve file. If the file exists already this is cheap, because its blocks are allocated. The
+// caller holds mu.
 func (r *spaceMonitor) createReserve() error {
 	d := r.dir
 	size := d.config.ReserveBytes
@@ -229,7 +231,7 @@ func (r *spaceMonitor) createReserve() error {
 	return err
 }
 
-// releaseReserve deletes the reserve files. The caller holds mu.
+// releaseReserve deletes both reserve files, to free their space. The caller holds mu.
 func (r *spaceMonitor) releaseReserve() error {
 	d := r.dir
 	err := d.fs.Remove(d.File(reserveFile))

@@ -12,11 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// FutureLog is a log that is being copied into a directory from another one (KIP-113). It grows in <topic>-<partition>.<id>-future until
-// Finish gives it the partition's name. A crash before that leaves a partial copy, which the next start deletes. A crash after it
-// leaves two whole logs, and Load keeps the one with newer records.
+// FutureLog is a copy of a log that is being moved into this directory from another one on the same broker (KIP-113). The copy grows
+// in <topic>-<partition>.<id>-future until Finish gives it the partition's name. A crash before that leaves a partial copy, which the
+// next start deletes. A crash after it leaves two complete logs, and Load keeps the one with the newer records.
 //
-// One goroutine drives a FutureLog, and ends it with Discard or Abandon unless the result of Finish takes over.
+// One goroutine drives a FutureLog. It must end it with Discard or Abandon, unless the log that Finish returns takes over.
 type FutureLog struct {
 	dir        *Dir
 	from       *Log
@@ -25,16 +25,17 @@ type FutureLog struct {
 	log        atomic.Pointer[commitlog.Log]
 	buf        []byte
 	unsynced   commitlog.BulkBytes
-	// firstDirty and clean say how far the original was compacted when the copy began. Its first part has what later passes remove.
+	// firstDirty and clean say how far the original was compacted when copying began. Later progress of the cleaner does not apply to
+	// the copy, whose first part still has the records that those passes remove.
 	firstDirty, clean int64
 }
 
-// futureLogs tracks the partial copies in a directory.
+// futureLogs tracks the incomplete future logs in a directory.
 type futureLogs struct {
 	mu sync.Mutex
 	// growing are the names of the subdirectories that are being written.
 	growing map[string]bool
-	// interrupted are the partitions whose copy the last stop or crash cut short, or this stop does.
+	// interrupted has the partitions whose move was interrupted by the last shutdown or crash, or by the shutdown in progress.
 	interrupted []kafka.TopicPartition
 }
 
@@ -75,10 +76,10 @@ func (d *Dir) TakeInterrupted() []kafka.TopicPartition {
 	return interrupted
 }
 
-// copyStepBytes is how many bytes a step reads.
+// copyStepBytes is how many bytes FutureLog.Step reads at a time.
 const copyStepBytes = 1 << 20
 
-// BeginCopy starts an empty copy of a log. readFailed handles the errors from reading the original.
+// BeginCopy creates an empty future log in this directory for the log from. readFailed handles the errors from reading that log.
 func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*FutureLog, error) {
 	c := &FutureLog{dir: d, from: from, readFailed: readFailed, name: commitlog.FutureDirName(from.name), buf: make([]byte, copyStepBytes)}
 	c.firstDirty = from.FirstDirty()
@@ -96,7 +97,7 @@ func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*FutureLog, er
 // Records returns the commit log of the copy. Any goroutine may call it.
 func (c *FutureLog) Records() *commitlog.Log { return c.log.Load() }
 
-// check handles an error that is due to the target disk, and returns it. err may be nil.
+// check handles an error from the target disk, by marking the directory as full or offline, and returns the error. err may be nil.
 func (c *FutureLog) check(err error) error {
 	switch {
 	case err == nil:
@@ -144,7 +145,8 @@ func (c *FutureLog) Step() (int, error) {
 	return n, c.Flush()
 }
 
-// appendCopied appends batches to a copy. The first one begins before the start of the log if DeleteRecords put the start inside it.
+// appendCopied appends batches to a future log. If DeleteRecords has put the log start offset inside the first batch, that batch
+// begins before the start. The empty log is then restarted at the batch, and its start offset is restored after the append.
 func appendCopied(log *commitlog.Log, batches []byte) error {
 	_, err := log.AppendFollower(batches, time.Now())
 	if !errors.Is(err, commitlog.ErrUnexpectedOffset) || log.StartOffset() != log.EndOffset() {
@@ -164,7 +166,7 @@ func appendCopied(log *commitlog.Log, batches []byte) error {
 	return log.AdvanceStart(start)
 }
 
-// Flush syncs what was copied so far, which shortens Finish.
+// Flush fsyncs what was copied so far, which shortens Finish.
 func (c *FutureLog) Flush() error { return c.check(flushOne(c.Records())) }
 
 // Finish makes the copy durable under the partition's name, adds it to the checkpoints, and returns it ready for Attach. The
@@ -201,7 +203,7 @@ func (c *FutureLog) Finish() (*Log, error) {
 	return next, nil
 }
 
-// Discard deletes the copy, finished or not.
+// Discard deletes the future log, whether or not Finish was called.
 func (c *FutureLog) Discard() {
 	d := c.dir
 	defer d.futureLogs.setGrowing(c.name, false)
@@ -227,7 +229,7 @@ func (c *FutureLog) Discard() {
 	}
 }
 
-// Abandon closes the copy because the broker is stopping. The next start finds it, and TakeInterrupted then reports it.
+// Abandon closes the future log because the broker is stopping. The next start finds it, and TakeInterrupted then reports it.
 func (c *FutureLog) Abandon() {
 	c.dir.futureLogs.setGrowing(c.name, false)
 	c.dir.futureLogs.interrupt(c.name, c.from.name)

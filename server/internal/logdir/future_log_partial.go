@@ -5,10 +5,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// What a move between directories leaves behind when it does not complete. Operators move replicas away from failing disks, so a
-// partial copy may be all that is left of a log. It is deleted only while its original is there.
+// This file handles the future log that remains when a move between log directories (KIP-113) does not complete. Operators move
+// replicas away from failing disks, so this partial copy may be all that is left of a log. It is therefore deleted only if the
+// original log is available, and is otherwise kept as a stray log.
 
-// partialCopy is the directory of a copy that a stop interrupted.
+// partialCopy is the directory of a future log whose move was interrupted by a shutdown or a crash.
 type partialCopy struct {
 	name      string
 	partition kafka.TopicPartition
@@ -17,7 +18,7 @@ type partialCopy struct {
 const keptCopyWarning = "a replica was being moved between log directories, but its current log is missing or offline, so " +
 	"its partial copy was set aside as a stray log; delete the directory when nothing in it is needed"
 
-// KeepAsStray ends a copy whose original has gone offline, and keeps it as a stray.
+// KeepAsStray ends a move whose original log has gone offline, and renames the future log as a stray log.
 func (c *FutureLog) KeepAsStray() {
 	d := c.dir
 	defer d.futureLogs.setGrowing(c.name, false)

@@ -7,10 +7,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// The promises of doc.go that a build with the tag "invariants" checks while it runs. They go by the floor's file, as a start would.
+// A build with the tag "invariants" checks the guarantees of doc.go at run time. The checks read the durable floors (the offsets up
+// to which the logs are known to be fsynced) from their file, as a start would.
 
-// assertRound runs before a round notifies the owners. What they acknowledge is synced in the log or the journal, a log that was synced
-// directly has its floor entry, and no entry claims more than is flushed.
+// assertRound runs before a round of group commit notifies the owners of its logs. It checks that what they are about to acknowledge
+// is fsynced in the log or in the journal, that a log whose own files were fsynced has its durable floor entry, and that no entry
+// exceeds the flushed offset.
 func (d *Dir) assertRound(items []syncItem) {
 	if !invariants.Enabled {
 		return
@@ -21,7 +23,7 @@ func (d *Dir) assertRound(items []syncItem) {
 	}
 	for i := range items {
 		it, l := &items[i], items[i].log
-		if it.err != nil || it.removed || d.floor.limitOf(l) != nil { // only a log with a hold is truncated during a round
+		if it.err != nil || it.removed || d.floor.limitOf(l) != nil { // only such a log can be truncated during a round
 			continue
 		}
 		err := l.log.CheckFlushed()
@@ -39,7 +41,8 @@ func (d *Dir) assertRound(items []syncItem) {
 	}
 }
 
-// assertChanged runs when the files of a settled log have been truncated or replaced. A start must not take that for damage.
+// assertChanged runs after the files of a log were truncated or replaced. It checks that the log still reaches its durable floor,
+// because a start would otherwise report lost records.
 func (d *Dir) assertChanged(l *Log) {
 	if !invariants.Enabled {
 		return
@@ -49,7 +52,7 @@ func (d *Dir) assertChanged(l *Log) {
 	}
 }
 
-// stored returns the floors in the file. It returns nil if the file cannot be read, or lags because the disk is full.
+// stored returns the durable floors in the file. It returns nil if the file cannot be read, or lags behind because the disk is full.
 func (f *durableFloor) stored() map[kafka.TopicIDPartition]int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,15 +12,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// journal makes the small appends to many logs durable with one sync of one file, instead of one disk flush for each log. A round of group
-// commit copies into it the bytes that are not durable yet; the logs themselves are synced later, together. Until then small appends may not
-// even be written to their logs, which buffer them in memory (segment.Holding).
+// journal is the write-ahead log of a directory. It makes small appends to many logs durable with one fsync of one file,
+// instead of one fsync for each log. Each round of group commit copies the bytes that are not durable yet into the
+// journal. The logs themselves are fsynced later, together. Until then a log may not even have written small appends to
+// its segment, but buffer them in memory (segment.Holding).
 //
-// It has two halves, each a file. When one is full, writing switches to the other, and a drain syncs the logs that depend on the full one,
-// which frees it (journal_drain.go). A log is synced directly when both halves are in use, when it has much to write or has new files, and
-// when the journal has no space to grow.
+// The journal has two files, called halves. When one is full, writing switches to the other. A drain then fsyncs the logs that depend
+// on the full half, so that it can be reused (journal_drain.go). A log bypasses the journal and is fsynced directly when it has much
+// to write or has new files, when both halves are in use, and when the journal has no space to grow.
 //
-// After a crash the journal is written into the logs before they are opened (journal_replay.go).
+// After a crash, the journal is replayed into the logs before they are opened (journal_replay.go).
 //
 //	half     ┌───────────────┬──────┬───────────────┬──────┬ ─ ─
 //	         │ frame         │ zeros│ frame         │ zeros│       each frame begins at a multiple of 512
@@ -39,14 +40,16 @@ import (
 //	         │          │ int32     │ offset    │ file     │ flushed  │ bytes  │ name   │ topic │       │
 //	         └──────────┴───────────┴───────────┴──────────┴──────────┴────────┴────────┴───────┴───────┘
 //
-// All numbers are big-endian. A run is one use of a half; its number is greater than that of every run before, so what an
-// earlier run left behind in the file is not taken for a frame of this one. A frame never shares a sector with another,
-// so that writing the next cannot harm it.
+// All numbers are big-endian. A run is one use of a half, from the switch to that half until the next switch. Each run has a higher
+// number than all runs before it, so a frame that an earlier run left in the file is not mistaken for part of the current run. A
+// frame never shares a sector with another, so that writing the next frame cannot corrupt it.
 //
-// An entry with the base offset -1 and no bytes repeats an end of the floor: it cancels what this run and earlier ones have of its
-// replica, so a harmed floor brings no truncated record back. Earlier releases skip it, as the entry of a missing segment.
+// An entry with the base offset -1 and no bytes is an end marker. It cancels the entries of its replica in this run and earlier ones,
+// because the log was removed or its files were rewritten. The file of durable floors has the same marker (durable_floor.go). The
+// copy here ensures that corruption of that file does not bring truncated records back. Earlier releases skip the marker, as an entry
+// for a missing segment.
 //
-// Only the goroutine that runs a round writes.
+// Only the goroutine that runs a round writes to the journal.
 type journal struct {
 	dir        *Dir
 	halves     [2]journalFile
@@ -57,32 +60,34 @@ type journal struct {
 	buffer     []byte    // the frames of the round that is being written; aligned for direct I/O
 	switchedAt time.Time // when the run began
 	now        func() time.Time
-	// lastEarlierRun is the greatest run of an earlier process that the floor mentions. Every new run is greater.
+	// lastEarlierRun is the highest run of an earlier process that an end marker in the file of durable floors names. Every new run
+	// must be higher, or that marker would cancel it.
 	lastEarlierRun uint64
-	// runs are the last ones, the newest first: a start finds one of the last two that used each half.
+	// runs has the numbers of the last four runs, the newest first. In each half, a start finds one of the last two runs
+	// that used it.
 	runs [4]uint64
-	// barred are the replicas that were removed, or whose files changed, after the current run took bytes of them. They wait for the next
-	// run.
+	// barred has the replicas that were removed, or whose files were rewritten, and that have an end marker for the current run. They
+	// cannot use the journal until the next run, because the marker would cancel their entries.
 	barred   map[kafka.TopicIDPartition]struct{}
 	kept     map[string]bool // the names of the kept files (journal_kept.go)
 	limit    int64           // the usual size of a half: journalHalf, except in tests
 	maxLimit int64           // journalHalfMax, except in tests
 	cost     syncCost
-	// filled is journalFile.used of the current half, for the drain of the other.
+	// filled is the number of bytes in the current half. The drain of the other half reads it to pace itself.
 	filled atomic.Int64
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
 
-// journalFile is one of the two files.
+// journalFile is one of the journal's two files, which are called halves.
 type journalFile struct {
 	path string
 	file vfs.File // nil until its first use
 	used int64    // bytes that the run has written
 	size int64    // of the file
-	// logs are the logs that depend on the run.
+	// logs has the logs whose bytes the current run of this file may contain. They must be fsynced before the file is reused.
 	logs []*Log
-	// draining is true from when the half is full until its partitions are synced.
+	// draining is true from when the file is full until those logs are fsynced.
 	draining atomic.Bool
 }
 
@@ -93,15 +98,16 @@ const (
 	journalSector      = vfs.DirectSector
 	journalEndBase     = -1
 
-	// journalHalf is the usual size of a half. With many logs it grows until a drain syncs drainBytes of the average log, since small
-	// syncs cost several times the CPU for each byte. A start after a crash lists all entries in memory, so a half grows at most to
-	// journalHalfMax, and to 1/journalMemoryShare of the directory's part of the memory budget.
+	// journalHalf is the usual size of each of the journal's two files. With many logs a file grows until it has drainBytes for the
+	// average log, because small fsyncs cost several times as much CPU for each byte. A start after a crash lists all entries in
+	// memory, so a file grows at most to journalHalfMax, and to 1/journalMemoryShare of the directory's part of the memory budget.
 	journalHalf        = 32 << 20
 	drainBytes         = 128 << 10
 	journalHalfMax     = 128 << 20
 	journalMemoryShare = 8
-	// journalRound is how many bytes of a round the journal takes, in frames of up to journalFrame. The most for one log is
-	// journalShare. With journalMany logs or more, whose syncs would queue up, it depends on the volume (sync_cost.go), up to journalBigShare.
+	// journalRound is the maximum number of bytes that one round writes to the journal, in frames of up to journalFrame bytes.
+	// journalShare is the maximum for one log; a log with more is fsynced directly. With journalMany logs or more, whose fsyncs would
+	// queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach journalBigShare.
 	journalRound    = 8 << 20
 	journalFrame    = 1 << 20
 	journalShare    = 32 << 10
@@ -114,9 +120,9 @@ const (
 	journalWriteMax = journalRound + (2+journalRound/fullFrameBytes)*(journalFrameHeader+journalSector)
 	// journalExtent is how far a half grows ahead of its frames.
 	journalExtent = 128 << 10
-	// maxBarredTime is how long a barred log is kept out of the journal before a new run is started for it.
+	// maxBarredTime is how old the current run must be before a new run is started for the sake of a log in journal.barred.
 	maxBarredTime = 10 * time.Second
-	// maxIdleBufferBytes is the largest buffer that an idle journal keeps.
+	// maxIdleBufferBytes is the size of the largest write buffer that an idle journal keeps.
 	maxIdleBufferBytes = 16 << 10
 )
 
@@ -131,7 +137,8 @@ func (j *journal) init(d *Dir) {
 	}
 }
 
-// choose marks the items of a round that the journal takes, now or in the next round, and makes room for them.
+// choose marks the logs of a round that are flushed through the journal, in this round (chosen) or in the next (postponed), and makes
+// sure that the journal has the capacity for them. The other logs need a direct fsync.
 func (j *journal) choose(items []syncItem) {
 	share, small := int64(journalShare), 0
 	for i := range items {
@@ -175,7 +182,7 @@ func (j *journal) choose(items []syncItem) {
 	}
 }
 
-// entryHeaders is how many bytes the entries of an item take beside those of its log.
+// entryHeaders returns how many bytes the journal entries of an item take in addition to the bytes of its log.
 func (it *syncItem) entryHeaders() (n int64) {
 	for range it.flush.JournalRuns {
 		n += int64(journalEntryHeader + len(it.log.name.Topic))
@@ -185,8 +192,9 @@ func (it *syncItem) entryHeaders() (n int64) {
 
 func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector - 1) }
 
-// ensureCapacity makes n bytes fit into the current half. When that is worth a drain it switches to the other half. If the other is not free
-// yet, the current one grows as far as it may.
+// ensureCapacity makes sure that n more bytes can be written to the journal, and reports whether they can. It switches to
+// the other half when the current one is full enough to be drained. If the other half is not free yet, the current one
+// grows up to its maximum size.
 func (j *journal) ensureCapacity(n int64) bool {
 	current, largest := &j.halves[j.current], j.largest()
 	drainAt := min(max(j.limit, int64(len(current.logs))*drainBytes), largest)
@@ -210,7 +218,8 @@ func (j *journal) largest() int64 {
 	return j.limit
 }
 
-// switchHalf begins a new run in the other half, if that is free.
+// switchHalf begins a new run in the other half, and starts to drain the current one. It returns false if the other half is still
+// being drained, or if the directory is stopping.
 func (j *journal) switchHalf() bool {
 	h, other := &j.halves[j.current], &j.halves[1-j.current]
 	if other.draining.Load() || j.run != 0 && !j.drain(h) {
@@ -226,15 +235,16 @@ func (j *journal) switchHalf() bool {
 	return true
 }
 
-// endedReplica is a replica that was deleted or moved away; run is the last one of the journal that may have bytes of it, 0
-// for none.
+// endedReplica is a replica that was deleted or moved away. run is the last run of the journal that may have bytes of the
+// replica, or 0 if there is none.
 type endedReplica struct {
 	log kafka.TopicIDPartition
 	run uint64
 }
 
-// bar keeps logs out of the run, and writes their ends into it. Their files must be synced. Without space or a descriptor only the floor
-// gets the ends.
+// bar keeps logs out of the rest of the current run, and writes end markers that cancel their journal entries. The files
+// of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and only
+// the file of durable floors has them.
 func (j *journal) bar(logs ...*Log) error {
 	var ends []journalEntry
 	for _, l := range logs {
@@ -251,7 +261,7 @@ func (j *journal) bar(logs ...*Log) error {
 	return nil
 }
 
-// keepOut keeps a log out of the run. It returns false if the log is barred already.
+// keepOut keeps a log out of the rest of the current run. It returns false if the log is barred already.
 func (j *journal) keepOut(l *Log) bool {
 	if j.barred == nil {
 		j.barred = map[kafka.TopicIDPartition]struct{}{}
@@ -275,7 +285,7 @@ func (j *journal) writeEnds(ends []journalEntry) error {
 	return w.finish()
 }
 
-// end cancels what the floor and the journal have of removed replicas.
+// end writes the end markers of removed replicas, which cancel their entries in the journal and in the file of durable floors.
 func (j *journal) end(removed []removedReplica) error {
 	ended := make([]endedReplica, 0, len(removed))
 	var journaled []*Log
@@ -289,9 +299,10 @@ func (j *journal) end(removed []removedReplica) error {
 		}
 		ended = append(ended, e)
 	}
-	// Their directories may be set aside, and must be whole after a crash. On a full disk the end comes first.
+	// The logs are fsynced first, because their directories may be kept as stray logs, which must be complete after a crash. If that
+	// fails, as on a full disk, the removal still proceeds.
 	for i, err := range j.dir.syncFiles(journaled, j.dir.roundStep) {
-		if err != nil { // only the floor gets its end: one in the journal alone would leave the floor above the log
+		if err != nil { // no end marker in the journal: that one alone would leave the durable floor above the log's end
 			j.keepOut(journaled[i])
 		}
 	}
@@ -301,8 +312,8 @@ func (j *journal) end(removed []removedReplica) error {
 	return j.dir.floor.end(ended)
 }
 
-// write makes the chosen items of a round durable, with one sync. When the disk has no room for it, or a log cannot be
-// read, the items are left to be synced one by one.
+// write makes the chosen items of a round durable, with one fsync. If the disk has no space for that, or a log cannot be read, the
+// affected items are not marked as journaled, and the caller fsyncs their logs one by one.
 func (j *journal) write(items []syncItem) error {
 	h := &j.halves[j.current]
 	if err := j.open(h); err != nil {
@@ -328,7 +339,7 @@ func (j *journal) write(items []syncItem) error {
 	return nil
 }
 
-// addToRun notes that the run may have bytes of a partition.
+// addToRun records that the current run may have bytes of a log, so that the drain of the half fsyncs that log.
 func (j *journal) addToRun(h *journalFile, l *Log) {
 	if l.journaled != j.uses {
 		l.journaled = j.uses
@@ -338,8 +349,8 @@ func (j *journal) addToRun(h *journalFile, l *Log) {
 }
 
 // handleWriteError handles a failed write. A full disk or a lack of descriptors is not an error, since the logs can be synced directly. Frames may
-// have reached the file anyway, and a start would replay them. So their logs are recorded in the run, which PrepareRewrite cancels for a log whose
-// files change.
+// have reached the file anyway, and a start would replay them. So their logs are recorded in the run, which makes PrepareRewrite
+// cancel those entries before the files of such a log change.
 func (j *journal) handleWriteError(h *journalFile, items []syncItem, err error) error {
 	if !isFull(err) && !vfs.IsOutOfFiles(err) {
 		return fmt.Errorf("write the write-ahead journal: %w", err)
@@ -353,7 +364,7 @@ func (j *journal) handleWriteError(h *journalFile, items []syncItem, err error) 
 	return nil
 }
 
-// open makes the file of a half at its first use.
+// open creates the file of a half at its first use, and makes its name durable.
 func (j *journal) open(h *journalFile) error {
 	if h.file != nil {
 		return nil

@@ -13,13 +13,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// The floor says how far a log must reach, not with which records. So before recovery each batch of the journal is compared with what the
-// log has at its offsets, in whichever segment. A log that contradicts the journal is damaged. The journal does not overwrite it: a stale
-// batch that a crash brought back looks like a copy that the operator restored. The kept file lets later starts find the same.
+// The durable floor says up to which offset a log must have records, but not which records. So before log recovery, each
+// batch in the journal (the write-ahead log) is compared with what the log has at the same offsets, in whichever segment.
+// A log that contradicts the journal is reported as damaged. The journal does not overwrite it, because a stale batch
+// that a crash has brought back cannot be told from a copy that the operator has restored. The log's entries are
+// preserved (journal_kept.go), so later starts report the same.
 
 var errContradicted = errors.New("the journal has other records at this offset")
 
-// compare returns a *commitlog.Damage if a log contradicts the journal. It does not read a segment for the entries that fit it.
+// compare returns a *commitlog.Damage if a log contradicts the journal. It skips a segment for the entries that matchesSegment has
+// already accepted for that segment.
 func (r *replay) compare(tp kafka.TopicPartition) error {
 	if len(r.filesOf[tp]) == 0 {
 		return nil
@@ -55,7 +58,7 @@ func (r *replay) segments(tp kafka.TopicPartition) (bases []int64, err error) {
 	return bases, err
 }
 
-// compareSegment goes through the journal's batches and the segment's side by side, as far as the segment can be read.
+// compareSegment compares the journal's batches with the segment's in offset order, as far as the segment can be read.
 func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
 	f, err := r.fs.OpenFile(r.name(file), os.O_RDONLY, 0)
 	if err != nil {
@@ -97,7 +100,8 @@ func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
 	return err
 }
 
-// contradicts reports whether a log's batch may not stand for a batch of the journal with which it shares an offset.
+// contradicts reports whether have, a batch of a log, conflicts with want, a batch of the journal with which it shares an offset. A
+// batch from a later leader epoch does not conflict, and neither does a compacted version of the same batch.
 func contradicts(have, want record.Batch) bool {
 	switch {
 	case have.LeaderEpoch() > want.LeaderEpoch():
@@ -117,7 +121,7 @@ func contradicts(have, want record.Batch) bool {
 	return !sameOrigin || !thinned && !marked
 }
 
-// journalBatches reads the batches of some runs, one at a time.
+// journalBatches reads the batches of some journal entries, one at a time.
 type journalBatches struct {
 	replay *replay
 	runs   []replayRun

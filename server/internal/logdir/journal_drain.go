@@ -8,16 +8,20 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// The journal, a directory's write-ahead log, has two files, called halves. A full half can be reused only when the logs whose
+// appends it contains are fsynced themselves. A drain does that in the background, while the rounds of group commit write to the
+// other half. These constants set the pace of a drain.
 const (
-	// drainStep is how many logs a drain writes and syncs together. It is small because the rounds queue behind those writes.
+	// drainStep is how many logs a drain writes and fsyncs in one step. It is small because the journal's fsyncs queue
+	// behind those writes.
 	drainStep = 8
-	// lateDrainStep is how many logs it writes together when it is behind its schedule.
+	// lateDrainStep is how many logs a drain takes in one step when it is behind its schedule.
 	lateDrainStep = 64
 	// drainPauseMax is the longest pause between two steps.
 	drainPauseMax = 50 * time.Millisecond
 )
 
-// drain starts syncing the logs that depend on a half.
+// drain starts to fsync the logs that depend on a half, in the background. It returns false if the directory is stopping.
 func (j *journal) drain(h *journalFile) bool {
 	h.draining.Store(true)
 	j.filled.Store(0)
@@ -28,8 +32,8 @@ func (j *journal) drain(h *journalFile) bool {
 	return true
 }
 
-// runDrain syncs the logs that depend on a half, and frees it. If the disk has no space for their buffers, or no descriptor is left, it
-// retries later.
+// runDrain fsyncs the logs that depend on a half, and then frees the half. If the disk has no space for the appends that the logs
+// have buffered, or no file descriptor is left, it retries later.
 func (j *journal) runDrain(h *journalFile) {
 	d := j.dir
 	err := d.syncJournaled(h.logs, j.pacer(h))
@@ -47,17 +51,19 @@ func (j *journal) runDrain(h *journalFile) {
 	}
 }
 
-// stepFunc is called before each step of syncFiles, and returns how many logs the step takes.
+// stepFunc is called before each step of syncFiles, with the number of logs that are done. It returns how many logs the step takes.
 type stepFunc func(done int) (step int)
 
-// roundStep is the pace of syncs that a round waits for.
+// roundStep is the stepFunc for fsyncs that a round of group commit waits for. It does not pause, and reports progress to
+// the stall watch.
 func (d *Dir) roundStep(int) int {
 	d.stall.round.progress()
 	return drainStep
 }
 
-// pacer returns the pace of a drain, whose schedule is to end before the next run has half the size of this one. Ahead of that it takes
-// small steps with pauses, and behind it large ones, which share the commits of the file system.
+// pacer returns the stepFunc of a drain. The drain should finish before the other half has half as many bytes as the one being
+// drained. While it is ahead of that schedule, it takes small steps with pauses. When it is behind, it takes large steps, whose
+// fsyncs share the commits of the file system.
 func (j *journal) pacer(h *journalFile) stepFunc {
 	begun, small := time.Now(), drainStep
 	if j.dir.tasks.volume != nil { // a simulated directory has few logs, and must pause between them
@@ -74,11 +80,16 @@ func (j *journal) pacer(h *journalFile) stepFunc {
 	}
 }
 
-// free lets the next run use a drained half. After a short run it first cuts off what earlier runs have left behind it. Without that:
-// 1. a log of an earlier run is truncated, 2. the floor forgets this four runs later, 3. a crash tears a first round that covers all of
-// the short run, and 4. the start replays the earlier run over the new records. No round covers a run of half the usual size.
+// free makes a drained half available for the next run, which is the next use of that file. If the last run was short, it first
+// truncates the file after that run, to remove what earlier runs have left there. Otherwise this could happen:
 //
-// The same cut gives back the space of a grown half that the disk no longer affords.
+//  1. A log with entries in an earlier run is truncated.
+//  2. Four runs later, the end marker that cancels those entries is forgotten.
+//  3. A crash tears the first write of a new run, and that write covers all of the short run.
+//  4. The start finds the earlier run, and replays it over the new records.
+//
+// A run of at least half the usual size is safe, because no single round writes that much. The same truncation also shrinks a half
+// that has grown beyond what the disk can now spare.
 func (j *journal) free(h *journalFile) {
 	var err error
 	if h.used < j.limit/2 || h.size > j.largest() {
@@ -106,9 +117,10 @@ func (h *journalFile) shorten(size int64) error {
 	return h.file.Sync()
 }
 
-// syncJournaled makes the logs and their floors durable, so that they no longer depend on the journal.
+// syncJournaled fsyncs the logs and saves their durable floors (the offsets up to which they are fsynced), so that they no longer
+// depend on the journal.
 func (d *Dir) syncJournaled(parts []*Log, pace stepFunc) error {
-	floors := flushedOffsets(parts) // what is flushed now lies in the file or in the journal, and the sync that follows covers both
+	floors := flushedOffsets(parts) // each is durable in the log or the journal, and the fsync below covers both
 	errs := d.syncFiles(parts, pace)
 	notices := d.host.Notices()
 	defer notices.Deliver()
@@ -116,7 +128,7 @@ func (d *Dir) syncJournaled(parts []*Log, pace stepFunc) error {
 		switch {
 		case err == nil || parts[i].Removed():
 		case d.affectsOneLog(err):
-			parts[i].lose(err, notices) // its floor says what is missing
+			parts[i].lose(err, notices) // its durable floor shows what is missing
 		default:
 			return err
 		}
@@ -124,7 +136,8 @@ func (d *Dir) syncJournaled(parts []*Log, pace stepFunc) error {
 	return d.saveFloors(parts, floors)
 }
 
-// syncFiles syncs what only the journal has of the logs, a few at a time, and returns the error of each.
+// syncFiles fsyncs the bytes of the logs that are durable only in the journal, a few logs at a time. It returns the error
+// of each log.
 func (d *Dir) syncFiles(logs []*Log, pace stepFunc) []error {
 	errs := make([]error, len(logs))
 	for at := 0; at < len(logs); {

@@ -15,11 +15,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A start deletes the journal, which may have the only copy of the last records of a log whose directory was moved away. So it first
-// copies that log's entries into a kept file, in the format of a half. The file stays until the log opens and reaches its floor, or
-// the replica ends: a directory of the right name may be an old or partial copy.
+// A start deletes the journal, the directory's write-ahead log, after replaying it. But the journal may have the only copy of the
+// last records of a log whose directory is missing or damaged. So the start first copies that log's entries into a file of their own,
+// called a kept file, which has the journal's format. The file stays until the log opens and reaches its durable floor (the offset up
+// to which it was fsynced), or until the replica is removed. It is not enough that a directory of the right name appears, since that
+// may be an old or partial copy.
 //
-// Its entries name the floor of the log, and apply only to that floor: a release that ignores the file may have run since.
+// The entries in a kept file name the log's durable floor, and apply only while it has that value. A release that ignores kept files
+// may have changed the log since.
 
 const keptPrefix = "millrace-journal.kept."
 
@@ -27,7 +30,7 @@ func keptFile(log kafka.TopicIDPartition) string {
 	return fmt.Sprintf("%s%x-%d", keptPrefix, log.TopicID[:], log.Partition)
 }
 
-// listKept returns the names of the kept files in a directory, finished or not.
+// listKept returns the names of the kept files in a directory, including temporary ones.
 func listKept(fsys vfs.FS, dir string) (names []string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {
@@ -38,7 +41,7 @@ func listKept(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, err
 }
 
-// readKept takes the entries of the kept files whose logs are back.
+// readKept adds the entries of those kept files to the replay whose logs have a directory again.
 func (r *replay) readKept(dir string) error {
 	names, err := listKept(r.fs, dir)
 	if err != nil || len(names) == 0 {
@@ -69,7 +72,8 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 	return r.takeAll(s, nil)
 }
 
-// keepMissing leaves a kept file for each missing or damaged log that has entries, and for no other. It precedes the floor of a start.
+// keepMissing makes sure that each missing or damaged log with journal entries has a kept file, and deletes all other kept files. A
+// start calls it before it rewrites the durable floors.
 func (j *journal) keepMissing() error {
 	d := j.dir
 	if d.clean {
@@ -98,7 +102,8 @@ func (j *journal) keepMissing() error {
 	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-// writeAllKept copies what the halves have of these logs. One that an earlier start has kept was offline since, and has nothing newer.
+// writeAllKept writes a kept file for each log in floors that has entries in the journal. A log that got its kept file from an
+// earlier start has been offline since, so the journal has nothing newer for it.
 func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
 	if len(floors) == 0 {

@@ -21,14 +21,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// journalFrameView is a frame as it was read.
+// journalFrameView is a parsed frame of the journal, the directory's write-ahead log. journal.go describes the format.
 type journalFrameView struct {
 	run      uint64
 	sequence uint32
 	entries  []journalEntry
 }
 
-// journalEntry is a run of bytes of a log. The bytes are part of the frame, and begin at inFrame.
+// journalEntry is a range of bytes that belongs at position in the segment with the base offset base. end is the offset up to which
+// the log was flushed with it. bytes is a slice of the frame, and begins at the frame's position inFrame.
 type journalEntry struct {
 	id             kafka.TopicID
 	partition      kafka.TopicPartition
@@ -67,7 +68,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 	return r, bad, nil
 }
 
-// readJournal lists what the journal in one directory has for logs in another, or the same. The caller closes the result.
+// readJournal lists the entries that the journal in dir has for the logs in into, which may be the same directory. The
+// caller closes the result.
 func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) {
 	if r, err = newReplay(fsys, dir, into); err != nil {
 		return nil, 0, err
@@ -94,7 +96,7 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	}, nil
 }
 
-// readHalves takes the entries of both halves, the older run first.
+// readHalves adds the entries of the journal's two files to the replay, those of the older run first.
 func (r *replay) readHalves(dir string) (bad int, err error) {
 	var scans []*frameScanner
 	for _, name := range journalFiles {
@@ -136,8 +138,9 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 	return bad, nil
 }
 
-// readEnds adds the ends in a half to those of the floor. It is a pass of its own, since an end follows the entries that it cancels. It
-// cancels itself too.
+// readEnds adds the end markers in one journal file to those from the file of durable floors. An end marker cancels the entries of a
+// log that was removed or rewritten. Reading them is a separate pass, because a marker follows the entries that it cancels. A marker
+// also cancels itself, so it is not replayed.
 func (r *replay) readEnds(f vfs.File) error {
 	s := scanFrames(f, 0)
 	for s.next() {
@@ -150,7 +153,7 @@ func (r *replay) readEnds(f vfs.File) error {
 	return s.err
 }
 
-// takeAll takes the entries from the scanner's frame on, except those that ended cancels.
+// takeAll adds the entries from the scanner's current frame on to the replay, except those that an end marker in ended cancels.
 func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint64) error {
 	for more := true; more; more = s.next() {
 		for _, e := range s.frame.entries {
@@ -165,7 +168,7 @@ func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint6
 	return s.err
 }
 
-// isMissing reports whether a log has no directory, and lists it if so.
+// isMissing reports whether a log has no directory, and adds it to missingDirs if so.
 func (r *replay) isMissing(tp kafka.TopicPartition) bool {
 	if _, err := r.fs.Stat(path.Join(r.dir, tp.String())); !errors.Is(err, fs.ErrNotExist) {
 		return false
@@ -180,8 +183,9 @@ func (r *replay) close() {
 	}
 }
 
-// frameScanner reads the frames of the last run in a half, one at a time. Frames of an earlier run may follow them, and are skipped. If a
-// crash tore the first frame of a run, it reads the earlier run's, which is harmless because the logs have their bytes.
+// frameScanner reads the frames of one journal file, one at a time. The file is reused, so it reads only the frames of the last run
+// (the last use of the file), and skips the leftovers of an earlier run that may follow them. If a crash has torn the first frame of
+// a run, it reads the earlier run instead. That is harmless, because the logs already have those bytes.
 type frameScanner struct {
 	file   io.ReaderAt
 	in     *bufio.Reader
@@ -202,7 +206,7 @@ func scanFrames(f io.ReaderAt, source int32) *frameScanner {
 	return s
 }
 
-// buffer goes on reading with a buffer of that size. Only a journal with large frames needs a large one.
+// buffer continues reading with a buffer of that size. Only a journal with large frames needs a large buffer.
 func (s *frameScanner) buffer(size int) {
 	s.in = bufio.NewReaderSize(io.NewSectionReader(s.file, s.at, math.MaxInt64-s.at), size)
 }
@@ -284,19 +288,19 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 	return f, len(b), len(rest) == 0
 }
 
-// replay collects what is to be written, by file.
+// replay is the state of one replay of the journal. It collects the entries by segment file, and apply then writes them.
 type replay struct {
 	fs          vfs.FS
 	dir         string
 	ids         map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
 	files       []replayFile                           // in the order of their first entry
-	matched     []bool                                 // for each of files, whether its entries were found to fit
+	matched     []bool                                 // for each of files, whether matchesSegment has accepted it
 	filesOf     map[kafka.TopicPartition][]int         // indexes into files
-	displaced   []replayFile                           // not among files, because their directory has another topic id
+	displaced   []replayFile                           // not in files, because their directory has another topic id
 	runs        map[replayFile][]replayRun
-	sources     []vfs.File // the halves and the kept files
+	sources     []vfs.File // the journal's two files, and the kept files
 	missingDirs []kafka.TopicPartition
-	ended       map[kafka.TopicIDPartition]uint64 // as durableFloor.ended
+	ended       map[kafka.TopicIDPartition]uint64 // the end markers, as in durableFloor.ended
 	ends        map[kafka.TopicIDPartition]int64
 	reaches     map[replayFile]int64 // the log's end at the last entry of each file
 
@@ -349,7 +353,8 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 	return nil
 }
 
-// apply writes what the files lack. It syncs all of them, because what they have may be only in the page cache.
+// apply writes the bytes that the segment files lack. It fsyncs all the files, because even the bytes that they have may
+// be only in the page cache.
 func (r *replay) apply() (written int64, err error) {
 	errs, counts := make([]error, len(r.files)), make([]int64, len(r.files))
 	inParallel(len(r.files), syncsAtOnce, func(i int) {
@@ -379,8 +384,9 @@ func (r *replay) applyFile(i int) (written int64, err error) {
 	return written, f.Sync()
 }
 
-// open returns nil for a missing file. Retention has deleted it: a segment's name is durable before the journal has bytes of it.
-// It also returns nil for a file that the entries do not fit. The floor and compare then decide whether the log is whole.
+// open opens the segment file that some entries belong to. It returns nil if the file is missing. Retention has deleted it in that
+// case, because a segment's name is durable before the journal has bytes of it. It also returns nil if the file does not match the
+// entries. The durable floor and compare then decide whether the log is complete.
 func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	f, err := r.fs.OpenFile(r.name(file), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -403,7 +409,8 @@ func (r *replay) name(file replayFile) string {
 	return path.Join(r.dir, file.partition.String(), segment.FileName(file.base, segment.LogSuffix))
 }
 
-// differing calls do for each run of bytes that differs from the file, and returns their total size.
+// differing calls do for each journal entry whose bytes differ from those in the segment file, and returns the total size
+// of these entries.
 func (r *replay) differing(f vfs.File, file replayFile, do func(b []byte, position int64) error) (n int64, err error) {
 	var there, want []byte
 	for _, e := range r.runs[file] {

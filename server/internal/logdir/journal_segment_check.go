@@ -17,9 +17,10 @@ const batchLengthEnd, batchChecksumAt = 12, 17
 const segmentMismatchWarning = "a segment was replaced or truncated outside the broker. Log recovery does not replay the write-ahead journal " +
 	"into this segment, so the replica may lack recent records. Check the replica with `millrace cluster verify`"
 
-// matchesSegment reports whether a file can be the segment that the entries were written for. The operator may have put a backup, or the directory
-// of another replica, in a log's place. Entries never replace another intact batch, and never repeat offsets of the next segment. They
-// leave a hole only where the journal has lost frames.
+// matchesSegment reports whether a file can be the segment that the journal's entries were written for, so that replaying them is
+// safe. The operator may have put a backup, or the directory of another replica, in a log's place. The file matches unless the
+// entries would overwrite a different intact batch, repeat offsets of the next segment, or leave a hole. A hole is accepted only if
+// the journal has lost frames.
 func (r *replay) matchesSegment(f vfs.File, file replayFile) (bool, error) {
 	info, err := r.fs.Stat(r.name(file))
 	if err != nil {
@@ -40,13 +41,14 @@ func (r *replay) matchesSegment(f vfs.File, file replayFile) (bool, error) {
 	return fits && last < next, err
 }
 
-// batchWalk follows the length fields of a segment's batches from its beginning, as far as they make sense.
+// batchWalk iterates over the batches of a segment from its beginning, by their length fields, for as long as those are plausible.
 type batchWalk struct {
 	file     io.ReaderAt
 	at, size int64
 }
 
-// hasOther reports whether a write of want would touch an intact batch that is not among its own. Positions must ascend.
+// hasOther reports whether writing want at position would overwrite an intact batch that is not part of want. The positions of
+// successive calls must ascend.
 func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 	if written, err := w.isWritten(want, position); !written {
 		return false, err
@@ -81,7 +83,8 @@ func (w *batchWalk) isOther(want []byte, position int64) (bool, error) {
 	return err == nil && segment.CheckCRC(b) == nil && !bytes.Contains(want, b[batchChecksumAt:]), err
 }
 
-// isWritten reports whether the file has bytes in the place of want that are neither those nor zeros. That spares most starts the walk.
+// isWritten reports whether the file has bytes at position that are neither those of want nor zeros. If it has none, there is nothing
+// to overwrite, so most starts need not walk the segment.
 func (w *batchWalk) isWritten(want []byte, position int64) (bool, error) {
 	if position >= w.size {
 		return false, nil
@@ -98,7 +101,7 @@ func (w *batchWalk) isWritten(want []byte, position int64) (bool, error) {
 	return false, nil
 }
 
-// nextBase returns the offset at which the next segment with records begins, or the greatest offset.
+// nextBase returns the base offset of the next segment that is not empty, or math.MaxInt64 if there is none.
 func (r *replay) nextBase(file replayFile) (int64, error) {
 	bases, err := r.segments(file.partition)
 	next := int64(math.MaxInt64)

@@ -8,11 +8,13 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// wipePause is how often WipeJournal checks whether a drain has ended.
+// wipePause is how often WipeJournal checks whether the logs that depend on a journal file are fsynced, so that it can
+// empty the file.
 const wipePause = 20 * time.Millisecond
 
-// WipeJournal returns when the journal's files have none of the bytes that were written before the call. Otherwise a record stays there
-// until a later run overwrites it, which a quiet directory may never do. Appends continue meanwhile.
+// WipeJournal erases old records from the journal, the directory's write-ahead log. It returns when the journal's files have none of
+// the bytes that were written before the call. Without it, a deleted record stays in the journal until its place is overwritten,
+// which may never happen in a quiet directory. Appends continue meanwhile.
 func (d *Dir) WipeJournal(ctx context.Context) error {
 	var w wipeProgress
 	for {
@@ -30,13 +32,13 @@ func (d *Dir) WipeJournal(ctx context.Context) error {
 	}
 }
 
-// wipeProgress says which halves have been empty since a call of WipeJournal.
+// wipeProgress says which of the journal's two files have been empty at some time since WipeJournal was called.
 type wipeProgress [2]bool
 
 func (w *wipeProgress) done() bool { return w[0] && w[1] }
 
-// step empties the half that is not in use, once it is drained, and then switches to it. The older run goes first, because the newer one
-// has the ends that cancel its entries.
+// step empties the journal file that is not in use, once its logs are fsynced, and then switches the journal to that file. The older
+// file must be emptied first, because the newer one has the end markers that cancel some of its entries.
 func (w *wipeProgress) step(j *journal) error {
 	other := 1 - j.current
 	switch {

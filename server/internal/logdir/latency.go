@@ -11,9 +11,9 @@ var latencyBounds = [...]time.Duration{
 	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 10 * time.Second,
 }
 
-// latency counts how long something took, without a lock.
+// latency is a histogram of durations that is updated without a lock.
 type latency struct {
-	buckets [len(latencyBounds)]atomic.Uint64 // each without those below
+	buckets [len(latencyBounds)]atomic.Uint64 // not cumulative
 	count   atomic.Uint64
 	total   atomic.Int64
 }
@@ -29,7 +29,7 @@ func (l *latency) observe(took time.Duration) {
 	l.total.Add(int64(took))
 }
 
-// Latency is how long something took, as a histogram of Prometheus.
+// Latency is a snapshot of a histogram of durations, in the form that Prometheus uses.
 type Latency struct {
 	Count   uint64
 	Seconds float64

@@ -21,7 +21,7 @@ import (
 // lockFile is the file that keeps two brokers out of one directory.
 const lockFile = ".lock"
 
-// loadProgress counts logs over all directories.
+// loadProgress counts the logs that a start has found and opened, over all directories.
 type loadProgress struct {
 	done, total atomic.Int64
 	report      func(done, total int)
@@ -43,8 +43,8 @@ func (p *loadProgress) notify() {
 	}
 }
 
-// readLoadState is the first half of a start. It reads what the directory says about its logs, and opens none of them. After a success the caller
-// closes the journal of the result.
+// readLoadState is the first phase of a start. It locks the directory, reads the files that describe its logs, and replays the
+// journal after an unclean shutdown. It opens none of the logs. After a success, the caller must close the journal of the result.
 func (d *Dir) readLoadState() (*loadState, error) {
 	if !d.locked {
 		lock, err := d.fs.Lock(d.File(lockFile))
@@ -83,7 +83,8 @@ func (d *Dir) readLoadState() (*loadState, error) {
 	return n, nil
 }
 
-// load is the second half of a start. It opens the logs, and writes a new durable floor.
+// load is the second phase of a start. It opens the logs, rewrites the file of durable floors (the offsets up to which the logs are
+// fsynced), and deletes the journal.
 func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafka.TopicPartition]*Log, error) {
 	floor, floors := n.floor, n.floors
 	found, err := d.openLogs(ctx, n, p)
@@ -99,11 +100,13 @@ func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafk
 	if err := d.journal.keepMissing(); err != nil {
 		return nil, err
 	}
-	// This precedes the new floor. A log from Apache Kafka may begin above its saved start, which with a floor would count as damage.
+	// This must precede the new durable floors. A log from Apache Kafka may begin above its saved start offset, which counts as
+	// damage once the log has a durable floor.
 	if err := d.saveFoundStarts(found, n.starts); err != nil {
 		return nil, err
 	}
-	// The new floor has the logs that were found, and those that are missing. Logs without an id would share one entry, and get none.
+	// The new file lists the logs that were found, and those that are missing. Logs without a topic id get no entry, since they would
+	// all share the same one.
 	err = d.WithReserve(func() error {
 		return floor.rewrite(func(b []byte) []byte {
 			b = appendFound(b, found, floors)
@@ -114,7 +117,7 @@ func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafk
 		})
 	})
 	if err == nil {
-		err = removeJournal(d.fs, d.Path) // the logs and the kept files have all of it, and the floors say so
+		err = removeJournal(d.fs, d.Path) // the logs and the kept files now have all its records
 	}
 	if err != nil {
 		return nil, err
@@ -122,13 +125,14 @@ func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafk
 	for _, run := range floor.ended {
 		d.journal.lastEarlierRun = max(d.journal.lastEarlierRun, run)
 	}
-	floor.ended = nil // with the journal
+	floor.ended = nil // the journal whose entries they cancel is deleted
 	floor.withReserve = d.WithReserve
 	d.floor = floor
 	return found, nil
 }
 
-// appendFound appends the floors of the open logs. If two have the same id, one is wrong about it, and the floor stays as it was.
+// appendFound appends the durable floor entries of the open logs. If two logs have the same topic id and partition, one of them has a
+// wrong id, so the durable floor keeps its previous value.
 func appendFound(b []byte, found map[kafka.TopicPartition]*Log, before map[kafka.TopicIDPartition]int64) []byte {
 	holders := make(map[kafka.TopicIDPartition]int, len(found))
 	for _, l := range found {
@@ -146,7 +150,7 @@ func appendFound(b []byte, found map[kafka.TopicPartition]*Log, before map[kafka
 	return b
 }
 
-// noteMissing records the logs that have a floor and no directory.
+// noteMissing records the logs that have a durable floor, and so once had flushed records, but no directory.
 func (d *Dir) noteMissing(floors map[kafka.TopicIDPartition]int64, found map[kafka.TopicPartition]*Log) {
 	d.missing = map[kafka.TopicIDPartition]int64{}
 	for log, floor := range floors {
@@ -159,7 +163,8 @@ func (d *Dir) noteMissing(floors map[kafka.TopicIDPartition]int64, found map[kaf
 	}
 }
 
-// replay writes the journal into the logs, and raises their floors accordingly. The caller closes the result.
+// replay writes the journal (the write-ahead log) into the logs, and raises their durable floors to the offsets that the journal
+// confirms. The caller closes the result.
 func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err error) {
 	err = d.WithReserve(func() (err error) {
 		var bad int
@@ -175,7 +180,7 @@ func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err er
 	return r, err
 }
 
-// readCheckpoints reads the manifest or replays the journal, reads the checkpoints, and lists the directory.
+// readCheckpoints reads the manifest or replays the journal, reads the checkpoint files, and lists the directory.
 func (d *Dir) readCheckpoints(n *loadState) (err error) {
 	if n.closed, err = d.takeManifest(); err != nil {
 		return err
@@ -205,9 +210,9 @@ func (d *Dir) readCheckpoints(n *loadState) (err error) {
 	if n.points, err = d.readCheckpoint(recoveryPointFile, "the logs of the directory are read from their beginning"); err != nil {
 		return err
 	}
-	// This file cannot be replaced. Only it says which records that are still in a segment were deleted by DeleteRecords. Without it clients
-	// would read them again, although they may have been deleted for legal reasons. Kafka lets them come back; here the directory stays
-	// offline until the operator decides.
+	// An unreadable log-start-offset-checkpoint is an error, because only this file says which records that are still in a segment
+	// were deleted by DeleteRecords. Without it clients would read them again, although they may have been deleted for legal reasons.
+	// Kafka lets them come back; here the directory stays offline until the operator decides.
 	if n.starts, d.startsCurrent, err = readStarts(d.fs, d.Path); err != nil {
 		return err
 	}
@@ -237,8 +242,8 @@ func (d *Dir) openLogs(ctx context.Context, n *loadState, p *loadProgress) (map[
 	return found, flushRecovered(found)
 }
 
-// takeManifest finds out whether the last stop was clean, and returns the entries of its manifest, or nil if there is no valid one. It
-// removes the manifest and the marker, so the next stop is unclean unless Close completes.
+// takeManifest finds out whether the last shutdown was clean, and returns the entries of its manifest, or nil if there is no valid
+// one. It removes the manifest and the clean-shutdown marker, so the next shutdown counts as unclean unless Close completes.
 func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	d.cleanEpoch, d.clean, err = commitlog.ReadCleanShutdown(d.fs, d.Path)
 	if err != nil {
@@ -253,7 +258,7 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	}
 	err = d.fs.Remove(d.File(manifestFile))
 	if err == nil && !d.clean {
-		// A manifest without its marker was left by a clean stop, and another program, Apache Kafka, has run since.
+		// A manifest without its marker means that another program, Apache Kafka, has run since the clean shutdown that wrote it.
 		d.startsSaved = false
 		err = d.fs.SyncDir(d.Path)
 	}
@@ -266,16 +271,17 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	return nil, nil
 }
 
-// loadState is what the files of a directory say of its logs before these are opened.
+// loadState is what the files of a directory say about its logs, before the logs are opened.
 type loadState struct {
-	floors  map[kafka.TopicIDPartition]int64 // the durable floor, with what the journal had
+	floors  map[kafka.TopicIDPartition]int64 // the durable floors, raised by the journal's entries
 	points  map[kafka.TopicPartition]int64   // recovery points
 	starts  Starts
 	highs   map[kafka.TopicPartition]int64
 	floor   *durableFloor
 	journal *replay // empty after a clean stop
 
-	// closed are the logs that a manifest describes, and listed the other ones that have a directory.
+	// closed has the logs that the manifest describes. listed has the other logs that have a directory, which must be
+	// opened one by one.
 	closed []manifestEntry
 	listed []kafka.TopicPartition
 	// absent are the entries of the manifest that have no directory.
@@ -302,7 +308,7 @@ func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicP
 		found[tp] = l
 		if l.log == nil {
 			d.noteUnopened(l.key(), n.floors[l.key()])
-			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the floor
+			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the durable floor
 				d.recoveryPoints.keep(tp, l.id, point)
 			}
 			if start, known := n.starts[tp]; known {
@@ -314,12 +320,12 @@ func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicP
 	return context.Cause(ctx)
 }
 
-// flushRecovered makes durable what recovery read: it may have come from the page cache, and the high watermark must
-// not begin below what was shown before.
+// flushRecovered fsyncs the records that log recovery has read, because they may have come from the page cache. The high watermark
+// counts flushed records, and must not start below the value that consumers saw before the restart.
 func flushRecovered(found map[kafka.TopicPartition]*Log) error {
 	var logs []*commitlog.Log
 	for _, l := range found {
-		if l.log != nil && l.log.Flushed() < l.log.EndOffset() && !l.log.HasUnresolvedGap() { // the end of a doubtful log is not known yet
+		if l.log != nil && l.log.Flushed() < l.log.EndOffset() && !l.log.HasUnresolvedGap() { // an unresolved gap may still be truncated
 			logs = append(logs, l.log)
 		}
 	}
@@ -338,7 +344,7 @@ func flushOne(l *commitlog.Log) error {
 	return err
 }
 
-// openCold makes the logs of a manifest, touching none of their files.
+// openCold creates the Log values for the entries of a manifest, without opening any of their files.
 func (d *Dir) openCold(entries []manifestEntry, p *loadProgress) map[kafka.TopicPartition]*Log {
 	found := make(map[kafka.TopicPartition]*Log, len(entries))
 	for i := range entries {
@@ -384,7 +390,7 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 	if start, ok := n.starts.Of(tp, id); ok {
 		o.StartOffset = start
 	}
-	if err = n.journal.compare(tp); err == nil { // first, since recovery cuts what follows a stale batch
+	if err = n.journal.compare(tp); err == nil { // first, since recovery truncates what follows a stale batch
 		err = d.WithReserve(func() (err error) {
 			l.log, err = commitlog.Open(o, time.Now())
 			return err
@@ -440,7 +446,7 @@ func (d *Dir) list() ([]kafka.TopicPartition, error) {
 	return tps, nil
 }
 
-// noteUnopened remembers a log that could not be opened, with its floor.
+// noteUnopened remembers a log that could not be opened, with its durable floor, so that later rewrites of the file keep that entry.
 func (d *Dir) noteUnopened(log kafka.TopicIDPartition, floor int64) {
 	d.unopenedMu.Lock()
 	defer d.unopenedMu.Unlock()
@@ -450,7 +456,7 @@ func (d *Dir) noteUnopened(log kafka.TopicIDPartition, floor int64) {
 	d.unopened[log] = floor
 }
 
-// forgetUnopened forgets such a log, and returns its floor.
+// forgetUnopened undoes noteUnopened, and returns the log's durable floor.
 func (d *Dir) forgetUnopened(log kafka.TopicIDPartition) (floor int64) {
 	d.unopenedMu.Lock()
 	defer d.unopenedMu.Unlock()
@@ -465,7 +471,7 @@ func (d *Dir) countUnopened() int {
 	return len(d.unopened)
 }
 
-// appendUnopened writes their floors.
+// appendUnopened appends the durable floor entries of the logs that could not be opened.
 func (d *Dir) appendUnopened(b []byte) []byte {
 	d.unopenedMu.Lock()
 	defer d.unopenedMu.Unlock()

@@ -7,18 +7,20 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// loadDetector detects whether a directory is under load. Small appends are held in memory only then (segment.Holding). Otherwise they are
-// written at once, so that the files of a quiet node show everything that it stores. Its times count from Dir.begun.
+// loadDetector detects whether a directory is under load. Only then do logs buffer small appends in memory (segment.Holding), relying
+// on the journal, the directory's write-ahead log. Otherwise appends are written to their segments at once, so that the segment files
+// of a quiet node show everything that it stores. The times count from Dir.begun.
 type loadDetector struct {
 	until  atomic.Int64 // when the load counts as over
 	always bool         // Simulation.AlwaysUnderLoad
 
-	// The current window. Only the goroutine that runs a round touches it.
+	// The start of the current window, and the bytes counted in it. Only the goroutine that runs a round of group commit uses them.
 	began time.Duration
 	bytes int64
 }
 
-// A directory is under load when the journal is offered loadBytes within loadWindow, and until the next window has had its chance.
+// A directory is under load once loadBytes were chosen for the journal within one loadWindow. It stays so until the end
+// of the next window.
 const (
 	loadBytes  = 1 << 20
 	loadWindow = time.Second
@@ -30,7 +32,7 @@ func (d *Dir) UnderLoad() bool {
 	return h.always || d.uptime() < time.Duration(h.until.Load())
 }
 
-// countRound counts the bytes that a round offers to the journal.
+// countRound counts the bytes that a round of group commit has chosen for the journal.
 func (h *loadDetector) countRound(now time.Duration, bytes int64) {
 	if now-h.began >= loadWindow {
 		h.began, h.bytes = now, 0

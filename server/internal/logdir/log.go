@@ -31,30 +31,36 @@ type Log struct {
 	owner     Owner
 	savedHigh int64
 
-	// basis is nil unless compaction has removed records (compaction_basis.go).
+	// basis is the compaction basis, which records what compaction has removed. It is nil if nothing was removed
+	// (compaction_basis.go).
 	basis atomic.Pointer[CompactionBasis]
 
 	// pointSize is the size of the log when its recovery point last moved.
 	pointSize atomic.Int64
 	// flushedAt is the time of the last flush, in milliseconds since New; for flush.ms.
 	flushedAt atomic.Int64
-	// unwritten counts the journaled bytes since the background writer's last visit. Guarded by its mutex.
+	// unwritten counts the bytes that went to the journal (the write-ahead log) since the background writer last wrote this log back.
+	// Guarded by backgroundWriter.mu.
 	unwritten int64
-	// journaled is the last run of the journal that has bytes of the log. Only rounds use it.
+	// journaled identifies the last run of the journal that has bytes of this log (journal.uses), or is 0. Only the goroutine that
+	// runs a round of group commit uses it.
 	journaled uint32
-	// directSync is the number of the last direct sync that had the log. Only rounds use it.
+	// directSync is the number of the last direct sync (an fsync of segment files) that included this log. Only the
+	// goroutine that runs a round uses it.
 	directSync uint32
 	damage     atomic.Int32
 	removed    atomic.Bool
-	// ended is true once a round has handled the removal.
+	// ended is true once a round has handled the log's removal, by cancelling its entries in the journal and the durable floor.
 	ended atomic.Bool
-	// dirty is true while the log is on a list for a later round.
+	// dirty is true while the log is queued for a later round of group commit.
 	dirty atomic.Bool
-	// floorQueued is true while the log waits for a floor entry (durable_floor_queue.go).
+	// floorQueued is true while the log waits for its durable floor, the offset up to which it is fsynced, to be written
+	// (durable_floor_queue.go).
 	floorQueued atomic.Bool
-	// cached is true while the floor marks the log as having records that were acknowledged from the page cache (cache_mark.go).
+	// cached is true while the log has a cache mark, because it may have records that were acknowledged from the page
+	// cache (cache_mark.go).
 	cached atomic.Bool
-	// restartUnsaved is true while SaveRestart has failed.
+	// restartUnsaved is true from a failure of SaveRestart until a retry succeeds.
 	restartUnsaved atomic.Bool
 	// touched is set by Touch and cleared by CoolIfIdle. usedSincePoints is set by a flush and cleared by Checkpoint.
 	touched, usedSincePoints atomic.Bool
@@ -124,7 +130,7 @@ func (l *Log) Lost() bool { return l.damage.Load() == damageLost }
 // Online reports whether the log is open, has its files, and lies in a directory that works.
 func (l *Log) Online() bool { return l.log != nil && !l.dir.offline.Load() && !l.Lost() }
 
-// Usable reports whether the log is online and was not found damaged as a whole.
+// Usable reports whether the log is online, and no damage was reported for it with ReportDamage.
 func (l *Log) Usable() bool { return l.Online() && l.damage.Load() == damageNone }
 
 // OfflineError is the KAFKA_STORAGE_ERROR for a log that is not online.
@@ -167,8 +173,8 @@ func (l *Log) BeforeWrite(durable bool) error {
 	return nil
 }
 
-// WriteFailed handles an error of a write. If the disk is full or has failed, or files of the log are gone, it returns the error for
-// the client. For any other error it returns nil.
+// WriteFailed handles an error of a write. If the disk is full or has failed, or files of the log are missing, it returns the error
+// for the client. For any other error it returns nil.
 func (l *Log) WriteFailed(err error) error {
 	switch {
 	case isFull(err):
@@ -184,7 +190,7 @@ func (l *Log) WriteFailed(err error) error {
 	return l.OfflineError()
 }
 
-// UnlinkLater has the segments that the log has dropped unlinked when their delay is over.
+// UnlinkLater schedules the deletion of the segment files that the log has dropped, for when their delay is over.
 func (l *Log) UnlinkLater() { l.dir.host.UnlinkLater(l) }
 
 // RetentionFailed handles an error from deleting segments. err may be nil.

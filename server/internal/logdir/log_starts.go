@@ -16,8 +16,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// startsFile has the log starts with their topic ids, which log-start-offset-checkpoint lacks. It applies while that checkpoint is a
-// version that it lists. Any other version is from Apache Kafka, an earlier release or an editor, and applies by name. Big-endian:
+// startsFile accompanies Kafka's log-start-offset-checkpoint, which has neither topic ids nor a checksum. It repeats the log start
+// offsets with their topic ids, and lists the recent versions of the checkpoint that this program has written.
+//
+// The file applies while the checkpoint is one of those versions. Any other version was written by Apache Kafka, an earlier release
+// or an editor, and its offsets then apply by partition name. All numbers are big-endian:
 //
 //	uint32    CRC-32C of the rest
 //	uint8     number of versions
@@ -26,16 +29,18 @@ import (
 //	ids       one for each entry of the text
 const startsFile = "millrace-starts"
 
-// startsVersion identifies one write of log-start-offset-checkpoint. A writer changes the time, and a bad disk does not.
+// startsVersion identifies one write of log-start-offset-checkpoint by its modification time and checksum. Another writer changes
+// both, whereas corruption on the disk changes only the checksum.
 type startsVersion struct {
 	Time int64
 	Sum  uint32
 }
 
-// Starts are the saved log starts of a directory.
+// Starts are the saved log start offsets of a directory.
 type Starts map[kafka.TopicPartition]savedOffset
 
-// Of returns the start of a log, and never that of another topic id. If either id is unknown, the name decides.
+// Of returns the saved start offset of a log, but never one that was saved for another topic id. If either id is unknown,
+// the name decides.
 func (s Starts) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, known bool) {
 	e, known := s[tp]
 	if e.id != id && !e.id.IsZero() && !id.IsZero() {
@@ -44,7 +49,7 @@ func (s Starts) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, know
 	return e.offset, known
 }
 
-// readStarts reads and verifies the log starts. current is false if the files should be written again.
+// readStarts reads and verifies the log start offsets. current is false if the files should be written again.
 func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error) {
 	name := path.Join(dir, startOffsetFile)
 	info, statErr := fsys.Stat(name)
@@ -59,7 +64,7 @@ func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: %s", err, startsAdvice)
 	}
-	data, _ := vfs.ReadFile(fsys, path.Join(dir, startsFile)) // the checkpoint serves without it
+	data, _ := vfs.ReadFile(fsys, path.Join(dir, startsFile)) // the checkpoint can be used without this file
 	versions, bound := parseStarts(data)
 	found := startsVersion{info.ModTime().UnixNano(), crc32.Checksum(text, castagnoli)}
 	if slices.Contains(versions, found) {
@@ -112,7 +117,8 @@ func formatStarts(versions []startsVersion, text []byte, entries []savedOffset) 
 	return b
 }
 
-// writeStarts replaces the log starts. The new version is listed before it gets its name, since two versions may have the same time.
+// writeStarts replaces log-start-offset-checkpoint. The new version is listed in startsFile before it is renamed into place, because
+// two versions may have the same modification time, and an unlisted one would then look corrupt.
 func (d *Dir) writeStarts(entries []savedOffset) error {
 	text := commitlog.FormatCheckpoint(withoutIDs(entries))
 	err := vfs.WriteFileAtomicAfter(d.fs, d.File(startOffsetFile), text, func(tmp string) error {
@@ -120,7 +126,7 @@ func (d *Dir) writeStarts(entries []savedOffset) error {
 		if !isFull(err) && !vfs.IsOutOfFiles(err) {
 			return err
 		}
-		// Retention must go on.
+		// Retention must continue on a full disk, so the checkpoint is written without startsFile.
 		d.log.Warn("cannot write the checksummed checkpoint of log start offsets; will retry. Check the disk and its free space",
 			"dir", d.Path, "err", err)
 		if err := d.fs.Remove(d.File(startsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -134,7 +140,8 @@ func (d *Dir) writeStarts(entries []savedOffset) error {
 	return nil
 }
 
-// bindStarts writes startsFile for the checkpoint in tmp. A directory that never had a start needs none.
+// bindStarts writes startsFile for the new checkpoint in the file tmp. A directory that never had a log start offset to
+// save needs none.
 func (d *Dir) bindStarts(tmp string, text []byte, entries []savedOffset) error {
 	old, err := vfs.ReadFile(d.fs, d.File(startsFile))
 	if errors.Is(err, fs.ErrNotExist) && len(entries) == 0 {

@@ -134,11 +134,11 @@ func parseManifest(data []byte, brokerEpoch int64) ([]manifestEntry, error) {
 	return entries, nil
 }
 
-// closeLogs closes every log of the directory and leaves what makes the next start clean.
+// closeLogs closes every log of the directory. If all logs are intact, it then writes the files that mark the shutdown as clean.
 func (d *Dir) closeLogs(now time.Time) error {
 	var entries []manifestEntry
 	var logs []*commitlog.Log
-	var lost []byte // the floors of the logs that have lost files
+	var lost []byte // the durable floor entries of the logs that have lost files
 	for _, l := range d.Logs() {
 		if l.Lost() {
 			lost = appendFloor(lost, l.id, l.name.Partition, l.log.Flushed())
@@ -149,7 +149,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 		entries = append(entries, manifestEntry{partition: l.name, id: l.id})
 		logs = append(logs, l.log)
 	}
-	for _, l := range d.unclaimed() { // the node stops before its first image
+	for _, l := range d.unclaimed() { // the node stops before it has received any metadata
 		if l.log.HasUnresolvedGap() {
 			d.noteUnopened(l.key(), l.log.Flushed())
 		}
@@ -157,13 +157,13 @@ func (d *Dir) closeLogs(now time.Time) error {
 		logs = append(logs, l.log)
 	}
 	errs := make([]error, len(logs))
-	inParallel(len(logs), syncsAtOnce, func(i int) { // each of them syncs
+	inParallel(len(logs), syncsAtOnce, func(i int) { // closing a log fsyncs it
 		if entries[i].summary, errs[i] = logs[i].Close(now); errs[i] != nil {
 			errs[i] = fmt.Errorf("close %s: %w", entries[i].partition, errs[i])
 		}
 	})
 	if d.Offline() {
-		return nil // said when it happened
+		return nil // Fail has logged the cause
 	}
 	for i, err := range errs {
 		if e := &entries[i]; err != nil && d.affectsOneLog(err) {
@@ -176,7 +176,8 @@ func (d *Dir) closeLogs(now time.Time) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if err := errors.Join(d.floor.append(func([]byte) []byte { return lost }), d.floor.sync()); err != nil { // before the journal is deleted, which may be their only floor
+	// This precedes the deletion of the journal, which may be the only other record of how far these logs were flushed.
+	if err := errors.Join(d.floor.append(func([]byte) []byte { return lost }), d.floor.sync()); err != nil {
 		return err
 	}
 	if err := d.journal.close(true); err != nil {
@@ -191,7 +192,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 	return d.WithReserve(func() error { return d.markClean(entries) })
 }
 
-// markClean writes the checkpoints, the manifest and, when all of that is durable, the marker.
+// markClean writes the checkpoints and the manifest. When all of that is durable, it writes the clean-shutdown marker.
 func (d *Dir) markClean(entries []manifestEntry) error {
 	unclaimed := d.unclaimed()
 	for _, save := range []func(...*Log) error{d.saveHighWatermarksNow, d.saveRecoveryPointsNow, d.saveStartsNow} {
@@ -201,7 +202,7 @@ func (d *Dir) markClean(entries []manifestEntry) error {
 	}
 	slices.SortFunc(entries, func(a, b manifestEntry) int { return compareNames(a.partition, b.partition) })
 	epoch := d.host.BrokerEpoch()
-	if d.futureLogs.anyInterrupted() { // the next start has to look for the copy
+	if d.futureLogs.anyInterrupted() { // without a manifest, the next start finds the future log
 		return commitlog.WriteCleanShutdown(d.fs, d.Path, epoch)
 	}
 	if err := vfs.WriteFileAtomic(d.fs, d.File(manifestFile), appendManifest(nil, epoch, entries)); err != nil {
@@ -210,7 +211,7 @@ func (d *Dir) markClean(entries []manifestEntry) error {
 	return commitlog.WriteCleanShutdown(d.fs, d.Path, epoch)
 }
 
-// appendSummary writes one log.
+// appendSummary appends the manifest entry of one log.
 func appendSummary(b []byte, partition int32, s *commitlog.Summary) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(partition))
 	b = binary.BigEndian.AppendUint64(b, uint64(s.StartOffset))
@@ -222,7 +223,7 @@ func appendSummary(b []byte, partition int32, s *commitlog.Summary) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(s.OldestTimestamp))
 }
 
-// parseSummary reads one log.
+// parseSummary parses the manifest entry of one log.
 func parseSummary(b []byte) (partition int32, s commitlog.Summary) {
 	number := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
 	s = commitlog.Summary{

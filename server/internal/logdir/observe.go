@@ -9,9 +9,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// What a watchdog reads of a directory. Nothing here touches the disk.
+// This file has the methods with which monitoring reads the state of a directory. None of them touches the disk, so they
+// also work while the disk hangs.
 
-// Hang is an operation of the disk that has taken longer than log.sync.stall.timeout.ms.
+// Hang names a kind of disk operation that is taking longer than log.sync.stall.timeout.ms.
 type Hang string
 
 // The operations that are watched.
@@ -43,13 +44,14 @@ func (d *Dir) Failure() error {
 	return nil
 }
 
-// Damage is Stats.Damage.
+// Damage returns how often corrupt or missing records were found in the directory (Stats.Damage).
 func (d *Dir) Damage() int64 { return d.damage.Load() }
 
-// Syncs is Stats.Syncs.
+// Syncs returns the histogram of fsync durations (Stats.Syncs).
 func (d *Dir) Syncs() Latency { return d.sync.took.read() }
 
-// Jobs reports whether jobs of Queue are due. position rises with each finished job and each created log.
+// Jobs reports whether jobs of Queue are pending or running. position is a progress counter, which rises with each
+// finished job and each created log.
 func (d *Dir) Jobs() (position int64, due bool) {
 	f := &d.fileJobs
 	f.mu.Lock()

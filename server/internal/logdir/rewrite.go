@@ -10,23 +10,27 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A journal replays by file position, and a floor says how far a log once reached. Both would be wrong about a log whose
-// files were cut or replaced meanwhile: after a crash the journal would write old bytes over new ones, and the floor would
-// call the cut damage. So a truncation and a swap of compacted segments begin with PrepareRewrite, which does this in order:
+// This file prepares a log for a rewrite, which is a truncation or a swap of compacted segments.
 //
-//  1. The log's own files are synced: it no longer depends on the journal.
-//  2. One durable write to the floor's file ends the replica for every run of the journal so far, and gives it a floor that
-//     is still true after the change. The journal gets that end too.
-//  3. When the log is going to be shorter than its recovery point, that and the end of what is compacted are lowered in their
+// The journal (the directory's write-ahead log) is replayed by file position, and the durable floor records how far a log
+// was once fsynced. Both would be wrong about a log whose files were rewritten since. After a crash, the journal would
+// write old bytes over new ones, and the durable floor would make a truncation look like lost records. So a rewrite
+// begins with PrepareRewrite, which does this in order:
+//
+//  1. It fsyncs the log's own files, so that the log no longer depends on the journal.
+//  2. With one durable write to the file of durable floors, it cancels all journal entries of the log so far, and sets a durable
+//     floor that is still true after the rewrite. The journal gets a copy of that end marker.
+//  3. If the log is going to end below its recovery point, it lowers the recovery point and the cleaner's offset in their
 //     checkpoints.
 //
-// The first two steps run on the directory's syncer, the only writer of the journal. From then until release the log stays out of the
-// journal, and neither its floor nor its recovery point rises above keep.
+// The first two steps run on the directory's syncer, which is the only writer of the journal. From then until the rewrite
+// is released, the log does not use the journal, and neither its durable floor nor its recovery point rises above the
+// offset that the rewrite keeps.
 
 // errChanging says that the files of a log are being changed.
 var errChanging = errors.New("the files of the log are being changed")
 
-// syncerTask is work that waits for the syncer to run it between two rounds.
+// syncerTask is a function that waits for the syncer to run it between two rounds of group commit. done receives its result.
 type syncerTask struct {
 	do   func() error
 	done chan error
@@ -34,8 +38,8 @@ type syncerTask struct {
 
 var errClosing = fmt.Errorf("the log directory is closing: %w", kafka.KafkaStorageError)
 
-// betweenRounds runs do on the syncer, while no flush is in progress and after the removed logs have ended. It returns the error of do,
-// or errClosing.
+// betweenRounds runs do on the syncer's goroutine, while no flush is in progress, and after the entries of removed logs are
+// cancelled. It returns the error of do, or errClosing.
 func (d *Dir) betweenRounds(do func() error) error {
 	s := syncerTask{do, make(chan error, 1)}
 	if !d.sync.submit(s) {
@@ -47,24 +51,26 @@ func (d *Dir) betweenRounds(do func() error) error {
 	return <-s.done
 }
 
-// awaitRound waits until the next full round begins. It returns false if the directory is closing.
+// awaitRound waits until the next full round of group commit begins. It returns false if the directory is closing.
 func (d *Dir) awaitRound() bool { return d.betweenRounds(func() error { return nil }) == nil }
 
-// rewriteLimit is the limit on a settled log.
+// rewriteLimit limits the offsets that may be saved for a log while its files are being truncated or replaced.
 type rewriteLimit struct {
-	keep     int64         // no floor or recovery point may be higher; if negative, there may be none
-	released bool          // the hold ends with the next round
+	keep     int64         // the maximum durable floor and recovery point; if negative, none is saved
+	released bool          // the rewrite is over, and the next full round drops the limit
 	done     chan struct{} // closed by release
 }
 
-// KeepAll is the argument of PrepareRewrite when files are replaced and no record is cut.
+// KeepAll is the argument of PrepareRewrite when files are replaced and no record is truncated.
 const KeepAll = math.MaxInt64
 
-// PrepareRewrite cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the target of a
-// truncation, or KeepAll. It is negative for a log that restarts at another offset; the caller must then call SaveRestart before release.
-// Call release when the change is done or abandoned.
+// PrepareRewrite must precede a truncation or replacement of the log's files. It cancels the log's entries in the journal and the
+// durable floor, which would be wrong afterwards. The caller calls release when the change is done or abandoned.
 //
-// Settle waits if another change of the log's files is in progress. After an error the files must not be touched.
+// keep is the target offset of a truncation, or KeepAll. It is negative for a log that is emptied and restarts at another offset. In
+// that case the caller must call SaveRestart before release.
+//
+// PrepareRewrite waits if another change of the log's files is in progress. After an error the files must not be changed.
 func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 	d := l.dir
 	if !l.Online() {
@@ -75,13 +81,13 @@ func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 			return nil, err
 		}
 	}
-	// A truncation takes whole batches, so the log may continue below its saved start.
+	// A truncation removes whole batches, so the log may continue below its saved start offset.
 	start := l.log.StartOffset()
 	emptied := start > 0 && 0 <= keep && keep <= start
 	if emptied {
 		keep = -1
 	}
-	// This does most of the work outside the syncer, so that rounds are delayed little.
+	// This fsync does most of the work outside the syncer, so that the rounds of group commit are delayed only briefly.
 	if err := l.log.SyncFiles(); err != nil {
 		return nil, d.handleRewriteError(l, err)
 	}
@@ -121,15 +127,16 @@ func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 	return release, nil
 }
 
-// SaveRestart saves the start of a log that has restarted at another offset. After an error BeforeWrite tries again: a crash would bring
-// the old start back, which hides the new records below it.
+// SaveRestart saves the start offset of a log that was emptied and has restarted at another offset. After an error,
+// BeforeWrite retries it before the next append. Otherwise a crash would bring the old start offset back, which would
+// hide the new records below it.
 func (l *Log) SaveRestart() error {
 	_, err := l.dir.SaveStarts()
 	l.restartUnsaved.Store(err != nil)
 	return err
 }
 
-// handleRewriteError wraps an error, and fails the directory if the disk caused it.
+// handleRewriteError wraps an error of PrepareRewrite, and takes the directory offline if the disk has failed.
 func (d *Dir) handleRewriteError(l *Log, err error) error {
 	err = fmt.Errorf("flush the journaled records of %s to its segments: %w", l.name, err)
 	if !isFull(err) && !commitlog.IsHeld(err) && !vfs.IsOutOfFiles(err) && !d.affectsOneLog(err) && !d.Offline() {
@@ -138,7 +145,7 @@ func (d *Dir) handleRewriteError(l *Log, err error) error {
 	return err
 }
 
-// submit asks the syncer to do some work before its next round. It returns false if the syncer is closed.
+// submit queues a task that the syncer runs before its next full round. It returns false if the syncer is closed.
 func (s *syncer) submit(l syncerTask) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,7 +158,7 @@ func (s *syncer) submit(l syncerTask) bool {
 	return true
 }
 
-// runTasks does the work that waits for it. Only the goroutine that runs a round calls it.
+// runTasks runs the tasks that submit has queued. Only the goroutine that runs a round calls it.
 func (s *syncer) runTasks(logs []syncerTask) {
 	if len(logs) == 0 {
 		return
@@ -164,6 +171,7 @@ func (s *syncer) runTasks(logs []syncerTask) {
 	}
 }
 
+// prepareRewriteNow does the first two steps of PrepareRewrite. It runs on the syncer's goroutine.
 func (d *Dir) prepareRewriteNow(l *Log, keep int64) error {
 	if !l.Online() {
 		return l.OfflineError()
@@ -177,7 +185,8 @@ func (d *Dir) prepareRewriteNow(l *Log, keep int64) error {
 	if l.journaled == 0 {
 		return d.floor.beginRewrite(l, keep, 0)
 	}
-	// The end cancels the bytes that the run would take from now on too, and even a failed write may store it.
+	// The log stays out of the journal for the rest of this run, because the end marker would also cancel its later entries in the
+	// run. That must come first, since even a failed write may store the marker.
 	if err := d.journal.bar(l); err != nil {
 		return err
 	}

@@ -13,9 +13,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// What commitlog.Salvage needs of the log directory of a stopped node.
+// commitlog.Salvage recovers the intact records of a corrupt log. This file has what it needs from the log directory of a
+// stopped node.
 
-// HasJournal reports whether the node has crashed, and has not been started since.
+// HasJournal reports whether the directory has a journal (the write-ahead log). For a stopped node that means that it has crashed,
+// and has not been started since.
 func HasJournal(fsys vfs.FS, dir string) bool {
 	return slices.ContainsFunc(journalFiles[:], func(name string) bool {
 		_, err := fsys.Stat(path.Join(dir, name))
@@ -23,7 +25,8 @@ func HasJournal(fsys vfs.FS, dir string) bool {
 	})
 }
 
-// KeptJournal returns the path of the file that has the last records of a damaged or missing log, or "" if there is none.
+// KeptJournal returns the path of the file that preserves the journal entries of a damaged or missing log (journal_kept.go), or "" if
+// there is none.
 func KeptJournal(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
 	name := path.Join(dir, keptFile(log))
 	if _, err := fsys.Stat(name); err != nil {
@@ -32,7 +35,7 @@ func KeptJournal(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
 	return name
 }
 
-// ForgetSummary takes a log out of the manifest, so that the next start reads its files.
+// ForgetSummary removes a log from the manifest of the last clean shutdown, so that the next start reads the log's files.
 func ForgetSummary(fsys vfs.FS, dir string, tp kafka.TopicPartition) error {
 	epoch, clean, err := commitlog.ReadCleanShutdown(fsys, dir)
 	if err != nil || !clean {
@@ -46,7 +49,7 @@ func ForgetSummary(fsys vfs.FS, dir string, tp kafka.TopicPartition) error {
 	return vfs.WriteFileAtomic(fsys, path.Join(dir, manifestFile), appendManifest(nil, epoch, entries))
 }
 
-// ReadSizes returns the bytes that each log had at a clean stop. It returns none without a valid manifest.
+// ReadSizes returns the size in bytes that each log had at the last clean shutdown. It returns nil without a valid manifest.
 func ReadSizes(fsys vfs.FS, dir string) map[kafka.TopicPartition]int64 {
 	epoch, clean, _ := commitlog.ReadCleanShutdown(fsys, dir)
 	entries, err := readManifest(fsys, dir, epoch)
@@ -60,7 +63,7 @@ func ReadSizes(fsys vfs.FS, dir string) map[kafka.TopicPartition]int64 {
 	return sizes
 }
 
-// SetStart replaces the saved start of a log.
+// SetStart replaces the saved log start offset of a log.
 func SetStart(fsys vfs.FS, dir string, tp kafka.TopicPartition, id kafka.TopicID, offset int64) error {
 	starts, _, err := readStarts(fsys, dir)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Set is the log directories of a broker. Its methods take the broker from what the disks have to what the first metadata image
-// says. They are called from one goroutine.
+// Set is the log directories of a broker. Its methods run the startup: Load finds the logs on the disks, Claim matches them with the
+// replicas in the first metadata image, and Start deals with the logs that are left over. They are called from one goroutine.
 type Set []*Dir
 
 // startup is what Load found in a directory.
@@ -29,19 +29,21 @@ type startup struct {
 	fromManifest bool
 	// unused is true if no broker has run on the directory before.
 	unused bool
-	// startsSaved is true if log starts were always saved before segments were deleted, for as long as the directory was in use.
+	// startsSaved is true if log start offsets were always saved before segments were deleted, for as long as the directory was in
+	// use. Only then does a log that begins above its saved start offset prove that segments were lost.
 	startsSaved bool
-	// mayLackTail are the replicas that were marked at an unclean stop (cache_mark.go).
+	// mayLackTail has the replicas that had a cache mark at an unclean shutdown. They may have lost records that were acknowledged
+	// from the page cache (cache_mark.go).
 	mayLackTail []kafka.TopicIDPartition
-	// partialCopies are those that the last listing found.
+	// partialCopies has the incomplete future logs that the last listing of the directory found.
 	partialCopies []partialCopy
 
-	// The rest lasts until Start. found are the logs that no replica has claimed yet. missing are the logs that have a floor and no
-	// directory. startsFound are the saved log starts.
+	// The remaining fields are used until Start. found has the logs that no replica has claimed yet. missing has the logs that have
+	// no directory, each with its durable floor (the offset up to which it was fsynced). startsFound has the saved log start offsets.
 	found       map[kafka.TopicPartition]*Log
 	missing     map[kafka.TopicIDPartition]int64
 	startsFound Starts
-	// startsCurrent is false if Load must write the log starts even if none has changed.
+	// startsCurrent is false if Load must write the log start offsets even if none has changed.
 	startsCurrent bool
 }
 
@@ -106,7 +108,8 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 	return nil
 }
 
-// cleanUpPartialCopies deletes the partial copies that Load found, and sets those aside whose original it could not open.
+// cleanUpPartialCopies deletes the incomplete future logs that Load has found. If the original log could not be opened, it keeps the
+// future log as a stray log instead.
 func (s Set) cleanUpPartialCopies() {
 	for _, d := range s {
 		for _, c := range d.partialCopies {
@@ -126,8 +129,8 @@ func (s Set) cleanUpPartialCopies() {
 	}
 }
 
-// find returns the unclaimed log of a partition, or nil. It passes over a log with another topic id: a disk that was out of use may
-// bring back that of a deleted topic. The zero id matches any.
+// find returns the unclaimed log of a partition, or nil. It skips a log with another topic id, because a disk that was out of use may
+// bring back the log of a deleted topic. The zero id matches any id.
 func (s Set) find(tp kafka.TopicPartition, id kafka.TopicID) *Log {
 	for _, d := range s {
 		if l := d.found[tp]; l != nil && (l.id == id || l.id.IsZero() || id.IsZero()) {
@@ -159,13 +162,14 @@ func (s Set) PreviousBrokerEpoch() int64 {
 	return epoch
 }
 
-// StoppedCleanly reports whether all directories were stopped cleanly, except those that were added since. It is for messages. The
-// controller gets PreviousBrokerEpoch, because a directory that was emptied looks like a new one.
+// StoppedCleanly reports whether all directories were shut down cleanly, except those that were added since. Use it only for
+// messages. The controller gets the stricter PreviousBrokerEpoch, because a directory that was emptied looks like a new one.
 func (s Set) StoppedCleanly() bool {
 	return slices.DeleteFunc(slices.Clone(s), func(d *Dir) bool { return d.unused }).PreviousBrokerEpoch() >= 0
 }
 
-// MayLackTail returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.
+// MayLackTail returns the replicas that may lack acknowledged records. They have acknowledged records from the page cache
+// (durability=cache), in a directory that was not shut down cleanly.
 func (s Set) MayLackTail() (all []kafka.TopicIDPartition) {
 	for _, d := range s {
 		all = append(all, d.mayLackTail...)
@@ -178,7 +182,8 @@ func (s Set) MayLackTail() (all []kafka.TopicIDPartition) {
 func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.Config) (l *Log, damaged bool) {
 	key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
 	if l = s.find(tp, id); l != nil && l.id.IsZero() && !l.unreadableID {
-		if floor := l.dir.missing[key]; l.log != nil && floor > l.log.EndOffset() { // its records went with its partition.metadata
+		// The log has lost records together with its partition.metadata if it ends below its durable floor.
+		if floor := l.dir.missing[key]; l.log != nil && floor > l.log.EndOffset() {
 			delete(l.dir.found, tp)
 			return l.dir.offlineMissingLog(tp, id, floor), true
 		}
@@ -228,13 +233,13 @@ func (l *Log) takeID(id kafka.TopicID) {
 	l.id = id
 }
 
-// offlineMissingLog returns an offline log in the place of one that was removed while the node was down.
+// offlineMissingLog returns an offline log for a replica whose files were removed while the node was down, and logs the loss.
 func (d *Dir) offlineMissingLog(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *Log {
-	if other := d.found[tp]; other != nil { // first, since that forgets the start of the name
+	if other := d.found[tp]; other != nil { // first, since the rename drops the saved start offset of that name
 		if other.log == nil {
 			d.forgetUnopened(other.key())
 		}
-		other.id = kafka.TopicID{} // it may be that of a live replica, whose floor must not end
+		other.id = kafka.TopicID{} // the id may be a live replica's, whose durable floor must not be cancelled
 		other.renameAsStray()
 	}
 	l := d.NewLog(tp, id)
@@ -270,7 +275,7 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	return damaged
 }
 
-// validateGaps decides whether gaps between offsets are damage, now that it is known whether the topic is compacted.
+// validateGaps decides whether gaps between offsets mean lost records, now that it is known whether the topic is compacted.
 func (l *Log) validateGaps() {
 	d := l.dir
 	if !l.log.HasUnresolvedGap() {
@@ -295,15 +300,15 @@ func (l *Log) validateGaps() {
 	}
 }
 
-// sweepAfter is when a directory that started from its manifest looks for what an earlier run left to be deleted, and at the segments.
+// sweepAfter is the delay of sweep, after a start that has loaded the logs from the manifest without opening them.
 const sweepAfter = 5 * time.Second
 
-// Start ends the claims and arms the timers. Unclaimed logs are set aside as strays, and missing ones are forgotten: their replicas
-// were deleted or reassigned while the node was down.
+// Start ends the startup after the last Claim, and starts the timers. It renames the unclaimed logs as stray logs, and forgets the
+// missing logs that no replica has claimed. Their replicas were deleted or reassigned while the node was down.
 func (s Set) Start() {
 	for _, d := range s {
 		for _, l := range d.found {
-			l.endStray() // all first, so that they share a round
+			l.endStray() // for all logs first, so that they share one group commit
 		}
 		for _, l := range d.found {
 			l.renameAsStray()
@@ -327,17 +332,20 @@ func (s Set) Start() {
 // never is the shortest interval that turns a timer off. A longer delay would overflow.
 const never = 100 * 365 * 24 * time.Hour
 
+// sweep does the work that a start from the manifest has skipped. It deletes the directories that an earlier process left to be
+// deleted, and compares the segment files of each log with the manifest.
 func (d *Dir) sweep() {
 	if _, err := d.list(); err != nil {
 		d.log.Warn("the log directory could not be listed; check the disk and the directory's permissions", "dir", d.Path, "err", err)
 	}
-	for _, c := range d.partialCopies { // a stop that interrupts a move writes no manifest, so these are of moves that had ended
+	for _, c := range d.partialCopies { // an interrupted move leaves no manifest, so these moves had ended
 		d.host.Discard(d.File(c.name), 0)
 	}
 	d.compareSegments()
 }
 
-// endStray has the next round end an unclaimed log, once.
+// endStray makes the next round of group commit cancel the entries of an unclaimed log in the durable floor and the
+// journal. Further calls do nothing.
 func (l *Log) endStray() {
 	if l.log == nil {
 		l.dir.forgetUnopened(l.key())
@@ -347,8 +355,8 @@ func (l *Log) endStray() {
 	}
 }
 
-// renameAsStray renames the directory of an unclaimed log to that of a stray. It is kept: only the operator knows whether it is needed. As in
-// Rename, the end of the log is durable first.
+// renameAsStray renames the directory of an unclaimed log as a stray log. The log is not deleted, because only the operator knows
+// whether it is needed. As in Rename, its entries in the durable floor and the journal are durably cancelled first.
 func (l *Log) renameAsStray() {
 	d := l.dir
 	delete(d.found, l.name)

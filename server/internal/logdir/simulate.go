@@ -8,28 +8,31 @@ import (
 
 // Simulation changes how a directory works, for the simulator and for crash tests. A zero field changes nothing.
 type Simulation struct {
-	// After takes the place of timers and goroutines, except that of Queue. It runs f after a delay, never before it has returned.
+	// After replaces all timers and goroutines, except the goroutine of Queue. It must run f after the delay, and never
+	// before After itself has returned.
 	After func(delay time.Duration, f func())
-	// Now takes the place of the clock that decides when a log returns to the journal or is due for a flush, and gives stamps.
+	// Now replaces the clock that decides when a log may use the journal again or is due for a flush, and that gives the
+	// directory's stamps.
 	Now func() time.Time
 	// Volume says how long fsyncs seem to take. With After and no Volume they take no time.
 	Volume *Volume
-	// JournalBytes is the size of a half of the journal. A small one makes the journal switch halves often.
+	// JournalBytes is the size of each of the journal's two files. A small size makes the journal switch files often.
 	JournalBytes int64
 	// AlwaysUnderLoad makes logs buffer small appends however little is written.
 	AlwaysUnderLoad bool
-	// SkipSyncs plants a bug: rounds report logs as flushed without syncing anything.
+	// SkipSyncs plants a bug: group commits report logs as flushed without any fsync.
 	SkipSyncs bool
 }
 
-// Volume is a simulated disk, as the cost model (sync_cost.go) and the pace of drains and checkpoints see it.
+// Volume is the speed of a simulated disk. The cost model (sync_cost.go) and the pacing of journal drains and checkpoints use it
+// instead of measured times.
 type Volume struct {
 	PerSync, PerByte time.Duration
 	// Pause suspends the calling task, which Simulation.After has started, while others run.
 	Pause func(time.Duration)
 }
 
-// syncTime returns the duration of the fsyncs that began at a time.
+// syncTime returns how long the fsyncs took that started at begun. In a simulation it computes that time from load.
 func (d *Dir) syncTime(begun time.Time, load roundLoad) time.Duration {
 	switch v := d.tasks.volume; {
 	case v != nil:
@@ -48,7 +51,7 @@ func (d *Dir) uptime() time.Duration {
 	return time.Since(d.begun)
 }
 
-// Simulate applies s. Call it before the first append, and with After before Load.
+// Simulate applies s. Call it before the first append, or before Load if s.After is set.
 func (d *Dir) Simulate(s Simulation) {
 	if s.After != nil {
 		d.tasks.simAfter = s.After
@@ -84,7 +87,8 @@ func (d *Dir) AwaitJobs() {
 	}
 }
 
-// runNow runs a full round on the caller's goroutine. In the simulator no other goroutine would.
+// runNow runs a full round of group commit on the caller's goroutine. It is for the simulator, in which no other
+// goroutine would run one.
 func (s *syncer) runNow() {
 	for s.direct.state == directRunning {
 		s.direct.run()
@@ -99,7 +103,7 @@ func (s *syncer) runNow() {
 	s.run()
 }
 
-// scheduleSimulated hands the next round to the simulator. The caller holds mu.
+// scheduleSimulated schedules the next round in the simulator, instead of starting a goroutine. The caller holds mu.
 func (s *syncer) scheduleSimulated() {
 	s.turns++
 	turn := s.turns
@@ -116,7 +120,8 @@ func (s *syncer) scheduleSimulated() {
 // simulatedSyncMax bounds the simulated duration of a direct sync, so that the simulator's deadlines need not depend on the volume.
 const simulatedSyncMax = 20 * time.Millisecond
 
-// scheduleSimulated hands a direct sync to the simulator, which runs rounds, appends and crashes before it.
+// scheduleSimulated schedules the direct sync in the simulator after its simulated duration, so that rounds, appends and
+// crashes can come before it.
 func (x *directSync) scheduleSimulated() {
 	number := x.number
 	x.dir.tasks.simAfter(min(x.dir.syncTime(time.Time{}, loadOf(x.items)), simulatedSyncMax), func() {

@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// stallWatch detects a sync or a write that hangs.
+// stallWatch detects an fsync or a write that hangs for longer than log.sync.stall.timeout.ms, and tells the Host.
 type stallWatch struct {
 	dir *Dir
 
@@ -41,8 +41,8 @@ func (w *stallWatch) hangEnded(took time.Duration) {
 	}
 }
 
-// syncWatch watches the rounds, or the direct syncs. One hangs when none of its fsyncs returns for the whole timeout, however long they
-// take together.
+// syncWatch watches either the rounds of group commit or the direct syncs of segment files. One of these hangs when none of its
+// fsyncs returns for the whole timeout. Their total duration does not matter.
 type syncWatch struct {
 	stall *stallWatch
 	begun time.Time
@@ -109,11 +109,11 @@ func (w *syncWatch) stop() {
 	w.state = watchIdle
 }
 
-// writeWatch detects a write to a log that hangs. A healthy page cache takes a write at once; a hung write blocks its partition without any
-// sync showing it. An append pays one atomic load here and two counts in its log. While there are appends, the logs are checked
-// writeChecks times in each timeout. An idle directory has no timer.
+// writeWatch detects a write to a log that hangs. A healthy page cache accepts a write at once. A hung write blocks its partition,
+// and no fsync would reveal it. The watch costs each append one atomic load here, and two counter updates in its log. While there are
+// appends, the logs are checked writeChecks times in each timeout. An idle directory has no timer.
 type writeWatch struct {
-	checkScheduled atomic.Bool // a look is arranged
+	checkScheduled atomic.Bool // true while the timer for checkWrites is set
 	// checkMu is held during a check, and guards seen. reported is guarded by stallWatch.mu.
 	checkMu   sync.Mutex
 	seen      map[*Log]writeSeen
@@ -122,7 +122,8 @@ type writeWatch struct {
 	partition kafka.TopicPartition // of the reported write
 }
 
-// writeChecks decides how late a hung write is reported, because it counts from the first check that finds it.
+// writeChecks is the number of checks in each stall timeout. A hang counts from the first check that finds the write, so this
+// determines how late it can be reported.
 const writeChecks = 5
 
 // writeSeen is a write that a check found in progress, and when it was first found.
@@ -138,7 +139,7 @@ func (w *stallWatch) watchWrites() {
 	}
 }
 
-// checkWrites compares the writes in progress with those of the last check.
+// checkWrites compares the writes in progress with those at the last check, and reports one that has lasted for the whole timeout.
 func (w *stallWatch) checkWrites() {
 	d, x, now := w.dir, &w.writes, time.Now()
 	x.checkMu.Lock()

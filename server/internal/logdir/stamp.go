@@ -13,14 +13,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// stampFile has one line, a time in milliseconds. It is written whenever high watermarks have moved and are saved, and only rises. The
-// broker reports it to the controller, which can then tell the directory from an older copy of it: both have the same id.
+// stampFile has the directory's stamp: one line with a time in milliseconds, which only rises. It is written whenever changed high
+// watermarks are saved. The broker reports the stamp to the controller, which can then detect that the directory was restored from an
+// older copy, such as a disk snapshot. The directory id cannot show that, because the copy has the same id.
 const stampFile = "millrace-stamp"
 
-// stamp is the content of that file.
+// stamp is the content of stampFile.
 type stamp struct {
 	mu sync.Mutex // held while the file is written
-	// saved is durable, or 0. A stamp that a crash could take back would make the directory itself look like a copy.
+	// saved is the stamp that is durable on the disk, or 0. Only this value is reported: if a crash could undo a reported stamp, the
+	// directory itself would look like an older copy.
 	saved atomic.Int64
 	now   func() time.Time
 }
@@ -28,7 +30,8 @@ type stamp struct {
 // Stamp returns the stamp of the directory, or 0 if it has none.
 func (d *Dir) Stamp() int64 { return d.stamp.saved.Load() }
 
-// loadStamp reads the stamp. A malformed one counts as the oldest, so the replicas here are not taken for complete.
+// loadStamp reads stampFile. A malformed stamp counts as 0, the oldest, so that the controller does not assume that the
+// replicas here are complete.
 func (d *Dir) loadStamp() error {
 	text, err := vfs.ReadFile(d.fs, d.File(stampFile))
 	if errors.Is(err, fs.ErrNotExist) {

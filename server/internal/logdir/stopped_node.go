@@ -14,20 +14,21 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// These functions read the directory of a stopped node, for tools.
+// The functions in this file are for command-line tools, which work on the log directory of a stopped node.
 
-// ReadFloors returns how far each log is known to have been on the disk, by topic id.
+// ReadFloors returns the durable floor of each log, by topic id. That is the offset up to which the log is known to be fsynced.
 func ReadFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, error) {
 	_, floors, _, err := openFloor(fsys, dir)
 	return floors, err
 }
 
-// ReadRecoveryPoints returns the same by topic name, as of the last checkpoint.
+// ReadRecoveryPoints returns the recovery point of each log, by topic name, as of the last checkpoint.
 func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, error) {
 	return readOffsets(fsys, path.Join(dir, recoveryPointFile))
 }
 
-// ReadStarts returns the saved log starts. complete is true if no segment was deleted before its log's start was saved.
+// ReadStarts returns the saved log start offsets. complete is true if no segment was deleted before its log's start offset was saved,
+// so that a log which begins above that offset has lost segments.
 func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err error) {
 	floor, _, _, err := openFloor(fsys, dir)
 	if err != nil {
@@ -50,7 +51,8 @@ func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, err
 	return readOffsets(fsys, path.Join(dir, compactedFile))
 }
 
-// ReadBasis returns the basis of a log, which is zero if it has none or the file cannot be read.
+// ReadBasis returns the compaction basis of a log, which records what compaction has removed. The result is zero if the log has none
+// or the file cannot be read.
 func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBasis {
 	text, _ := vfs.ReadFile(fsys, path.Join(dir, basisFile))
 	for line := range strings.Lines(string(text)) {
@@ -68,14 +70,14 @@ func FromKafka(fsys vfs.FS, dir string) bool {
 	return err == nil && !HasFloor(fsys, dir)
 }
 
-// HasFloor reports whether a log directory has a durable floor.
+// HasFloor reports whether a log directory has the file of durable floors, which only Millrace writes.
 func HasFloor(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, floorFile))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// ReplayJournal completes logs that were copied from the directory from into the directory into, with the bytes that only the journal has.
-// The logs are durable when it returns. Without a journal it does nothing.
+// ReplayJournal completes logs that were copied from the directory from to the directory into. It adds the bytes that exist only in
+// the journal (the write-ahead log) of from. The logs are durable when it returns. Without a journal it does nothing.
 func ReplayJournal(fsys vfs.FS, from, into string) error {
 	r, _, err := replayJournal(fsys, from, into, slog.New(slog.DiscardHandler))
 	if err == nil {
@@ -86,15 +88,16 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 
 // JournalState is what the next start will find in the journal.
 type JournalState struct {
-	// Lacks has, by file name, how many bytes it will copy into each segment.
+	// Lacks has, by file name, how many bytes the start will copy from the journal into each segment.
 	Lacks map[string]int64
-	// Completes has the offsets of each log from the first of these bytes to the last.
+	// Completes has, for each log, the range of offsets that these bytes span.
 	Completes map[kafka.TopicPartition]commitlog.Offsets
-	// MissingLogs are the logs that have entries and no directory. One may be listed twice.
+	// MissingLogs has the logs that have journal entries but no directory. A log may be listed twice.
 	MissingLogs []kafka.TopicPartition
-	// Mismatched are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
+	// Mismatched has the segment files that do not match their journal entries, or that are missing although they lie above the log
+	// start offset. A start skips those entries.
 	Mismatched []string
-	// Contradicted are the logs that have other records than the journal at the same offset.
+	// Contradicted has the logs whose records differ from the journal's at the same offset.
 	Contradicted map[kafka.TopicPartition]*commitlog.Damage
 	// Ends has the offset that each log must reach.
 	Ends map[kafka.TopicIDPartition]int64
@@ -102,7 +105,7 @@ type JournalState struct {
 	BadFrames int
 }
 
-// InspectJournal changes nothing.
+// InspectJournal reports what the next start would do with the journal of a directory. It changes no file.
 func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	r, bad, err := readJournal(fsys, dir, dir)
 	if err != nil {

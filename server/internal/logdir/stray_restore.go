@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// StrayState is what the checkpoints had of a log that was set aside whole. With it, Recall makes that log the replica's again.
+// StrayState is what the checkpoints said about a log before the whole log was renamed as a stray log. A replica keeps its old log in
+// this way while it re-replicates. With this state, RestoreStray can make the stray log the replica's log again.
 type StrayState struct {
 	Start      int64           `json:"start"`
 	End        int64           `json:"end"`
@@ -18,10 +19,12 @@ type StrayState struct {
 	Basis      CompactionBasis `json:"basis"`
 }
 
-// CloseAsStray closes a removed log durably, so that Rename leaves a whole one.
+// CloseAsStray fsyncs and closes a removed log, so that Rename leaves a complete stray log. It returns the state that
+// RestoreStray needs.
 //
-// The log is ended first. If its fsync failed before that, it would be closed and seem to have nothing to fsync. The journal would then
-// drop records that the floor still claims.
+// It first waits until the log's entries in the journal (the write-ahead log) are cancelled, a step that fsyncs the log. In the other
+// order, a log whose fsync has failed would be closed, and would seem to have nothing to fsync. The journal would then drop records
+// that the durable floor still lists as fsynced.
 func (l *Log) CloseAsStray(firstDirty int64) (StrayState, error) {
 	if !l.ended.Load() {
 		l.awaitEnd() // Rename handles a directory that has failed meanwhile
@@ -31,11 +34,12 @@ func (l *Log) CloseAsStray(firstDirty int64) (StrayState, error) {
 	return s, err
 }
 
-// RestoreStray takes the place of Create: the log gets the files of a subdirectory that was shelved. It must run as a job of Queue, after the
-// one that has removed the replica's last log.
+// RestoreStray is called instead of Create, and gives the log the files of a stray log that CloseAsStray has closed. It must run as a
+// job of Queue, after the job that has removed the replica's previous log.
 func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.Config) error {
 	d := l.dir
-	// The caller would begin an empty log after an error, so RestoreStray waits for a descriptor and for space, in the floor too.
+	// After an error the caller would start with an empty log. So RestoreStray waits for file descriptors and for disk space,
+	// including the space to cancel the entries of the previous log.
 	for err := l.awaitEnd(); err != nil; err = l.awaitEnd() {
 		if !d.Active() {
 			return err
@@ -71,7 +75,8 @@ func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.C
 	return nil
 }
 
-// awaitEnd waits until the floor and the journal have forgotten the replica's last log. A crash would replay its bytes into the next.
+// awaitEnd waits until the durable floor and the journal have cancelled the entries of the replica's removed log. Otherwise a start
+// after a crash would replay that log's bytes into its successor.
 func (l *Log) awaitEnd() error {
 	d := l.dir
 	if !d.awaitRound() {
@@ -85,8 +90,8 @@ func (l *Log) awaitEnd() error {
 
 var errStopping = errors.New("the broker is stopping")
 
-// adopt closes a commit log that lies under another name, and has rename give it the partition's. The caller saves its recovery
-// point and its high watermark.
+// adopt makes a commit log that lies under another directory name the log of l. It closes the commit log, and calls rename to give
+// the directory the partition's name. The caller then saves the recovery point and the high watermark.
 func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, rename func() error) error {
 	d := l.dir
 	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
@@ -102,7 +107,8 @@ func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, r
 		return err
 	}
 	summary, err := log.Close(time.Now())
-	if err == nil && summary.StartOffset > 0 { // or a crash would bring deleted records back. Attach ends this
+	// The start offset is saved before the rename, or a crash would bring deleted records back. Attach releases the kept entry.
+	if err == nil && summary.StartOffset > 0 {
 		d.logStarts.keep(l.name, l.id, summary.StartOffset)
 		err = d.saveStartsNow()
 	}

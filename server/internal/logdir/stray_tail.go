@@ -10,8 +10,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// SaveTail copies the batches from an offset to the log's end into a new stray directory, durably, before they are cut. It returns the
-// directory's path. The directory belongs to the operator. It has files like a log's segments, without indexes.
+// SaveTail preserves records that are about to be truncated. It durably copies the batches from an offset to the log's end into a new
+// stray directory, and returns its path. The directory has segment files without indexes, and is left to the operator.
 func (l *Log) SaveTail(from int64) (dir string, err error) {
 	name := commitlog.StrayDirName(l.name)
 	if err := l.SaveTailAs(name, from); err != nil {
@@ -38,10 +38,11 @@ func (l *Log) SaveTailAs(name string, from int64) error {
 	return err
 }
 
-// maxSavedFileBytes bounds a file of SaveTail.
+// maxSavedFileBytes limits the size of each segment file that SaveTail writes.
 const maxSavedFileBytes = 1 << 30
 
-// saveSlice copies the next batches into a file of their own. more is false if there were none.
+// saveSlice copies the batches from an offset on into one new segment file in dir, and returns the offset after them. more is false
+// if there were no batches left.
 func (l *Log) saveSlice(dir string, from int64) (next int64, more bool, err error) {
 	s, err := l.log.Read(from, maxSavedFileBytes, l.log.EndOffset(), true)
 	if err != nil || s.Range == nil {

@@ -9,40 +9,45 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// syncer schedules the group commit of one directory. A round (sync_round.go) takes every log that became dirty during the previous round.
-// It writes the small appends to the journal, and hands the other logs to a direct sync (sync_direct.go). One round and one direct sync
-// can run at a time, so small appends do not wait for the fsyncs of large ones. There is no goroutine while nothing is dirty.
+// syncer schedules the group commits of one directory, which are called rounds (sync_round.go). A round takes every log that became
+// dirty during the previous round. It writes the small appends to the journal, the directory's write-ahead log. It passes the other
+// logs to a direct sync, which fsyncs their segment files (sync_direct.go). One round and one direct sync can run at the same time,
+// so small appends do not wait for the fsyncs of large ones. There is no goroutine while nothing is dirty.
 //
-// Both hand over before they answer: if more logs are dirty, another goroutine starts the next round while this one sends its responses.
+// Rounds and direct syncs both let the next round start before they send responses. If more logs are dirty, another
+// goroutine runs that round meanwhile.
 type syncer struct {
 	dir *Dir
 
 	mu sync.Mutex
-	// dirty are the partitions to sync in the next round, each once (Log.dirty).
+	// dirty has the logs to flush in the next round, each once (Log.dirty). spare is an empty slice that dirty reuses.
 	dirty, spare []*Log
-	// deferred are dirty logs that wait for the end of the direct sync. So do gone, settling and floorDue.
+	// deferred has the dirty logs that wait for the running direct sync to end. The work in removed, tasks and floorDue also waits
+	// for that, because only a full round does it.
 	deferred []*Log
-	// retries are the logs to retry.
+	// retries has the logs whose flush is retried after a pause (retryLater).
 	retries []*Log
-	// removed are replicas to end in the next round.
+	// removed has the replicas whose entries in the journal and the durable floor the next full round cancels.
 	removed []removedReplica
-	// tasks are logs to settle before it.
+	// tasks has the functions that the next full round runs before it flushes any log (betweenRounds).
 	tasks []syncerTask
 	// running is true while a goroutine runs rounds or is about to.
 	running bool
 	turns   int // counts the rounds that were handed to the simulator
-	// floorDue asks for a round although no log is dirty, so that the last floor gets to the disk.
+	// floorDue requests a round even if no log is dirty, so that the last entries in the file of durable floors get fsynced.
 	floorDue bool
 	closed   bool
-	// active counts the goroutines that sync or still answer. ended is signalled when one exits.
+	// active counts the goroutines that are running a round or a direct sync, or are still sending its responses. ended is signalled
+	// when one of them exits.
 	active int
 	ended  sync.Cond
 
 	// waits is true while dirty has logs for which no round was started. StartSync checks it first.
 	waits atomic.Bool
-	// dirDue is true when a partition's directory was made or renamed and the log directory not synced since.
+	// dirDue is true if a partition's directory was created or renamed, and the log directory has not been fsynced since.
 	dirDue atomic.Bool
-	// dirChanges counts those events. Purge has made the first purgeable-1 of them durable; 0 means that it has not synced yet.
+	// dirChanges counts those creations and renames. purgeable is 1 more than the number of them that Purge has made durable, or 0 if
+	// Purge has not fsynced the directory yet.
 	dirChanges, purgeable atomic.Int64
 
 	direct directSync
@@ -55,14 +60,15 @@ type syncer struct {
 	load loadDetector
 
 	idle *time.Timer
-	// armed is true while idle is armed, and releaseDue while the journal's buffer is to be freed. Guarded by mu.
+	// armed is true while the timer idle is set. releaseDue is true while the journal's write buffer waits to be freed.
+	// Guarded by mu.
 	armed, releaseDue bool
 	// Counters, for metrics and tests.
 	roundsDone, logsSynced atomic.Int64
 	took                   latency // Stats.Syncs
 }
 
-// removedReplica is a replica that was deleted or moved away. log is nil if this process never used it.
+// removedReplica is a replica that was deleted or moved away. log is nil if this process never used its log.
 type removedReplica struct {
 	key kafka.TopicIDPartition
 	log *Log
@@ -75,10 +81,10 @@ func (s *syncer) init(d *Dir) {
 	s.direct.init(d)
 }
 
-// floorSyncDelay is how long the last floor entries of a burst may stay unsynced.
+// floorSyncDelay is how long the last durable floor entries of a burst of appends may wait for their fsync.
 const floorSyncDelay = 50 * time.Millisecond
 
-// QueueSync puts the log on the list for the next round. Call StartSync after the last log of a request.
+// QueueSync queues the log for the next round of group commit. Call StartSync after the last log of a request.
 func (l *Log) QueueSync() {
 	if l.dirty.Load() || l.dirty.Swap(true) {
 		return
@@ -90,7 +96,8 @@ func (l *Log) QueueSync() {
 	s.waits.Store(true)
 }
 
-// SyncNow has a round flush the log, and waits for the end of that flush. The log's flushed offset tells whether it has succeeded.
+// SyncNow has a round of group commit flush the log, and waits for that. The log's flushed offset tells whether the flush
+// has succeeded.
 func (l *Log) SyncNow() {
 	if !l.unflushed() {
 		return
@@ -118,8 +125,8 @@ func (d *Dir) flushOld() {
 	}
 }
 
-// retryLater queues a log once more after a pause, when there may be space or a descriptor. All such logs share one timer, however many rounds
-// fail meanwhile. nil asks for a round without a log.
+// retryLater queues a log for a round again after a pause, when disk space or a file descriptor may be available. All such logs share
+// one timer, however many rounds fail meanwhile. A nil log just requests a round.
 func (s *syncer) retryLater(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,8 +150,8 @@ func (s *syncer) retryLater(l *Log) {
 	})
 }
 
-// StartSync starts a round when something is dirty and none is running. A round that is running takes what was added
-// meanwhile when it ends.
+// StartSync starts a round of group commit if logs are queued and no round is running. If one is running, it starts the
+// next round when it ends.
 func (d *Dir) StartSync() {
 	s := &d.sync
 	if !s.waits.Load() {
@@ -156,8 +163,8 @@ func (d *Dir) StartSync() {
 	s.start()
 }
 
-// end makes the next round end a replica, so that its floor and journal entries do not apply to one that comes back under the same id. l may
-// be nil.
+// end makes the next full round write the end marker of a removed replica. The marker cancels its entries in the durable floor and
+// the journal, so that they do not apply to a replica that comes back under the same topic id. l may be nil.
 func (s *syncer) end(log kafka.TopicIDPartition, l *Log) {
 	if s.dir.Offline() {
 		return
@@ -205,14 +212,14 @@ func (s *syncer) nextRound() (r round) {
 		s.dirty = slices.Insert(s.dirty, 0, s.deferred...)
 		s.deferred = slices.Delete(s.deferred, 0, len(s.deferred))
 	}
-	if len(s.removed) == 0 { // the end of a replica precedes any acknowledgement for one that has come back
+	if len(s.removed) == 0 { // an end marker must precede any acknowledgement for a replica that has come back
 		r.logs = s.dirty
 		s.dirty, s.spare = s.spare, nil
 	}
 	return r
 }
 
-// run runs one round, hands over to the next, and answers.
+// run runs one round, starts the next one if there is more work, and then sends the responses.
 func (s *syncer) run() {
 	r := s.nextRound()
 	notices := s.dir.host.Notices()
@@ -232,7 +239,7 @@ func (s *syncer) run() {
 	s.respondAndExit(notices)
 }
 
-// respondAndExit is the last step of each goroutine that active counts.
+// respondAndExit sends the responses of a round or a direct sync. It is the last step of each goroutine that active counts.
 func (s *syncer) respondAndExit(notices Notices) {
 	notices.Deliver()
 	s.mu.Lock()
@@ -241,7 +248,8 @@ func (s *syncer) respondAndExit(notices Notices) {
 	s.ended.Broadcast()
 }
 
-// endAll ends the removed replicas and lets their logs leave. It schedules another round if the disk had no space for their ends.
+// endAll writes the end markers of the removed replicas, after which their directories may be renamed. It schedules another round if
+// the disk had no space for the markers.
 func (s *syncer) endAll(removed []removedReplica) {
 	if len(removed) == 0 && !s.dir.floor.hasPendingEnds.Load() || s.dir.Offline() {
 		return
@@ -262,7 +270,8 @@ func (s *syncer) endAll(removed []removedReplica) {
 	}
 }
 
-// syncFloorLater schedules a sync of the floor entries just written, in case no direct sync follows.
+// syncFloorLater schedules an fsync of the durable floor entries that were just written, in case no direct sync follows
+// and fsyncs them.
 func (s *syncer) syncFloorLater() {
 	if !s.dir.floor.unsynced() {
 		return
@@ -272,7 +281,7 @@ func (s *syncer) syncFloorLater() {
 	s.arm()
 }
 
-// releaseBufferLater schedules the release of the journal's buffer.
+// releaseBufferLater schedules a round that frees the journal's large write buffer, if the directory is idle by then.
 func (s *syncer) releaseBufferLater() {
 	if s.dir.journal.hasSmallBuffer() {
 		return
@@ -300,7 +309,7 @@ func (s *syncer) arm() {
 	s.idle.Reset(floorSyncDelay)
 }
 
-// dirChanged notes that a partition's directory was made or renamed.
+// dirChanged records that a partition's directory was created or renamed, and schedules an fsync of the log directory.
 func (s *syncer) dirChanged() {
 	s.dirDue.Store(true)
 	s.dirChanges.Add(1)
@@ -309,7 +318,8 @@ func (s *syncer) dirChanged() {
 	s.arm()
 }
 
-// overdue starts a round for the postponed work.
+// overdue starts a round if work is still waiting: an fsync of the durable floors or of the log directory, or freeing the
+// journal's buffer.
 func (s *syncer) overdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-// syncCost measures what a byte and an fsync cost on the directory's volume, to decide which appends are worth writing twice. It fits
+// syncCost measures what a byte and an fsync cost on the directory's volume. An append that goes through the journal (the write-ahead
+// log) is written twice, but needs no fsync of its own. The costs decide up to which size that pays off. syncCost fits
 //
 //	duration = perByte·bytes + perSync·syncs
 //
-// to the recent rounds by least squares. A volume at its bandwidth limit makes bytes expensive, so that more logs are synced directly. One
-// at its IOPS limit makes fsyncs expensive, so that the journal takes more.
+// to the recent rounds of group commit by least squares. A volume at its bandwidth limit makes bytes expensive, so that more logs are
+// fsynced directly. A volume at its IOPS limit makes fsyncs expensive, so that more logs use the journal.
 //
-// The fit does not apply to rounds of few logs. Otherwise: 1. noise lowers the estimate, 2. one log is synced directly, 3. pipelining
-// producers all wait for it, and then write to the same log at once, 4. that log exceeds the estimate too, and the pattern repeats.
+// The estimate is not used for rounds with few logs, where it could cause a feedback loop. Noise lowers the estimate, so one log is
+// fsynced directly. All pipelining producers wait for that log, and then write to the same log at once. That log exceeds the estimate
+// too, and the pattern repeats.
 type syncCost struct {
 	mu sync.Mutex
 	costSums
@@ -31,17 +33,19 @@ type costSums struct {
 }
 
 const (
-	// A sample has rounds of costPeriod in all, because a throttled volume is fast in most rounds and makes a few wait for all.
+	// costPeriod is the total duration of the rounds in one sample. A single round says little, because a throttled volume is fast in
+	// most rounds and puts the whole delay on a few.
 	costPeriod = 250 * time.Millisecond
 	// costDecay is the weight that a sample keeps when the next one arrives.
 	costDecay = 0.95
 	// costSamples is how many samples an estimate needs.
 	costSamples = 4
-	// minJournalShare is the size up to which the journal always wins: a direct sync also writes a partial block and the file's metadata.
+	// minJournalShare is the size up to which the journal is always cheaper, because a direct fsync also writes a partial
+	// block and the file's metadata.
 	minJournalShare = 16 << 10
 )
 
-// roundLoad is what a round has made durable.
+// roundLoad is what a round has made durable: the bytes through the journal, and the bytes and the number of the direct fsyncs.
 type roundLoad struct {
 	journaledBytes, directBytes, directSyncs int64
 }
@@ -59,7 +63,8 @@ func loadOf(items []syncItem) (load roundLoad) {
 	return load
 }
 
-// observe records a round or a direct sync. Journaled bytes count twice, because the background writer competes with the rounds.
+// observe adds a round or a direct sync to the current sample. Journaled bytes count twice, because the background writer later
+// writes them to their segments, and competes with the rounds for the volume.
 func (c *syncCost) observe(load roundLoad, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,8 +85,9 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 	}
 }
 
-// breakEven returns the size of an append that costs the same either way. A direct sync costs perSync. The journal costs the bytes once
-// more, and a later write for each drainBytes of them. The result is journalShare while the samples are too alike to tell the costs apart.
+// breakEven returns the size at which an append costs the same through the journal as with a direct fsync. A direct fsync costs
+// perSync. The journal costs the bytes once more, and a later write for each drainBytes of them. The result is journalShare as long
+// as the samples are too few or too similar to separate the two costs.
 func (c *syncCost) breakEven() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// directSync syncs the logs of a round that the journal does not take, in parallel and together with the floor entries of the previous
-// direct sync. The following rounds continue with the journal meanwhile.
+// directSync fsyncs the segment files of those logs in a round of group commit that do not go through the journal (the write-ahead
+// log). It fsyncs them in parallel, together with the durable floor entries of the previous direct sync. Meanwhile the following
+// rounds continue to write small appends to the journal.
 type directSync struct {
 	dir *Dir
 	// Guarded by syncer.mu.
@@ -18,12 +19,12 @@ type directSync struct {
 	// number counts the direct syncs, for Log.directSync. Only rounds use it.
 	number uint32
 
-	// A full round fills these, and then the goroutine of the direct sync owns them.
+	// A full round sets these fields. From then on, the goroutine of the direct sync owns them.
 	items    []syncItem
 	floorDue bool
 	floorErr error
 
-	// next is the next job of the helpers: the index of an item, or floorJob.
+	// next is the next job for the helper goroutines: the index of an item, or floorJob for the fsync of the durable floors.
 	next    atomic.Int32
 	helpers sync.WaitGroup
 	// The functions are stored values, so that starting a goroutine allocates nothing.
@@ -38,7 +39,7 @@ const (
 )
 
 const (
-	// syncsAtOnce limits the concurrent syncs in one directory, since a short sync blocks a thread.
+	// syncsAtOnce limits the concurrent fsyncs in one directory, since even a short fsync blocks a thread.
 	syncsAtOnce = 16
 	floorJob    = -1
 )
@@ -53,8 +54,8 @@ func (x *directSync) init(d *Dir) {
 	}
 }
 
-// start begins to sync the items that the journal has not chosen. With floorDue it syncs the floor even if there are none.
-// Only a full round calls it.
+// start begins to fsync the items that were not chosen for the journal. With floorDue it fsyncs the file of durable floors even if
+// there are no such items. Only a full round calls it.
 func (x *directSync) start(items []syncItem, floorDue bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++
@@ -80,7 +81,7 @@ func (x *directSync) start(items []syncItem, floorDue bool) {
 	}
 }
 
-// run syncs the items, lets a full round start, and answers.
+// run fsyncs the items, lets the next full round start, and then sends the responses.
 func (x *directSync) run() {
 	d, s := x.dir, &x.dir.sync
 	notices := d.host.Notices()

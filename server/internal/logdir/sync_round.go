@@ -10,11 +10,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// round is the work of one round of group commit.
+// round is the work of one group commit. A round writes small appends to the journal, the directory's write-ahead log. For the other
+// logs it starts a direct sync, which fsyncs their segment files in the background (sync_direct.go).
 type round struct {
 	kind roundKind
 	logs []*Log
-	// Only a full round has the rest.
+	// Only a full round has the remaining fields, which it takes from the syncer's fields of the same names.
 	removed  []removedReplica
 	tasks    []syncerTask
 	floorDue bool
@@ -25,7 +26,8 @@ type roundKind uint8
 const (
 	// A fullRound begins while no flush is in progress. It may start a direct sync.
 	fullRound roundKind = iota
-	// A journalOnly round begins during a direct sync. It defers the logs of that sync, and those that need the next one.
+	// A journalOnly round begins during a direct sync, and only writes to the journal. It defers the logs that are part of that
+	// direct sync, and those that need a direct sync themselves.
 	journalOnly
 )
 
@@ -34,21 +36,22 @@ type syncItem struct {
 	log   *Log
 	flush commitlog.Flush
 	err   error
-	// chosen: the journal is to take it. journaled: it has, and the log's own files are synced later.
+	// chosen is true if the flush is to go through the journal. journaled is true once it has; the log's own files are fsynced later.
 	chosen, journaled bool
-	// postponed: the journal takes it in the next round.
+	// postponed is true if the flush exceeds the journal's limit for this round, and waits for the next one.
 	postponed bool
-	// durable: the topic was of class disk when the flush began.
+	// durable is true if the topic had durability=disk when the flush began.
 	durable bool
-	// removed: the log was deleted while its files were synced, and their errors mean nothing.
+	// removed is true if the log was deleted while its files were being fsynced, so that the error of the fsync is ignored.
 	removed bool
-	// lost: files of the log were removed, as err says. That affects only this log.
+	// lost is true if err says that files of the log were removed from outside the broker. That affects only this log.
 	lost bool
-	// retry: the disk had no space for the log's buffer, or no descriptor was left. The flush is retried.
+	// retry is true if the disk had no space for the log's buffered appends, or no file descriptor was left. The flush is
+	// retried later.
 	retry bool
 }
 
-// flush makes the small appends of a round durable, and passes the others on.
+// flush makes the small appends of a round durable in the journal, and passes the other logs to a direct sync or a later round.
 func (s *syncer) flush(r round, notices Notices) {
 	d := s.dir
 	d.stall.round.start()
@@ -91,7 +94,7 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 		if l.Removed() {
 			continue
 		}
-		if d.floor.isEnding(l.key()) { // the replica before it
+		if d.floor.isEnding(l.key()) { // the end marker of the replica's previous log is not durable yet
 			s.retryLater(l)
 			continue
 		}
@@ -113,8 +116,9 @@ func (s *syncer) deferLog(l *Log) {
 	s.deferred = append(s.deferred, l)
 }
 
-// postpone queues the items that must wait for a later round, and returns the others. Those that exceed the journal's limit for one round
-// go to the front of the next. To sync hundreds of small appends directly would take so long that their logs exceed the limit again.
+// postpone queues the items that must wait for a later round, and returns the others. The items that exceed the journal's limit for
+// one round go to the front of the next round. They are not fsynced directly, because hundreds of small fsyncs would take so long
+// that their logs would exceed the limit again.
 func (s *syncer) postpone(items []syncItem, kind roundKind) []syncItem {
 	var next []*Log
 	items = slices.DeleteFunc(items, func(it syncItem) bool {
@@ -137,14 +141,15 @@ func (s *syncer) postpone(items []syncItem, kind roundKind) []syncItem {
 	return items
 }
 
-// syncNames syncs the log directory if a partition was created or renamed in it, because a start finds the logs by their names.
+// syncNames fsyncs the log directory if a partition's directory was created or renamed in it, because a start finds the
+// logs by their names.
 func (s *syncer) syncNames() error {
 	if !s.dirDue.Swap(false) {
 		return nil
 	}
 	err := s.dir.fs.SyncDir(s.dir.Path)
 	s.dir.stall.round.progress()
-	if vfs.IsOutOfFiles(err) { // a new log syncs its own name
+	if vfs.IsOutOfFiles(err) { // not an error, because a new log fsyncs its own name
 		s.dirChanged()
 		return nil
 	}
@@ -154,7 +159,7 @@ func (s *syncer) syncNames() error {
 	return err
 }
 
-// writeJournal writes the items to the journal, and syncs those that it could not take.
+// writeJournal writes the items to the journal. It directly fsyncs any item that could not be written there.
 func (s *syncer) writeJournal(items []syncItem) error {
 	if len(items) == 0 {
 		return nil
@@ -173,7 +178,8 @@ func (s *syncer) writeJournal(items []syncItem) error {
 	return d.classifyErrors(items)
 }
 
-// observeJournal is observe without the time that a direct sync accounts for.
+// observeJournal records the duration of a journal write like observe. It leaves out the time that overlapped a direct sync, which
+// that direct sync records itself.
 func (s *syncer) observeJournal(items []syncItem, begun time.Time) {
 	s.mu.Lock()
 	state, ended := s.direct.state, s.direct.ended
@@ -188,7 +194,8 @@ func (s *syncer) observeJournal(items []syncItem, begun time.Time) {
 	}
 }
 
-// observe records how long the volume was busy with the items. The cost model and the finding disk.saturated add these times up.
+// observe records how long the volume was busy with the items. The cost model (sync_cost.go) and the monitoring finding
+// disk.saturated add these times up.
 func (s *syncer) observe(items []syncItem, begun time.Time) {
 	load := loadOf(items)
 	took := s.dir.syncTime(begun, load)
@@ -214,7 +221,8 @@ func (d *Dir) classifyErrors(items []syncItem) error {
 	return nil
 }
 
-// endFlushes publishes the results of the items, and writes their floors. err is a failure of the disk, after which none of them counts.
+// endFlushes publishes the new flushed offsets of the items, and writes or queues their durable floor entries, which record how far
+// each log is fsynced. If err is not nil, the disk has failed, and all the flushes count as failed.
 func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error {
 	d := s.dir
 	now := d.uptime().Milliseconds()
@@ -249,7 +257,7 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 	if err != nil {
 		return err
 	}
-	return d.floor.write(items) // a write can hang, too, and while the floor is rewritten it waits for a sync
+	return d.floor.write(items) // this write can hang too, and waits for an fsync while the file is rewritten
 }
 
 // syncedDirectly reports whether an ended flush has made the log's own files durable.

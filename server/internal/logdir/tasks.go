@@ -11,7 +11,7 @@ import (
 type tasks struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	// simAfter takes the place of timers and goroutines in the simulator. It is nil in production.
+	// simAfter replaces timers and goroutines in the simulator (Simulation.After). It is nil in production.
 	simAfter func(delay time.Duration, f func())
 	// uptime and volume take the place of the real clock in the simulator. They are nil in production.
 	uptime func() time.Duration
@@ -44,7 +44,7 @@ func (t *tasks) begin() bool {
 	return !t.stopped
 }
 
-// Go runs f as a task beside the caller. It returns false, and does not run f, once the directory is stopping.
+// Go runs f as a background task. It returns false, and does not run f, once the directory is stopping.
 func (d *Dir) Go(f func()) bool {
 	t := &d.tasks
 	if !t.begin() {
@@ -103,7 +103,7 @@ func (t *tasks) stop() {
 	t.running.Wait()
 }
 
-// atOnce returns n, or 1 in the simulator, which runs one thing at a time.
+// atOnce returns the concurrency to use: n, or 1 in the simulator, which runs one thing at a time.
 func (t *tasks) atOnce(n int) int {
 	if t.simAfter != nil {
 		return 1
@@ -111,7 +111,8 @@ func (t *tasks) atOnce(n int) int {
 	return n
 }
 
-// inParallel runs n jobs, atOnce at a time, on the caller's goroutine and on helpers.
+// inParallel runs n jobs, at most atOnce at a time, on the caller's goroutine and on additional ones. It returns when all
+// have finished.
 func inParallel(n, atOnce int, job func(i int)) {
 	var next atomic.Int32
 	work := func() {

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// UncompactedPaths returns the paths that may have records of a topic, and that compaction does not reach: logs that were set aside, await their
-// deletion or are being copied, and what the journal had of a missing log.
+// UncompactedPaths returns the paths that may contain records of a topic, but that compaction never processes. These are stray logs,
+// logs that await their deletion, future logs, and the files with the journal entries of a missing log (journal_kept.go).
 func (d *Dir) UncompactedPaths(topic string, id kafka.TopicID) (paths []string, err error) {
 	entries, err := d.fs.ReadDir(d.Path)
 	kept := fmt.Sprintf("%s%x-", keptPrefix, id[:])

@@ -8,21 +8,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Backlog is a log that should be compacted, or that is being compacted.
+// Backlog describes a log that should be compacted or is being compacted. Monitoring uses it to detect a cleaner that is stuck.
 type Backlog struct {
 	Partition kafka.TopicPartition
-	// Running is true while a thread has the log, and Due if the last scan has found that it needs one. Both are false while
-	// the threads wait for log.cleaner.io.max.bytes.per.second. A log that is paused is not due.
+	// Running is true while a cleaner thread works on the log. Due is true if the last scan has found that the log needs compaction,
+	// and the log is not paused. Both are false while the threads are throttled by log.cleaner.io.max.bytes.per.second.
 	Running, Due bool
-	// Position changes while the log's pass advances or, for a log that waits, while any pass does.
+	// Position is a progress counter. For a running log it changes while its own pass advances, and for a waiting log
+	// while any pass does.
 	Position int64
 	// Err is why the log cannot be compacted.
 	Err error
-	// Overdue is how long a record has stayed beyond max.compaction.lag.ms.
+	// Overdue is how long a record has stayed uncompacted beyond max.compaction.lag.ms.
 	Overdue time.Duration
 }
 
-// Backlog lists the logs that have work. It reads memory only.
+// Backlog lists the logs that are due, running, failed or overdue. It does no I/O.
 func (c *Cleaner) Backlog() (all []Backlog) {
 	if config := c.o.Config(); !config.Enabled || config.Threads == 0 {
 		return nil

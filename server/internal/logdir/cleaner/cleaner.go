@@ -31,7 +31,8 @@ type Options struct {
 	Now func() time.Duration
 	// Wall is the wall clock, for the ages of records.
 	Wall func() time.Time
-	// Hold returns for how long the tombstones and markers of a log stay beyond their horizon, for the sake of other replicas.
+	// Hold returns how long a log's tombstones and transaction markers are kept beyond their delete horizon, so that lagging replicas
+	// can still fetch them.
 	Hold func(*logdir.Log) time.Duration
 	// Paused reports whether no pass over a log may begin. Once it is true and Slot.Busy is false, the log stays as it is. May be nil.
 	Paused func(*logdir.Log) bool
@@ -40,14 +41,15 @@ type Options struct {
 // Cleaner compacts the logs of a broker.
 type Cleaner struct {
 	o        Options
-	threads  atomic.Int32 // at work
-	progress atomic.Int64 // bytes that all passes have gone through
+	threads  atomic.Int32 // how many threads are working
+	progress atomic.Int64 // bytes that all passes have processed
 	throttle quota.Throttle
 
 	mu    sync.Mutex
-	stats Stats // the part that is about passes
-	// waiting are the directories that have found no free thread. Without it: 1. two directories scan at the same moment, as they do
-	// for a request, 2. one gets the only thread, 3. the other waits for its next scan, where the same can happen again.
+	stats Stats // only the fields that describe passes
+	// waiting has the directories that found no free thread, and run when one becomes free. Otherwise a directory could starve: if
+	// two directories scan at the same moment, as they do after a request for compaction, one gets the only thread. The other would
+	// wait for its next scan, at which the same can happen again.
 	waiting []*logdir.Dir
 }
 
@@ -91,7 +93,7 @@ func (s *Slot) Percent() int8 {
 // State says how far a log is compacted.
 type State struct {
 	commitlog.Cleanable
-	// SatisfiedRequest is the last value of compaction.requested.ms that was satisfied, or 0.
+	// SatisfiedRequest is the last value of compaction.requested.ms for which the log was compacted completely, or 0.
 	SatisfiedRequest int64
 	// Err is why the log cannot be compacted, and FailedAt since when. Err is nil if it can.
 	Err      error
@@ -107,24 +109,26 @@ type job struct {
 	state   atomic.Pointer[State]
 	// done and total are the bytes of the running pass. total is 0 between passes.
 	done, total atomic.Int64
-	// progress rises with each scan, and with each byte that a pass goes through.
+	// progress rises with each scan, and with each byte that a pass processes.
 	progress atomic.Int64
 
 	// busy is set by the thread that scans or compacts the log. That thread owns the fields below.
 	busy      atomic.Bool
 	replacing replacementBound
-	// end, high and config are the log's at the last scan. again is when to scan even if they have not changed.
+	// end, high and config are the log end offset, the high watermark and the settings at the last scan. rescanAt is when to scan
+	// again even if they have not changed.
 	end, high int64
 	config    *commitlog.Config
 	rescanAt  time.Duration
-	// satisfiedRequest is the last value of compaction.requested.ms that was satisfied. asking is the one in progress, for the records below target.
+	// satisfiedRequest is the last value of compaction.requested.ms that was satisfied. pendingRequest is the value being worked on,
+	// which is satisfied once the records below the offset target are compacted.
 	satisfiedRequest, pendingRequest, target int64
 }
 
 const (
 	// firstScan is the longest delay before the first scan.
 	firstScan = 5 * time.Second
-	// coldScans is how many closed logs one scan may open.
+	// coldScans is how many idle logs, whose files are closed, one scan may open.
 	coldScans = 16
 	// retryFailed is the pause after a failure. retryAging is the pause for a log whose records are not old enough yet, or whose
 	// disk is full.
@@ -193,7 +197,8 @@ func (c *Cleaner) runWaiting() {
 	}
 }
 
-// dirtiest returns the job to do next, with busy set, or nil. more reports whether other logs are due as well.
+// dirtiest returns the job of the due log with the highest dirty ratio, with busy set, or nil. more reports whether other
+// logs are due too.
 func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) {
 	ratio, cold := -1.0, coldScans
 	for l, slot := range c.o.Logs {
@@ -227,7 +232,8 @@ func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) 
 
 func (j *job) paused() bool { return j.cleaner.o.Paused != nil && j.cleaner.o.Paused(j.log) }
 
-// scan returns the state of the log, or nil if it is offline or another thread has it. cold is how many closed logs may still be opened.
+// scan returns the state of the log, or nil if the log is offline or another thread is working on it. cold is how many logs with
+// closed files this scan may still open.
 func (j *job) scan(now time.Time, cold *int) *State {
 	l, log := j.log, j.log.Records()
 	config, end, high := l.Owner().LogConfig(), log.EndOffset(), l.Owner().HighWatermark()
@@ -299,7 +305,8 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 
 const uncleanableAdvice = "a log cannot be compacted and grows; other logs are not affected. Run `millrace log check` on its directory; compaction will be retried"
 
-// failed handles an error. It affects this log only, unless a write to the disk has failed.
+// failed handles an error of a scan or a pass, and decides when to retry. The error affects only this log, unless a write
+// to the disk has failed.
 func (j *job) failed(s *State, err error, now time.Time) {
 	l, log, d := j.log, j.log.Records(), j.log.Dir()
 	s.due = false

@@ -7,45 +7,50 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// basisUpdater keeps the basis of a log true during a pass. Followers decide by it whether they can continue their logs from this one.
+// basisUpdater keeps the compaction basis of a log correct during one pass of the cleaner. The basis records what compaction has
+// removed (replication.CompactionBasis). Followers use it to decide whether they can continue their logs from this one, so it is
+// saved before anything is removed.
 type basisUpdater struct {
 	log        *logdir.Log
 	generation uint32
 	now        time.Time
-	// clean is where the dirty part began.
+	// clean is the first dirty offset at the start of the pass. hold is how long tombstones and markers stay beyond their
+	// delete horizon.
 	clean int64
 	hold  time.Duration
-	// replacing is the job's.
+	// replacing points to job.replacing, which lasts from one pass to the next.
 	replacing *replacementBound
-	// mayPurge is false if values are gone in favour of records in the dirty part: the log is a new copy, or the last pass has failed. A
-	// marker may then stand for such values, and CompactionBasis.Purged would have to lie above CompactionBasis.Clean.
+	// mayPurge says whether this pass may remove tombstones and transaction markers. It is false if values were already removed in
+	// favour of records in the dirty part, because the log was just re-replicated or the last pass has failed. Such a removal may
+	// depend on a marker, and removing that marker would require CompactionBasis.Purged to exceed CompactionBasis.Clean.
 	mayPurge bool
 }
 
-// replacementBound bounds the records in whose favour a log has lost values. That is CompactionBasis.Offset, or less if that also covers the markers of
-// their transactions.
+// replacementBound is the offset below which all records lie that have replaced removed values of a log. It equals
+// CompactionBasis.Offset, or is lower if that offset also includes the markers of their transactions.
 type replacementBound struct {
 	below int64
-	// offset and generation are those of the basis and the log for which below holds.
+	// offset and generation are the CompactionBasis.Offset and the log's count of truncations for which below is valid.
 	offset     int64
 	generation uint32
 }
 
-// refresh falls back to the basis if anything but the cleaner has changed it.
+// refresh resets the bound to the offset of the basis if the log was truncated, or if anything but the cleaner has changed the basis.
 func (r *replacementBound) refresh(b logdir.CompactionBasis, generation uint32) {
 	if r.offset != b.Offset || r.generation != generation {
 		*r = replacementBound{b.Offset, b.Offset, generation}
 	}
 }
 
-// purges lets tombstones and markers go from the clean part alone. So a follower that began during this pass misses none that it needs.
+// purges reports whether the tombstones or the marker of a batch may be removed. It allows that only in the part of the log that was
+// clean before this pass, so a follower that began to replicate during the pass misses none that it needs.
 func (c *basisUpdater) purges(lastOffset, horizon int64) bool {
 	return c.mayPurge && lastOffset < c.clean && c.now.UnixMilli()-horizon >= c.hold.Milliseconds()
 }
 
-// announce saves what the log is about to lose.
+// announce durably records in the compaction basis what the cleaner is about to remove.
 func (c *basisUpdater) announce(loss commitlog.Removals) error {
-	// An unclean election that drops a marker changes which values count.
+	// The basis includes the transaction markers, because an unclean election that drops a marker changes which values count.
 	return c.raise(loss.Covered, loss.Decided, func(b *logdir.CompactionBasis) {
 		if loss.Purged {
 			b.Clean, b.Purged = max(b.Clean, c.clean), max(b.Purged, c.clean)
@@ -53,7 +58,7 @@ func (c *basisUpdater) announce(loss commitlog.Removals) error {
 	})
 }
 
-// finish saves how far the pass has got.
+// finish saves how far the pass has compacted the log, first in the compaction basis and then in the cleaner checkpoint.
 func (c *basisUpdater) finish(firstDirty int64) error {
 	if err := c.raise(firstDirty, firstDirty, func(b *logdir.CompactionBasis) { b.Clean = max(b.Clean, firstDirty) }); err != nil {
 		return err
@@ -61,7 +66,8 @@ func (c *basisUpdater) finish(firstDirty int64) error {
 	return c.log.SaveFirstDirty(firstDirty, c.generation)
 }
 
-// raise changes the basis durably, unless the log was cut since the pass began.
+// raise raises the basis to offset and the replacement bound to covered, applies change, and saves the basis durably. It returns
+// commitlog.ErrReplaced if the log was truncated since the pass began.
 func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.CompactionBasis)) error {
 	log, err := c.log.Records(), error(nil)
 	epoch := max(log.EpochAt(offset-1), 0)

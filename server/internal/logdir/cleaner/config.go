@@ -18,11 +18,12 @@ type Config struct {
 	LoadFactor               float64 // how much of the memory for keys is used
 	BytesPerSecond           float64 // read and written, by all threads together
 	Backoff                  time.Duration
-	// MaxHold bounds how long tombstones and markers wait for a replica that is away. It is no setting.
+	// MaxHold bounds how long tombstones and transaction markers are kept for a replica that is out of sync. It is not configurable.
 	MaxHold time.Duration
 }
 
-// maxHold lets a broker be down for a week without copying its compacted logs anew. The keys of deleted records stay for as long.
+// maxHold lets a broker be down for a week without having to re-replicate its compacted logs. In return, the keys of deleted records
+// stay in the other replicas for up to that long.
 const maxHold = 7 * 24 * time.Hour
 
 // DefaultConfig returns Kafka's defaults.

@@ -12,14 +12,15 @@ import (
 
 // Stats are the metrics of compaction. Ratios are between 0 and 1.
 type Stats struct {
-	Threads               int // at work
+	Threads               int // how many threads are working
 	Passes, Read, Written int64
-	// KeysUsed, Recopied, Took and LastRun are about the last pass. LastRun is zero before the first one.
+	// KeysUsed, Recopied, Took and LastRun describe the last pass: the utilization of the deduplication buffer, the ratio of bytes
+	// written to bytes read, its duration, and when it ended. LastRun is zero before the first pass.
 	KeysUsed, Recopied float64
 	Took               time.Duration
 	LastRun            time.Time
 
-	MaxDirty float64       // of the dirtiest log
+	MaxDirty float64       // the dirty ratio of the dirtiest log
 	MaxDelay time.Duration // the longest that a record has waited beyond max.compaction.lag.ms
 	Dirs     []DirStats
 }

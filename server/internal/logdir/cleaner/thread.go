@@ -17,7 +17,7 @@ type thread struct {
 	capacity int64 // of keys
 }
 
-// keysFor returns a map for up to that many keys, within this thread's share of the memory.
+// keysFor returns an offset map for up to maxKeys keys, within this thread's share of log.cleaner.dedupe.buffer.size.
 func (t *thread) keysFor(maxKeys int64) *commitlog.KeyMap {
 	bytes := t.config.DedupeBytes / int64(max(1, t.config.Threads))
 	maxKeys = min(maxKeys, int64(float64(bytes)/commitlog.KeyBytes))
@@ -33,7 +33,7 @@ func (t *thread) clean(j *job) {
 	owner, wall := j.log.Owner(), j.cleaner.o.Wall
 	for !j.paused() {
 		err := t.pass(j)
-		j.end = -1 // the next scan measures it
+		j.end = -1 // makes the next scan measure the log again
 		if err != nil {
 			s := &State{}
 			if old := j.state.Load(); old != nil { // nil if the topic is no longer compacted
@@ -63,7 +63,7 @@ func (t *thread) pass(j *job) error {
 		j.done.Store(0)
 		j.total.Store(s.Clean + 2*s.Dirty) // the dirty part is read twice
 	}
-	generation := log.TruncationGeneration() // read before first: a truncation lowers first, and then changes the generation
+	generation := log.TruncationGeneration() // read first: a truncation lowers FirstDirty, and then changes the generation
 	first := l.FirstDirty()
 	c := &basisUpdater{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
 	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
@@ -93,7 +93,7 @@ func (t *thread) pass(j *job) error {
 	return nil
 }
 
-// advance notes bytes that the running pass has gone through.
+// advance counts bytes that the running pass has processed.
 func (j *job) advance(bytes int64) {
 	j.done.Add(bytes)
 	j.progress.Add(bytes)

@@ -14,13 +14,13 @@ type target struct {
 	log  *logdir.Log
 }
 
-// pendingDeletion is a target with the time at which it is due.
+// pendingDeletion is a target together with the time at which its files may be deleted.
 type pendingDeletion struct {
 	target
 	at time.Time
 }
 
-// compare orders by time. It breaks ties by name, so that a simulated run repeats itself.
+// compare orders by time. It breaks ties by name, so that a simulation is deterministic.
 func (x pendingDeletion) compare(y pendingDeletion) int {
 	if order := cmp.Or(x.at.Compare(y.at), cmp.Compare(x.path, y.path)); order != 0 || x.log == nil || y.log == nil {
 		return order
@@ -29,8 +29,8 @@ func (x pendingDeletion) compare(y pendingDeletion) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// queue holds each target once, ordered by time. Every operation costs O(log n) for each target: deleting a topic adds all its
-// partitions at once.
+// queue is a priority queue of pending deletions, ordered by time, which holds each target once. It is a heap, with O(log n) for each
+// target, because deleting a topic adds all its partitions at once.
 type queue struct {
 	items  []pendingDeletion // a heap
 	queued map[target]struct{}

@@ -1,7 +1,9 @@
-// Package retention deletes what a log directory no longer needs: segments that retention lets go, and the directories of deleted logs.
+// Package retention deletes what a log directory no longer needs: segments whose retention has expired, and the
+// directories of deleted logs.
 //
-// Segments go in three steps. The log's start moves in memory. One durable write saves the starts of all logs in the directory, and
-// only then are the segments below them renamed. After file.delete.delay.ms they are unlinked. A full disk cuts that delay short.
+// Segments are deleted in three steps. First the log start offset advances in memory. Then one durable write saves the start offsets
+// of all logs in the directory, and only after that are the segments below them renamed. Finally they are unlinked after
+// file.delete.delay.ms. A full disk shortens that delay.
 package retention
 
 import (
@@ -20,19 +22,19 @@ import (
 type Replicas interface {
 	// Retainable returns the offset below which retention may delete segments of a log. It may roll the log first.
 	Retainable(l *logdir.Log, now time.Time) (int64, error)
-	// Trimmed reports that a log begins at a later offset.
+	// Trimmed reports that retention has advanced the start offset of a log.
 	Trimmed(l *logdir.Log)
 }
 
-// Janitor does this for one directory. It is the directory's logdir.Trash. Between its passes it has timers only, and it keeps nothing
-// for a log that has no files to unlink.
+// Janitor applies retention to the logs of one directory, and deletes their files after a delay. It implements the directory's
+// logdir.Trash. Between its passes it has timers but no goroutine, and it keeps no state for a log that has no files to unlink.
 type Janitor struct {
 	dir      *logdir.Dir
 	replicas Replicas
 	now      func() time.Time
 	routine  *streak.Digest
 
-	visited atomic.Int64              // logs, in all passes
+	visited atomic.Int64              // how many logs all passes have processed
 	passAt  atomic.Pointer[time.Time] // when the next pass is due, or the running one was; nil before Start
 
 	mu      sync.Mutex
@@ -45,7 +47,7 @@ type Janitor struct {
 const firstPass = 30 * time.Second
 
 // New returns the janitor of a directory. now is the clock of the directory's timers; the ages of segments follow the system clock.
-// The janitor logs the deleted logs through routine, which the caller flushes.
+// The janitor writes its log messages about deleted logs to routine, which the caller flushes.
 func New(dir *logdir.Dir, replicas Replicas, now func() time.Time, routine *streak.Digest) *Janitor {
 	return &Janitor{dir: dir, replicas: replicas, now: now, routine: routine}
 }
@@ -113,7 +115,7 @@ func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
 	return moved
 }
 
-// UnlinkLater implements logdir.Trash.
+// UnlinkLater implements logdir.Trash. It queues the log for the time at which the files of its dropped segments may be unlinked.
 func (j *Janitor) UnlinkLater(l *logdir.Log) {
 	if at, waits := l.Records().NextRetention(); waits {
 		delay := max(time.Until(at), 0) // a log that has no time yet sets it when it is checked next
@@ -121,12 +123,13 @@ func (j *Janitor) UnlinkLater(l *logdir.Log) {
 	}
 }
 
-// Discard implements logdir.Trash.
+// Discard implements logdir.Trash. It queues a directory for deletion after the delay.
 func (j *Janitor) Discard(path string, delay time.Duration) {
 	j.add(pendingDeletion{target{path: path}, j.now().Add(delay)})
 }
 
-// SkipDelays implements logdir.Trash. Responses that are still being sent keep their files open, so they are not affected.
+// SkipDelays implements logdir.Trash. It makes all pending deletions due, because the disk is full. Responses that are still being
+// sent keep their files open, so they are not affected.
 func (j *Janitor) SkipDelays() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -137,8 +140,8 @@ func (j *Janitor) SkipDelays() {
 	j.arm()
 }
 
-// skipDelay moves the time up. A log gets a short delay: it may have to sync its directory before it can unlink, and if that fails it is
-// queued again.
+// skipDelay makes the deletion due now. The segments of a log keep a short delay, because the log may have to fsync its directory
+// before it can unlink them, and it is queued again if that fails.
 func (x *pendingDeletion) skipDelay(now time.Time) {
 	if x.log != nil {
 		now = now.Add(logdir.FullProbe)
@@ -151,7 +154,7 @@ func (x *pendingDeletion) skipDelay(now time.Time) {
 func (j *Janitor) add(x pendingDeletion) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.dir.Full() { // read under the lock: if the disk fills up right after, Hurry finds x
+	if j.dir.Full() { // read under the lock: if the disk fills up right after, SkipDelays finds x
 		x.skipDelay(j.now())
 	}
 	j.pending.add(x)

@@ -2,7 +2,7 @@ package scrub
 
 import "github.com/millrace-io/millrace/config"
 
-// BrokerKeys returns the broker settings that act in this room.
+// BrokerKeys returns the broker settings that this package implements.
 func BrokerKeys() []config.Key {
 	return []config.Key{
 		{Name: "log.scrub.interval.ms", Type: config.Long, Default: config.Value("604800000"), Valid: config.AtLeast(1), Importance: config.Low,

@@ -16,10 +16,12 @@ import (
 // positionFile has one line with the name of a log, such as "orders-3".
 const positionFile = "millrace-scrub-position"
 
-// saveEveryBytes keeps a directory with many small logs from writing the file for each of them.
+// saveEveryBytes is how many bytes the scrubber checks between two writes of positionFile, so that many small logs do not
+// cause a write each.
 const saveEveryBytes = 1 << 20
 
-// position follows one pass. Priorities can make the pass check a log early, which does not move the position past unchecked logs.
+// position tracks how far one pass has got. The pass may check a log ahead of its turn, which does not move the position past logs
+// that are still unchecked.
 type position struct {
 	dir *logdir.Dir
 	// ahead are the logs after the position, in the order of their names. checked marks those among them that are done.
@@ -29,7 +31,8 @@ type position struct {
 	savedAt int64
 }
 
-// resume returns the position at which a pass begins. Its logs end with those before the saved one.
+// resume returns the position at which a pass begins. The pass starts after the saved log, and wraps around to the logs
+// up to that one.
 func resume(dir *logdir.Dir, checkedBytes int64) *position {
 	logs, first := dir.Logs(), 0
 	if text, err := vfs.ReadFile(dir.FS(), dir.File(positionFile)); err == nil {

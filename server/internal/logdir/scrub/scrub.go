@@ -1,7 +1,8 @@
-// Package scrub reads the logs of a directory slowly in the background, to find damage before a client does.
+// Package scrub reads the logs of a directory slowly in the background and verifies their checksums, to find corruption
+// before a client does.
 //
-// It changes no batch. A log refuses reads of the damaged part from then on, and the operator decides what to do. A read error does
-// not take the directory offline either: the scrubber reads sectors that nothing else needs.
+// It changes no batch. Once corruption is found, the log refuses reads of that part, and the operator decides what to do. A read
+// error does not take the directory offline either, because the scrubber reads sectors that nothing else may need.
 package scrub
 
 import (
@@ -25,29 +26,31 @@ type Scrubber struct {
 	throttle quota.Throttle
 	checked  atomic.Int64
 	share    func([]*logdir.Log) Sharing
-	// damages and unread count the checks that have found damage, and those that the disk has failed.
+	// damages counts the checks that have found corruption, and unread those that have failed with a disk error.
 	damages, unread atomic.Int64
-	// reading counts the checks that do not wait for their limiter, and batches what all checks have come to.
+	// reading counts the running checks that are not waiting for their rate limiter. batches counts the batches that all
+	// checks have reached.
 	reading, batches atomic.Int64
 }
 
-// Sharing lets a pass share its reads with comparisons of replicas.
+// Sharing lets a pass avoid reading a log twice. A comparison of a partition's replicas also verifies the local log, so
+// the pass can skip it.
 type Sharing interface {
-	// Covers reports whether a comparison has checked a log since the last pass. It may make one first.
+	// Covers reports whether a comparison of replicas has checked a log since the last pass. It may run such a comparison first.
 	Covers(*logdir.Log) bool
-	// Counts returns how many partitions it has had compared in full, and how many not.
+	// Counts returns how many partitions were compared completely for this pass, and how many were not.
 	Counts() (compared, leftOut int)
 }
 
 const (
 	// firstPass is the longest delay before the first pass.
 	firstPass = 10 * time.Minute
-	// maxUnreadableLogs is after how many unreadable logs a pass gives up.
+	// maxUnreadableLogs is the number of logs with disk errors at which a pass gives up.
 	maxUnreadableLogs = 16
 )
 
-// New returns the scrubber of a directory. It calls damaged for every log in which it finds damage. share begins each pass, and
-// may change the order of its logs.
+// New returns the scrubber of a directory. The scrubber calls damaged for every log in which it finds corruption. It calls share at
+// the start of each pass, and share may change the order of the pass's logs.
 func New(dir *logdir.Dir, damaged func(*logdir.Log), share func([]*logdir.Log) Sharing) *Scrubber {
 	return &Scrubber{dir: dir, damaged: damaged, share: share}
 }
@@ -76,12 +79,13 @@ func (s *Scrubber) Wait(ctx context.Context, n int) error {
 	return s.throttle.Wait(ctx, n)
 }
 
-// Progress returns a position that changes while checks advance. They are due unless all wait for their rates.
+// Progress returns a counter that changes while checks advance. due is true if it should be changing, because a check is running and
+// is not waiting for its rate limiter.
 func (s *Scrubber) Progress() (position int64, due bool) {
 	return s.batches.Load(), s.reading.Load() > 0
 }
 
-// progressLimiter is the limiter of a check, and keeps Progress.
+// progressLimiter wraps the rate limiter of a check, and maintains the counters that Scrubber.Progress reports.
 type progressLimiter struct {
 	scrubber *Scrubber
 	limiter  commitlog.Limiter
@@ -109,7 +113,7 @@ func (s *Scrubber) Pass() {
 		if !l.Lost() && !l.Removed() {
 			logs++
 			if !sharing.Covers(l) {
-				_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // it has acted on the error
+				_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // Check has handled the error
 			}
 		}
 		if !d.Active() { // the check may have been interrupted
@@ -134,7 +138,7 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 	s.reading.Add(1)
 	err := l.Records().ScrubEach(ctx, progressLimiter{s, limiter}, visit)
 	s.reading.Add(-1)
-	if l.Records().TxnIndexRebuilds() != rebuilds { // consumers may have read by the wrong one
+	if l.Records().TxnIndexRebuilds() != rebuilds { // consumers may have read with a wrong transaction index
 		d.CountDamage()
 	}
 	switch {
