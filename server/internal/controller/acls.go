@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// createACLs decides CreateAcls. Entries fail one by one; one that exists already is not written again.
+// createACLs handles CreateAcls. Each ACL succeeds or fails independently, and one that already exists is not written again.
 func (v *view) createACLs(r *wire.CreateAclsRequest) (decision, error) {
 	if r.Link != nil {
 		return v.copyRules(r.Link), nil
@@ -40,7 +40,7 @@ func (v *view) createACLs(r *wire.CreateAclsRequest) (decision, error) {
 	return decision{records: records, response: response}, nil
 }
 
-// aclRecord makes the record of a new entry.
+// aclRecord returns the metadata record of a new ACL, with a newly generated id.
 func (v *view) aclRecord(a metadata.ACL) record {
 	return record{&wire.AccessControlEntryRecord{ID: v.newACLID(), ResourceType: a.ResourceType, ResourceName: a.ResourceName,
 		PatternType: a.PatternType, Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission}, 0}
@@ -52,7 +52,7 @@ func withoutID(a *metadata.ACL) metadata.ACL {
 	return same
 }
 
-// checkACL says what is wrong with a new entry. That its codes exist was checked at the gate.
+// checkACL validates a new ACL. The request layer has already checked that its numeric codes are known ones.
 func checkACL(a *metadata.ACL) error {
 	switch {
 	case a.ResourceType == auth.Any:
@@ -73,7 +73,7 @@ func checkACL(a *metadata.ACL) error {
 	return nil
 }
 
-// deleteACLs decides DeleteAcls: the entries that any of the filters selects go. Each filter is answered with all that it selects.
+// deleteACLs handles DeleteAcls. An ACL is deleted if any filter matches it, and the result of each filter lists all of its matches.
 func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (decision, error) {
 	response := &wire.DeleteAclsResponse{}
 	var records []record
@@ -104,7 +104,7 @@ func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (decision, error) {
 	return decision{records: records, response: response}, nil
 }
 
-// newACLID draws the id of an entry.
+// newACLID generates a random id that no existing ACL has.
 func (v *view) newACLID() kafka.UUID {
 	for {
 		if id := kafka.UUID(v.newTopicID()); v.image.ACL(id) == nil {

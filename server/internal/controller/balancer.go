@@ -7,47 +7,51 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// The balancer spreads replicas and leaders over the brokers. Package balance decides; this file gives it the facts and writes its moves
-// as the reassignments that a client would ask for. A round has three steps, and the long one runs without the controller's lock:
+// The balancer distributes replicas and leaders over the brokers. Package balance chooses the moves. This file supplies its input,
+// and writes the moves as ordinary partition reassignments. One run of the balancer is called a round. It has three steps, and the
+// expensive one runs without the controller's lock:
 //
-//	beginRound   locked, O(brokers)    is a decision due, and are the reports there? Takes the image and the reports, which are immutable
-//	decide       not locked            makes the model of all partitions, and decides
-//	endRound     locked, O(moves)      a move becomes a record if its partition and the brokers are still what the decision saw
+//	beginRound   locked, O(brokers)    checks that a round is due and the load reports are in; takes the immutable image and reports
+//	decide       not locked            builds the model of all partitions, and chooses the moves
+//	endRound     locked, O(moves)      proposes each move, unless its partition or the brokers have changed since beginRound
 
-// balancerState is the balancer's state in one leader epoch. The lock guards all but decider and reached, which only RunBalancer uses.
+// balancerState is the balancer's state in one epoch of the quorum. Controller.mu guards all fields except decider and reached, which
+// only RunBalancer uses.
 type balancerState struct {
 	decider     balance.Decider
-	reached     map[int32]int64 // the epochs of the new brokers that have answered
+	reached     map[int32]int64 // the broker epoch in which each new broker responded to a probe
 	reports     loadReports
 	handovers   handoverRequests
 	activeSince time.Time
-	// fencedSince says since when a broker has been fenced.
+	// fencedSince holds when each broker was last fenced or registered under this controller.
 	fencedSince map[int32]time.Time
-	// cancelled and manual are what clients have done since the last decision.
+	// cancelled and manual are the partitions whose reassignments clients have cancelled or started since the last round.
 	cancelled, manual []kafka.TopicIDPartition
 
-	// changes counts the changes of brokers and their settings; seen is its value when the reports were last asked for.
+	// changes counts the changes of brokers, broker configs and manual reassignments. seen is its value when the load reports were
+	// last requested. due is true if a round should run as soon as the reports are in.
 	changes, seen int
 	due           bool
-	// restUntil is until when no round begins, and interval how long after asking for reports the controller asks again.
+	// restUntil is the time before which no round begins. interval is the time between two requests for load reports.
 	restUntil time.Time
 	interval  time.Duration
 
-	// last is what the last round found; nil while the balancer has nothing to do. note and unreached say what holds the balancer back.
+	// last is the outcome of the last round, or nil while the balancer has nothing to do. note names the brokers whose reports are
+	// missing, and unreached describes a new broker that cannot be reached. Both appear in the balancer's status.
 	last            *roundOutcome
 	note, unreached string
 }
 
-// How often the brokers are asked for reports.
+// The intervals at which the controller requests load reports from the brokers.
 const (
 	reportIntervalIdle   = time.Minute
 	reportIntervalUrgent = 10 * time.Second // a disk is more than 75 % full, or moves are blocked
-	reportIntervalBusy   = 2 * time.Second  // replicas move
-	// reportIntervalPerPartition stretches these in a large cluster, whose reports are long.
+	reportIntervalBusy   = 2 * time.Second  // replicas or leaders are moving
+	// reportIntervalPerPartition, times the number of partitions, is a lower bound, because a large cluster has long reports.
 	reportIntervalPerPartition = 100 * time.Microsecond
 )
 
-// balancerRound is one decision.
+// balancerRound holds the input and the result of one run of the balancer.
 type balancerRound struct {
 	*clusterSnapshot
 	active            *activeState
@@ -56,13 +60,13 @@ type balancerRound struct {
 	cancelled, manual []kafka.TopicIDPartition
 	previous          *roundOutcome
 
-	unreached string // why a new broker is held
+	unreached string // says which new broker is skipped because it cannot be reached, or ""
 	decision  balance.Decision
 	outcome   *roundOutcome
 }
 
-// RunBalancer runs a round of the balancer if one is due, and returns when it wants to be called again; the zero time for never, until something
-// changes. Start has a goroutine call it. Calls must not overlap.
+// RunBalancer runs a round of the balancer if one is due. It returns when it should be called again, or the zero time if only an
+// event can create new work. Start calls it in a loop. Calls must not overlap.
 func (c *Controller) RunBalancer(now time.Time) time.Time {
 	r, next := c.beginRound(now)
 	if r == nil {
@@ -79,13 +83,13 @@ func (c *Controller) RunBalancer(now time.Time) time.Time {
 	return now
 }
 
-// scheduleRound makes a round due. The lock is held.
+// scheduleRound marks a round of the balancer as due, and wakes its loop. The caller holds c.mu.
 func (c *Controller) scheduleRound(s *balancerState) {
 	s.due = true
 	signal(c.wakeBalancer)
 }
 
-// hasWork reports whether the balancer needs to look at the cluster at all.
+// hasWork reports whether the balancer could have anything to do. If not, it requests no load reports and runs no rounds.
 func (v *view) hasWork() bool {
 	if v.balanceMode() == balance.Off {
 		return anyBroker(v.image, balance.Drain)
@@ -93,13 +97,13 @@ func (v *view) hasWork() bool {
 	return v.image.NumBrokers() > 1 && v.image.NumPartitions() > 0 || anyBroker(v.image, balance.Drain) || anyBroker(v.image, balance.Fill)
 }
 
-// beginRound returns the round that is due, or nil and when to look again.
+// beginRound returns the input of the next round if one is due. Otherwise it returns nil and the time at which to check again.
 func (c *Controller) beginRound(now time.Time) (*balancerRound, time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.active
 	if l == nil || l.proposalFailed {
-		return nil, time.Time{} // begin wakes the loop
+		return nil, time.Time{} // activateIfDue wakes the loop
 	}
 	v, s := c.view(now), &l.balancer
 	if !v.hasWork() {
@@ -124,13 +128,14 @@ func (c *Controller) beginRound(now time.Time) (*balancerRound, time.Time) {
 		}
 	}
 	if len(missing) > 0 {
-		r.mode = balance.Off // which only drains
+		r.mode = balance.Off // without all reports, the round only drains brokers
 	}
 	s.due, s.cancelled, s.manual = false, nil, nil
 	return r, time.Time{}
 }
 
-// requestReports asks for new reports when it is time. While replicas move, rounds continue on the previous reports, so that no slot stays empty.
+// requestReports starts a new request for load reports if the interval has passed or the cluster has changed. While replicas are
+// moving, rounds keep using the previous reports, so that the next move can start as soon as one has finished.
 func (s *balancerState) requestReports(now time.Time) {
 	r, changed := &s.reports, s.changes != s.seen || s.reports.requestedAt.IsZero()
 	if !changed && now.Before(r.requestedAt.Add(s.interval)) {
@@ -145,7 +150,7 @@ func (s *balancerState) requestReports(now time.Time) {
 	}
 }
 
-// decide is the step without the lock.
+// decide builds the model of the cluster and chooses the moves. It runs without the controller's lock.
 func (r *balancerRound) decide() {
 	model := r.cluster()
 	model.Cancelled, model.ByHand = r.cancelled, r.manual
@@ -154,10 +159,11 @@ func (r *balancerRound) decide() {
 	r.outcome = newOutcome(r, &model)
 }
 
-// restFactor bounds the processor time of the balancer: it rests so many times as long as a round took.
+// restFactor limits the CPU time of the balancer: after a round, it pauses for this multiple of the round's duration.
 const restFactor = 3
 
-// endRound proposes the moves of a round, and returns those that it has proposed; nil for none.
+// endRound stores the outcome of a round and proposes its moves. It returns the moves that it proposed, or nil if the
+// round was discarded.
 func (c *Controller) endRound(r *balancerRound, now time.Time) (made *balance.Decision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,7 +183,7 @@ func (c *Controller) endRound(r *balancerRound, now time.Time) (made *balance.De
 		s.interval = reportIntervalUrgent
 	}
 	s.interval = max(s.interval, time.Duration(r.image.NumPartitions())*reportIntervalPerPartition)
-	if s.changes != r.changes { // the next round is due already
+	if s.changes != r.changes { // the input is outdated, and the change has already triggered another round
 		return nil
 	}
 	return c.proposeMoves(r, now)

@@ -11,11 +11,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// compatChecker applies the rules of config_compatibility.go to the brokers of one image. Brokers with the same settings share a class, and most
-// clusters have one.
+// compatChecker checks whether a broker's settings are compatible with those of a partition's leader, by the rules in
+// config_compatibility.go. Brokers with identical settings share a class, and results are cached by class. Most clusters have only
+// one. A nil compatChecker treats all brokers as compatible.
 type compatChecker struct {
 	image   *metadata.Image
-	classes []brokerSettings // the first is that of the brokers that have reported nothing
+	classes []brokerSettings // the first class is that of the brokers that have reported no settings
 	classOf map[int32]int
 	cache   map[compatKey]string
 }
@@ -26,7 +27,7 @@ type compatKey struct {
 	class  int
 }
 
-// newCompatChecker returns nil if every broker fits every partition.
+// newCompatChecker returns a checker for the settings in the load reports, or nil if every broker is compatible with every partition.
 func newCompatChecker(image *metadata.Image, reports []*loadReport) *compatChecker {
 	f := &compatChecker{image: image, classes: []brokerSettings{nil}, classOf: make(map[int32]int), cache: make(map[compatKey]string)}
 	for _, r := range reports {
@@ -64,7 +65,7 @@ func AnyTiered(image *metadata.Image) bool {
 	return false
 }
 
-// incompatibility returns why a broker would not serve a topic as a leader does; "" if it would.
+// incompatibility returns why a broker would serve a topic differently from the given leader, or "" if the two are compatible.
 func (f *compatChecker) incompatibility(topic kafka.TopicID, leader, broker int32) string {
 	if f == nil {
 		return ""
@@ -88,8 +89,8 @@ func (f *compatChecker) incompatibility(topic kafka.TopicID, leader, broker int3
 	return fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, f.image.TopicByID(topic).Name, why)
 }
 
-// apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file
-// is probably wrong, so it gets no other topic either.
+// apply adds the compatibility check to the balancer's input. It also marks as unfit each new broker that is incompatible with all
+// existing brokers for some topic. That broker's configuration file is probably wrong, so it gets no replicas of other topics either.
 func (f *compatChecker) apply(c *balance.Cluster) {
 	if f == nil {
 		return
@@ -97,14 +98,14 @@ func (f *compatChecker) apply(c *balance.Cluster) {
 	c.Misfit = func(p *balance.Partition, broker int32) string {
 		return f.incompatibility(p.At.TopicID, p.Leader, broker)
 	}
-	var older []int32 // one of each class
+	var older []int32 // one existing broker of each class
 	for _, b := range c.Brokers {
 		sameClass := func(id int32) bool { return f.classOf[id] == f.classOf[b.ID] }
 		if b.State != balance.Fill && f.classOf[b.ID] != 0 && !slices.ContainsFunc(older, sameClass) {
 			older = append(older, b.ID)
 		}
 	}
-	compatible := make(map[int]bool) // classes
+	compatible := make(map[int]bool) // by class
 	for i := range c.Brokers {
 		if b := &c.Brokers[i]; b.State == balance.Fill && !compatible[f.classOf[b.ID]] {
 			if why := f.incompatibleWithAll(older, b.ID); why != "" {
@@ -115,8 +116,8 @@ func (f *compatChecker) apply(c *balance.Cluster) {
 	}
 }
 
-// incompatibleWithAll returns why a broker would serve some topic as none of some others does; "" if there is no such topic. Others that
-// cannot serve the topic themselves do not count.
+// incompatibleWithAll looks for a topic for which a broker is incompatible with every one of the others, and returns the reason. It
+// returns "" if there is no such topic. Other brokers that cannot serve the topic themselves are ignored.
 func (f *compatChecker) incompatibleWithAll(others []int32, broker int32) string {
 	for t := range f.image.Topics() {
 		why := f.incompatibility(t.ID, kafka.NoNode, broker)
@@ -135,7 +136,7 @@ func (f *compatChecker) incompatibleWithAll(others []int32, broker int32) string
 	return ""
 }
 
-// compatChecker returns the fitting of the brokers that have reported.
+// compatChecker returns a checker for the newest load reports of the unfenced brokers.
 func (v *view) compatChecker() *compatChecker {
 	var reports []*loadReport
 	for b := range v.image.Brokers() {
@@ -144,7 +145,7 @@ func (v *view) compatChecker() *compatChecker {
 	return newCompatChecker(v.image, reports)
 }
 
-// heldAsIncompatible reports whether the last round of the balancer has held a new broker for its settings.
+// heldAsIncompatible reports whether the last round of the balancer withheld replicas from a new broker because of its settings.
 func (v *view) heldAsIncompatible(id int32) bool {
 	return v.balancer != nil && v.balancer.last != nil && slices.Contains(v.balancer.last.held, id)
 }

@@ -11,19 +11,21 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// What makes a round of the balancer due, and what it remembers of clients.
+// This file has the events that trigger a round of the balancer (balancer.go). It also tracks the reassignments that clients start or
+// cancel, so that the balancer does not work against them.
 
-// notifyBalancer tells the balancer of a record that the controller has proposed. The lock is held.
+// notifyBalancer tells the balancer of a record that the controller has proposed, and wakes it if the record may give it work. The
+// caller holds c.mu.
 func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	switch r := m.(type) {
 	case *wire.PartitionChangeRecord:
-		// The end of a reassignment frees a slot, and a replica that is in sync again may free a blocked move.
+		// A finished reassignment lets the next move start, and an ISR change may unblock a move that waits for a replica.
 		if s.last != nil && (r.AddingReplicas != nil && len(r.AddingReplicas) == 0 || r.Isr != nil && s.last.blocked > 0) {
 			c.scheduleRound(s)
 		}
 		return
 	case *wire.TopicRecord:
-		if s.reports.requestedAt.IsZero() { // it may be the first
+		if s.reports.requestedAt.IsZero() { // the balancer is idle, and this may be the cluster's first topic
 			signal(c.wakeBalancer)
 		}
 		return
@@ -39,7 +41,7 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 		delete(s.fencedSince, r.BrokerID)
 		delete(s.reports.newest, r.BrokerID)
 	case *wire.BrokerRegistrationChangeRecord:
-		if len(r.Stamps) > 0 { // such a record changes nothing else
+		if len(r.Stamps) > 0 { // a record that saves directory stamps changes nothing else
 			return
 		}
 	case *wire.UnfenceBrokerRecord:
@@ -50,10 +52,11 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	signal(c.wakeBalancer)
 }
 
-// cancellationTTL is how long a controller remembers a cancellation for its next leader epoch.
+// cancellationTTL is how long a controller remembers that a client cancelled a reassignment, for the next time that
+// it becomes active.
 const cancellationTTL = 24 * time.Hour
 
-// newBalancerState returns the balancer's state for a new leader epoch. The lock is held.
+// newBalancerState returns the balancer's state for a controller that is becoming active. The caller holds c.mu.
 func (c *Controller) newBalancerState(now time.Time) balancerState {
 	signal(c.wakeBalancer)
 	c.forgetCancelled(now)
@@ -67,7 +70,8 @@ func (c *Controller) forgetCancelled(now time.Time) {
 	maps.DeleteFunc(c.cancelled, func(_ kafka.TopicIDPartition, at time.Time) bool { return now.Sub(at) >= cancellationTTL })
 }
 
-// noteManualReassignments notes what a client has done with AlterPartitionReassignments. The lock is held.
+// noteManualReassignments tells the balancer which reassignments a client has started or cancelled with
+// AlterPartitionReassignments. The caller holds c.mu.
 func (c *Controller) noteManualReassignments(request *wire.AlterPartitionReassignmentsRequest, records []record, now time.Time) {
 	changed := make(map[kafka.TopicIDPartition]bool, len(records))
 	for _, r := range records {
@@ -95,10 +99,10 @@ func (c *Controller) noteManualReassignments(request *wire.AlterPartitionReassig
 	signal(c.wakeBalancer)
 }
 
-// ObserveCancellations lets a controller that is not the active one learn which reassignments were cancelled, so that it does not begin them again when
-// it takes over. It is a metadata.Publisher.
+// ObserveCancellations lets a standby controller learn from committed metadata which reassignments were cancelled, so that its
+// balancer does not start them again after a failover. It is a metadata.Publisher.
 func (c *Controller) ObserveCancellations(image *metadata.Image, delta *metadata.Delta) {
-	drains := false // a new drain overrides what was cancelled before
+	drains := false // a new drain overrides earlier cancellations
 	for changed := range delta.ChangedConfigs() {
 		drains = drains || changed.Type == kafka.ResourceBroker && balanceStateIn(image.Config(changed.Type, changed.Name)) == balance.Drain
 	}

@@ -11,17 +11,18 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// clusterSnapshot is what a decision of the balancer rests on. It is taken under the lock in O(brokers), and read without it.
+// clusterSnapshot is the input of one round of the balancer. It is taken under the controller's lock in O(brokers),
+// and read without it.
 type clusterSnapshot struct {
 	image       *metadata.Image
 	mode        balance.Mode
 	keepLeaders bool
-	// brokers are by id, without directories. reports has the report of each, or nil.
+	// brokers are sorted by id, and do not have their directories yet. reports[i] is the load report of brokers[i], or nil.
 	brokers []balance.Broker
 	reports []*loadReport
 }
 
-// snapshot takes the brokers that are registered or have replicas.
+// snapshot returns the balancer's input. It includes every broker that is registered or has replicas.
 func (v *view) snapshot() *clusterSnapshot {
 	s := &clusterSnapshot{image: v.image, mode: v.balanceMode(), keepLeaders: !v.autoLeaderRebalance}
 	ids := slices.Collect(maps.Keys(v.index.brokers))
@@ -50,7 +51,8 @@ func (v *view) snapshot() *clusterSnapshot {
 	return s
 }
 
-// presence says whether a broker is up. For one that went away under an earlier controller, the time counts from the start of this one.
+// presence classifies a broker as up, temporarily away, or gone. A broker is gone if it is unregistered, or has been fenced for
+// balance.GoneAfter. If it was fenced under an earlier controller, that time counts from the activation of this one.
 func (v *view) presence(id int32) balance.Presence {
 	since, known := v.balancer.fencedSince[id]
 	if !known {
@@ -65,7 +67,7 @@ func (v *view) presence(id int32) balance.Presence {
 	return balance.Away
 }
 
-// cluster makes the input of the decider, in O(replicas).
+// cluster builds the model of the cluster that package balance works on. It costs O(replicas).
 func (s *clusterSnapshot) cluster() balance.Cluster {
 	c := balance.Cluster{Mode: s.mode, KeepLeaders: s.keepLeaders, Brokers: slices.Clone(s.brokers)}
 	topics := s.partitions(&c)
@@ -81,10 +83,10 @@ func (s *clusterSnapshot) cluster() balance.Cluster {
 	return c
 }
 
-// partitionSpan is where the partitions of a topic are in Cluster.Partitions.
+// partitionSpan is the range of indexes that a topic's partitions have in balance.Cluster.Partitions.
 type partitionSpan struct{ first, count int }
 
-// partitions adds what the metadata says of all partitions.
+// partitions adds all partitions of the metadata image to the model, and returns the range of each topic.
 func (s *clusterSnapshot) partitions(c *balance.Cluster) map[kafka.TopicID]partitionSpan {
 	count := 0
 	for t := range s.image.Topics() {
@@ -121,7 +123,8 @@ func (s *clusterSnapshot) partitions(c *balance.Cluster) map[kafka.TopicID]parti
 	return topics
 }
 
-// directories returns the place of every directory in the report of its broker. Reports leave out empty replicas, which need it.
+// directories returns the index of each log directory within its broker's load report. Reports omit empty replicas, so the
+// directory of such a replica has to be found by its id in the metadata.
 func (s *clusterSnapshot) directories() map[kafka.DirectoryID]int16 {
 	places := make(map[kafka.DirectoryID]int16)
 	for _, r := range s.reports {
@@ -135,8 +138,8 @@ func (s *clusterSnapshot) directories() map[kafka.DirectoryID]int16 {
 	return places
 }
 
-// factorOf returns the least replication factor that the brokers ask for an internal topic; 0 if none does. The controller's own file may not
-// have the setting.
+// factorOf returns the lowest replication factor that any broker is configured with for an internal topic, or 0 if none reports
+// one. The value comes from the load reports, because the controller's own configuration file may lack the setting.
 func (s *clusterSnapshot) factorOf(topic string) (factor int) {
 	for _, r := range s.reports {
 		if r == nil {
@@ -151,8 +154,9 @@ func (s *clusterSnapshot) factorOf(topic string) (factor int) {
 	return factor
 }
 
-// addReport adds the directories of a broker, and what it has measured of its replicas. Every replica in sync counts what is written, and
-// only its own readers. lately collects the former.
+// addReport adds a broker's directories and the measurements of its replicas to the model. Every in-sync replica
+// reports the same writes, but only its own reads. So reads are summed, whereas recentWrites collects the highest
+// recent write rate of each partition.
 func (s *clusterSnapshot) addReport(b *balance.Broker, r *loadReport, topics map[kafka.TopicID]partitionSpan, recentWrites []float64, all []balance.Partition) {
 	registered := s.image.Broker(b.ID)
 	for place, d := range r.Directories {
@@ -187,7 +191,7 @@ func takesReplicas(b *metadata.Broker, dir kafka.DirectoryID) bool {
 	return (len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir)) && !slices.Contains(b.CordonedDirs, dir)
 }
 
-// anyDiskTight reports whether a disk is so full that it should be watched closely.
+// anyDiskTight reports whether any log directory is more than 75 % full. Load reports are then requested more often.
 func (s *clusterSnapshot) anyDiskTight() bool {
 	return slices.ContainsFunc(s.reports, func(r *loadReport) bool {
 		return r != nil && slices.ContainsFunc(r.Directories, func(d wire.ReportLoadRequestDirectories) bool { return d.FreeBytes < d.TotalBytes/4 })

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// proposeMoves proposes the records of a decision, and returns the part of it that they stand for. The lock is held.
+// proposeMoves turns the moves of a balancer round into records and proposes them. It returns the moves that were started, or nil
+// if the proposal failed. The caller holds c.mu.
 func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Decision {
 	v, incoming := c.view(now), r.incomingBytes()
 	var records []record
@@ -36,7 +37,7 @@ func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Deci
 	return made
 }
 
-// retryMove is the pause after a move whose partition had changed during the decision.
+// retryMove is the pause before the next round if a move could not start, for example because its partition changed during the round.
 const retryMove = 100 * time.Millisecond
 
 func later(a, b time.Time) time.Time {
@@ -46,8 +47,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// beginMove returns the record of a move, unless the move only asks a leader to hand over. It returns false if the partition has
-// changed since the decision, or the move cannot begin yet.
+// beginMove returns the record that starts one move of the balancer. A move that only requests a leader handover has no record. It
+// returns false if the partition has changed since the round began, or if the move cannot start yet.
 func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafka.DirectoryID]int64) ([]record, bool) {
 	t := v.image.TopicByID(move.At.TopicID)
 	p := t.Partition(move.At.Partition)
@@ -95,7 +96,7 @@ func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafk
 	return nil, requested
 }
 
-// incomingBytes returns how many bytes are still on their way to each directory.
+// incomingBytes returns how many bytes the ongoing reassignments still have to copy into each log directory.
 func (r *balancerRound) incomingBytes() map[kafka.DirectoryID]int64 {
 	bytes := make(map[kafka.DirectoryID]int64)
 	for _, move := range r.decision.Underway {
@@ -107,7 +108,8 @@ func (r *balancerRound) incomingBytes() map[kafka.DirectoryID]int64 {
 	return bytes
 }
 
-// dirWithMaxFree returns the directory of a registered broker that will have the most free bytes. The decider has counted on room there.
+// dirWithMaxFree returns the log directory of a registered broker that will have the most free space once the incoming bytes have
+// arrived. Package balance has assumed that the new replica goes there.
 func (v *view) dirWithMaxFree(id int32, incoming map[kafka.DirectoryID]int64) kafka.DirectoryID {
 	b, best, maxFree := v.image.Broker(id), v.directory(id), int64(math.MinInt64)
 	if r := v.balancer.reports.of(b); r != nil && best == kafka.UnassignedDirectory {

@@ -8,10 +8,12 @@ import (
 	"github.com/millrace-io/millrace/internal/balance"
 )
 
-// A new broker connects to others to register and to copy, so it can fill up while its own address does not work: the name is not in DNS yet,
-// or advertised.listeners is wrong. Its partitions would take no writes once it leads them.
+// A new broker opens outgoing connections to register and to replicate. So the balancer could fill it with replicas although its
+// own address does not work, because the name is not in DNS yet or advertised.listeners is wrong. Its partitions would then accept
+// no writes once it leads them. To prevent that, the controller probes a new broker's advertised address first.
 
-// holdUnreached keeps the new brokers out of a round that the controller cannot reach. It runs without the lock.
+// holdUnreached probes the new brokers, and excludes those that the controller cannot reach from this round of the balancer. It runs
+// without the controller's lock.
 func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32) {
 	s := &r.active.balancer
 	if reach == nil || r.mode == balance.Off {
@@ -43,7 +45,8 @@ func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32
 	}
 }
 
-// reachesOthers reports whether the controller reaches an old broker. One without the role broker may have no way to any.
+// reachesOthers reports whether a failed probe is meaningful: this node is a broker itself, or can reach an existing broker. A node
+// that is only a controller may have no network route to any broker.
 func (r *balancerRound) reachesOthers(reach func(broker int32) error, self int32) bool {
 	i := slices.IndexFunc(r.brokers, func(b balance.Broker) bool {
 		return b.ID != self && b.State != balance.Fill && b.Presence == balance.Up

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// The settings of the balancer. They are all that is stored of it: a new controller reads them and the reassignments, and continues.
+// The config keys of the balancer. They are its only persistent state: a new controller continues from them and from the ongoing
+// reassignments.
 const (
 	BalanceModeKey   = "balance.mode"
 	BalanceBrokerKey = "balance.broker"
@@ -38,7 +39,7 @@ func balanceKeys() []config.Key {
 	}
 }
 
-// balanceMode returns the mode under the layers of a broker's settings.
+// balanceMode returns the effective balance.mode for the given layers of broker configs, or Off if the value is invalid.
 func balanceMode(keys *config.Table, layers []config.Layer) balance.Mode {
 	value, _ := keys.Effective(BalanceModeKey, layers...)
 	if mode, ok := balance.ParseMode(strings.TrimSpace(value)); ok {
@@ -49,9 +50,9 @@ func balanceMode(keys *config.Table, layers []config.Layer) balance.Mode {
 
 func (v *view) balanceMode() balance.Mode { return balanceMode(v.broker, v.brokerLayers()) }
 
-// balanceRate returns balance.bytes.per.second under the layers of a broker's settings.
+// balanceRate returns the effective balance.bytes.per.second for the given layers of broker configs.
 func balanceRate(keys *config.Table, layers []config.Layer) int64 {
-	for i := range len(layers) + 1 { // a release without the key has stored any value
+	for i := range len(layers) + 1 { // skip invalid values, which a release that did not know the key may have stored
 		value, _ := keys.Effective(balanceRateKey, layers[i:]...)
 		if rate, err := config.ParseInt64(value); err == nil && rate > 0 {
 			return rate
@@ -60,7 +61,8 @@ func balanceRate(keys *config.Table, layers []config.Layer) int64 {
 	return quota.NoLimit
 }
 
-// ArrivalRate returns the limit of a broker, whose settings have these layers, for replicas that reassignments add.
+// ArrivalRate returns a broker's replication throttle, in bytes per second, for replicas that reassignments are adding. layers are
+// the broker's configs. There is no limit while the balancer is off and no broker is being drained.
 func ArrivalRate(image *metadata.Image, keys *config.Table, layers []config.Layer) int64 {
 	if balanceMode(keys, layers) == balance.Off && !anyBroker(image, balance.Drain) {
 		return quota.NoLimit
@@ -68,7 +70,7 @@ func ArrivalRate(image *metadata.Image, keys *config.Table, layers []config.Laye
 	return balanceRate(keys, layers)
 }
 
-// balanceStateOf returns balance.broker of a broker.
+// balanceStateOf returns the value of a broker's config balance.broker, or balance.Open if it is not set.
 func balanceStateOf(image *metadata.Image, id int32) balance.State {
 	return balanceStateIn(image.Config(kafka.ResourceBroker, nodeName(id)))
 }
@@ -80,7 +82,7 @@ func balanceStateIn(configs map[string]string) balance.State {
 	return balance.Open
 }
 
-// anyBroker reports whether some broker, registered or not, is in a state.
+// anyBroker reports whether any broker, registered or not, has the given value of balance.broker.
 func anyBroker(image *metadata.Image, state balance.State) bool {
 	for name := range image.ConfigResources(kafka.ResourceBroker) {
 		if name != "" && balanceStateIn(image.Config(kafka.ResourceBroker, name)) == state {
@@ -90,7 +92,7 @@ func anyBroker(image *metadata.Image, state balance.State) bool {
 	return false
 }
 
-// Drains reports whether a broker is being emptied. It takes no new replicas then.
+// Drains reports whether a broker has balance.broker=drain. Its replicas are then moved away, and it accepts no new ones.
 func Drains(image *metadata.Image, id int32) bool { return balanceStateOf(image, id) == balance.Drain }
 
 // Demoted reports whether an operator has demoted a broker.
@@ -98,7 +100,7 @@ func Demoted(image *metadata.Image, id int32) bool {
 	return balanceStateOf(image, id) == balance.Demote
 }
 
-// stateRecord sets balance.broker; Open deletes it.
+// stateRecord returns the record that sets balance.broker for a broker. The state balance.Open deletes the config.
 func stateRecord(id int32, state balance.State) record {
 	if state == balance.Open {
 		return configRecord(kafka.ResourceBroker, nodeName(id), BalanceBrokerKey, nil)
@@ -106,8 +108,9 @@ func stateRecord(id int32, state balance.State) record {
 	return configRecord(kafka.ResourceBroker, nodeName(id), BalanceBrokerKey, config.Value(state.String()))
 }
 
-// initialMode makes the record that turns the balancer on: in a cluster that has neither brokers nor topics yet, or where the controller's
-// file says so, which the brokers cannot read. Any other cluster stays off, because an upgrade must not move terabytes.
+// initialMode returns the record that stores balance.mode as a cluster-wide config, if none is stored yet. It enables the balancer
+// in a cluster that has neither brokers nor topics, and it publishes a mode from the controller's configuration file, which the
+// brokers cannot read. In any other cluster the balancer stays off, because an upgrade must not start moving terabytes.
 func (v *view) initialMode() []record {
 	mode := v.balanceMode()
 	file, inFile := v.static[BalanceModeKey]
@@ -127,7 +130,8 @@ func (v *view) initialMode() []record {
 	return []record{configRecord(kafka.ResourceBroker, "", BalanceModeKey, config.Value(mode.String()))}
 }
 
-// newBrokerRecords makes the record for a broker that was not registered. An empty one is filled, if there is anything to fill it with.
+// newBrokerRecords returns the record that sets balance.broker when an unregistered broker without replicas registers. The value is
+// fill if the balancer is on and the cluster has partitions. Otherwise any old value is deleted.
 func (v *view) newBrokerRecords(id int32) []record {
 	if v.index.hasReplicas(id) {
 		return nil
@@ -142,7 +146,8 @@ func (v *view) newBrokerRecords(id int32) []record {
 	return []record{stateRecord(id, state)}
 }
 
-// removedBrokerRecords makes the record for a broker that is unregistered. One that still has replicas continues to drain.
+// removedBrokerRecords returns the record that deletes balance.broker when a broker is unregistered. A draining broker that still has
+// replicas keeps the config, so that the drain continues.
 func (v *view) removedBrokerRecords(id int32) []record {
 	if state := balanceStateOf(v.image, id); state == balance.Open || state == balance.Drain && v.index.hasReplicas(id) {
 		return nil
@@ -150,7 +155,8 @@ func (v *view) removedBrokerRecords(id int32) []record {
 	return []record{stateRecord(id, balance.Open)}
 }
 
-// changesOnlyBrokerState reports whether an alteration is about balance.broker alone. Any broker may forward that: its own may be dead.
+// changesOnlyBrokerState reports whether a config change affects only balance.broker. Any broker may forward such a change, because
+// the broker that it concerns may be down.
 func changesOnlyBrokerState(old, wanted map[string]string, named []string) bool {
 	others := func(m map[string]string) map[string]string {
 		m = maps.Clone(m)
@@ -160,8 +166,8 @@ func changesOnlyBrokerState(old, wanted map[string]string, named []string) bool 
 	return len(named) == 1 && named[0] == BalanceBrokerKey && maps.Equal(others(old), others(wanted))
 }
 
-// checkBalance judges the changed settings of the balancer for one broker or, with NoNode, for all. The controller acts on them, so it checks
-// their values whichever listener they came to.
+// checkBalance validates the changed balancer configs of one broker, or the cluster-wide ones if id is NoNode. The controller
+// itself uses these configs, so it validates them regardless of the listener at which the request arrived.
 func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 	for _, key := range []string{BalanceModeKey, BalanceBrokerKey, balanceRateKey} {
 		value, set := wanted[key]
@@ -184,7 +190,8 @@ func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 	return nil
 }
 
-// checkDrain refuses a drain that could not end. The drains of one request count together.
+// checkDrain rejects the drain of a broker if it could never finish. Drains that the same request has already started are taken into
+// account.
 func (v *view) checkDrain(id int32) error {
 	if v.drainModel == nil {
 		model := v.snapshot().cluster()

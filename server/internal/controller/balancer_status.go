@@ -16,35 +16,35 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// What the balancer tells: in ListPartitionReassignments, in the log, and for metrics.
+// This file reports what the balancer does: as a status in ListPartitionReassignments responses, in the server log, and as metrics.
 
-// moveRow is a row of the status.
+// moveRow is one row of the balancer's status: a replica move that is running, planned or blocked.
 type moveRow = wire.ListPartitionReassignmentsResponseMoves
 
-// maxWaitingRows is how many moves that have not begun the status lists.
+// maxWaitingRows is the maximum number of blocked and planned moves that the status lists.
 const maxWaitingRows = 1000
 
-// roundOutcome is what a round found. It is not changed once stored.
+// roundOutcome summarizes one round of the balancer, for the status and for the next round. It is immutable once stored.
 type roundOutcome struct {
-	// moving are the reassignments that were under way or were to begin, and arrived those of the round before that have ended since.
+	// moving are the reassignments that were running or about to start. completed are those of the previous round that have finished.
 	moving       map[kafka.TopicIDPartition]balance.Move
 	completed    []balance.Move
-	movesLeaders bool // leaders were to move
+	movesLeaders bool // the round chose to move a leader
 	// transfers are the leader moves that were decided and have not ended, and transferred those that have succeeded since the round before.
 	transfers   map[kafka.TopicIDPartition]leaderTransfer
 	transferred []balance.Move
 
 	waiting []moveRow
-	// blockedFor is the reason of the first move that is blocked.
+	// blockedFor is the reason why the first blocked move cannot start.
 	blockedFor       balance.Why
 	planned, blocked int
 	// stuck is the first blocked move that needs an operator, or nil.
 	stuck     *moveRow
 	bytesLeft int64
 	timeLeft  time.Duration
-	// bytes is what the replicas of each broker take.
+	// bytes is the disk space that the logs of each broker use.
 	bytes map[int32]int64
-	// held are the new brokers whose settings do not fit.
+	// held are the new brokers that get no replicas because their settings are incompatible.
 	held []int32
 }
 
@@ -54,7 +54,7 @@ type leaderTransfer struct {
 	from int32
 }
 
-// busy reports whether something moves.
+// busy reports whether any replicas or leaders are moving, or are planned to move.
 func (o *roundOutcome) busy() bool {
 	return o != nil && (len(o.moving) > 0 || o.planned > 0 || o.movesLeaders)
 }
@@ -101,7 +101,7 @@ func (r *balancerRound) partitionOf(at kafka.TopicIDPartition) kafka.TopicPartit
 	return kafka.TopicPartition{Topic: r.topicOf(at), Partition: at.Partition}
 }
 
-// completedMoves returns the balancer's moves of the round before that are complete.
+// completedMoves returns the balancer's own reassignments that were running in the previous round and have finished since.
 func (r *balancerRound) completedMoves() (done []balance.Move) {
 	if r.previous == nil {
 		return nil
@@ -140,7 +140,8 @@ func (r *balancerRound) leaderTransfers() (pending map[kafka.TopicIDPartition]le
 	return pending, done
 }
 
-// estimate returns how long the targets of the next moves need for so many bytes; 0 if they have no limit.
+// estimate returns how long the target brokers of the running and planned moves need to receive the given bytes at their throttled
+// rates. It returns 0 if they have no throttle.
 func (r *balancerRound) estimate(bytes int64) time.Duration {
 	targets := make(map[int32]bool)
 	for _, move := range slices.Concat(r.decision.Underway, r.decision.Moves, r.decision.Queued) {
@@ -169,7 +170,7 @@ func blockedRow(image *metadata.Image, w balance.Wait) moveRow {
 	return row
 }
 
-// appendMoveRows appends a row for each replica that a move adds or removes.
+// appendMoveRows appends the status rows of a move. Each row pairs a replica that the move removes with one that it adds.
 func appendMoveRows(rows []moveRow, topic string, state int8, move *balance.Move) []moveRow {
 	for i := range max(len(move.Adding), len(move.Removing)) {
 		row := moveRow{Topic: topic, PartitionIndex: move.At.Partition, State: state, From: kafka.NoNode, To: kafka.NoNode, Why: move.Why.String()}
@@ -184,7 +185,7 @@ func appendMoveRows(rows []moveRow, topic string, state int8, move *balance.Move
 	return rows
 }
 
-// missingNote says which reports a decision lacks.
+// missingNote returns the status text that names the brokers whose load reports are missing, or "" if none is.
 func missingNote(brokers []int32, waits bool) string {
 	if len(brokers) == 0 {
 		return ""
@@ -199,7 +200,8 @@ func missingNote(brokers []int32, waits bool) string {
 	return fmt.Sprintf("only drains are carried out, because these brokers send no load reports, as earlier releases do not: %s", strings.Join(names, ", "))
 }
 
-// balancerStatus returns the status. It walks all partitions, without the lock.
+// balancerStatus returns the balancer's status for a ListPartitionReassignments response. It scans all partitions, so
+// it releases the lock first.
 func (c *Controller) balancerStatus() (*wire.ListPartitionReassignmentsResponseBalance, error) {
 	c.mu.Lock()
 	if c.active == nil {
@@ -221,7 +223,7 @@ func (c *Controller) balancerStatus() (*wire.ListPartitionReassignmentsResponseB
 	return status, nil
 }
 
-// reassignmentRows lists the reassignments of an image. One that the round does not know is a client's.
+// reassignmentRows lists the ongoing reassignments in an image. One that the last round did not know is shown as started by a client.
 func (o *roundOutcome) reassignmentRows(image *metadata.Image) (rows []moveRow) {
 	for t := range image.Topics() {
 		for i, p := range t.Partitions {
@@ -243,7 +245,7 @@ func (o *roundOutcome) reassignmentRows(image *metadata.Image) (rows []moveRow) 
 	return rows
 }
 
-// brokerRows lists the brokers that are registered or have replicas.
+// brokerRows returns a status row for each broker that is registered or has replicas.
 func (o *roundOutcome) brokerRows(image *metadata.Image) (rows []wire.ListPartitionReassignmentsResponseBrokers) {
 	replicas, leaders := make(map[int32]int32), make(map[int32]int32)
 	for b := range image.Brokers() {
@@ -267,7 +269,8 @@ func (o *roundOutcome) brokerRows(image *metadata.Image) (rows []wire.ListPartit
 	return rows
 }
 
-// logOutcome logs and counts what has ended since the round before, and why moves are blocked if that is new.
+// logOutcome logs and counts the reassignments that have finished since the previous round. It also logs why moves
+// are blocked, if the reason is new.
 func (c *Controller) logOutcome(r *balancerRound) {
 	o := r.outcome
 	for _, move := range o.completed {
@@ -312,14 +315,14 @@ func (c *Controller) logMoves(r *balancerRound, made *balance.Decision) {
 	}
 }
 
-// moveCounts are what the balancer of this node has moved since its start.
+// moveCounts counts the replicas, bytes and leaders that this node's balancer has moved since the node started.
 type moveCounts struct{ replicas, bytes, leaders atomic.Int64 }
 
 // BalanceStats are the metrics of the balancer.
 type BalanceStats struct {
-	// The counters are since the start of this node.
+	// These counters cover the time since this node started.
 	MovedReplicas, MovedBytes, MovedLeaders int64
-	// The others are 0 unless this node is the active controller.
+	// These gauges are 0 unless this node is the active controller.
 	Moving, Planned, Blocked int
 	BytesLeft                int64
 }

@@ -14,24 +14,32 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
-// Liveness: Kafka's own defaults, 2 s and 9 s, cannot give a fast failover.
+// This file implements the lifecycle of brokers: registration, heartbeats, fencing and controlled shutdown. An incarnation is one
+// run of a broker's process. A session is the controller's in-memory record of a broker's heartbeats; when it expires, the broker is
+// fenced.
+
+// The timeouts for detecting a failed broker. They are lower than Kafka's defaults (2 s between heartbeats and a session of 9 s),
+// which do not allow a fast failover.
 const (
 	defaultSessionTimeoutMs    = 2000
 	defaultHeartbeatIntervalMs = 250
-	// defaultSuspectTimeout is the patience with a broker whose connection was closed.
+	// defaultSuspectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
 	defaultSuspectTimeout = 500 * time.Millisecond
-	// minLeaderSilence is how long a controller is silent at least before the quorum elects another one. Leases rest on it, so it does not
-	// follow this node's setting: another voter may have a lower one.
+	// minLeaderSilence is the minimum time for which the active controller must be silent before the quorum elects another one.
+	// Leases (lease.go) depend on it, so it ignores this node's fetch timeout: another voter may be configured with a lower one.
 	minLeaderSilence = quorum.MinFetchTimeout
 )
 
-// registerBroker begins an incarnation of a broker: it gets an epoch (the offset of its record) and is fenced
-// until its heartbeats show that it knows of its own registration (KIP-631).
+// registerBroker handles BrokerRegistration, which begins a new incarnation of a broker. The broker epoch is the offset of the
+// registration record, and the broker stays fenced until its heartbeats show that it has applied that record (KIP-631).
 //
-// What the incarnation before it led is taken from it here. Whether it keeps its seat among the in-sync
-// replicas: after a clean stop, which it proves with the epoch it had, always; after a crash in topics of class
-// disk, when the replica's directory is still there and the broker does not name it as one that may lack its tail, as after a change
-// of the class; otherwise not. A directory from an earlier moment keeps no seat (restored_dirs.go).
+// The previous incarnation loses its leaderships here. Whether a replica keeps its ISR membership depends on how the broker stopped:
+//
+//   - After a clean shutdown, which the broker proves by sending its previous epoch, the replica keeps it.
+//   - After a crash, the replica keeps it only in topics with durability=disk, and only if the broker does not report that the log
+//     may lack its tail, as it may after a change of the topic's durability.
+//
+// A replica whose log directory is missing, or was restored from an older copy (restored_dirs.go), loses its membership.
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
 	fail := func(err error) (decision, error) {
 		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
@@ -43,12 +51,13 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	}
 	old := v.image.Broker(r.BrokerID)
 	if old != nil && old.Incarnation != r.IncarnationID && v.sessions.valid(r.BrokerID, v.now, v.sessionTimeout) &&
-		// The broker of the controller's own node cannot still run when a new one starts beside a controller that
-		// never heard of it: they are one process.
+		// The broker of the controller's own node shares the controller's process. If this controller has never heard its previous
+		// incarnation, that incarnation cannot still be running.
 		(r.BrokerID != v.nodeID || v.sessions[r.BrokerID].heard) &&
-		// One that is alive makes itself heard to a new controller soon. After a power cut of all, none of the old ones does.
+		// A running broker sends a new controller a heartbeat soon, so an inherited session blocks the registration only for
+		// suspectTimeout. After a power failure of the whole cluster, none of the previous incarnations sends one.
 		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].lastContact) < v.suspectTimeout) {
-		if s := v.sessions[r.BrokerID]; !s.heard { // as after a stop of the whole cluster: nothing to warn of
+		if s := v.sessions[r.BrokerID]; !s.heard { // normal after a restart of the whole cluster, so no warning is logged
 			v.log.Info("delaying a broker's registration, because its previous process may still be running", "broker", r.BrokerID)
 			return decision{
 				response:       &wire.BrokerRegistrationResponse{ErrorCode: kafka.DuplicateBrokerRegistration, BrokerEpoch: -1},
@@ -74,15 +83,16 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	var records []record
 	switch {
 	case old != nil && old.Incarnation == r.IncarnationID:
-		// The answer to its first try was lost, or a disk that hung answers again: the same incarnation keeps its epoch and its state.
+		// The same incarnation registers again, because the first response was lost or a hung disk has recovered. It keeps its epoch
+		// and its state.
 		registration.BrokerEpoch, registration.Fenced, registration.InControlledShutdown = old.Epoch, old.Fenced, old.InControlledShutdown
 		registration.Stamps = metadata.ConvertStamps[wire.RegisterBrokerRecordStamps](old.Stamps)
 		records = v.directoriesReturned(old, r.LogDirs)
-	default: // also of a broker that was unregistered: its replicas are still assigned, and it may come back with other disks
+	default: // includes a broker that was unregistered: its replicas are still assigned, and it may return with other disks
 		records = v.endIncarnation(old, r)
 	}
 	if old == nil || old.Incarnation != r.IncarnationID {
-		registration.BrokerEpoch = v.nextOffset + int64(len(records)) // its own offset
+		registration.BrokerEpoch = v.nextOffset + int64(len(records)) // the offset of the registration record
 	}
 	records = append(records, record{registration, v.registerVersion()})
 	records = append(records, v.skipProducerIDs(old, r, registration.BrokerEpoch)...)
@@ -100,7 +110,8 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	}, nil
 }
 
-// checkRegistration holds a registration against the rules of its form and the finalized features.
+// checkRegistration validates the listeners and log directories of a registration, and that the broker supports all
+// finalized features.
 func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int16) error {
 	invalid := kafka.InvalidRegistration.Errorf
 	if len(r.Listeners) == 0 {
@@ -147,8 +158,8 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 	return v.checkSyncingBroker(ranges[metadata.LinkFeature])
 }
 
-// endIncarnation takes from a broker what its last incarnation had: its leaderships, and, where its tail may be
-// lost, its seats. old is nil when the broker is not registered.
+// endIncarnation returns the records that remove a restarted broker's previous incarnation from its leaderships, and from the ISR
+// and ELR of the partitions where its log may have lost records. old is nil if the broker is not registered.
 func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRequest) []record {
 	id, clean := r.BrokerID, old != nil && r.PreviousBrokerEpoch == old.Epoch
 	mayLackTail := make(map[kafka.TopicIDPartition]bool)
@@ -174,7 +185,8 @@ func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRe
 	})
 }
 
-// heartbeat keeps a broker's session and moves it between fenced, unfenced and shutting down (KIP-631).
+// heartbeat handles BrokerHeartbeat. It renews the broker's session and moves the broker between the states fenced, unfenced and
+// controlled shutdown (KIP-631).
 func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		return respond(&wire.BrokerHeartbeatResponse{ErrorCode: kafka.CodeOf(err), IsFenced: true})
@@ -193,7 +205,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	if offline := v.newlyOffline(b, r.OfflineLogDirs); len(offline) > 0 {
 		working := slices.DeleteFunc(slices.Clone(b.LogDirs), func(d kafka.DirectoryID) bool { return slices.Contains(offline, d) })
 		if len(working) == 0 {
-			wantFence = true // it can serve nothing, and a registration cannot say that there is no directory
+			wantFence = true // the broker can serve nothing, and a registration cannot have an empty list of directories
 		} else {
 			registration.LogDirs, changed = working, true
 			records = append(records, v.directoriesFailed(b, offline)...)
@@ -242,7 +254,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
 	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
-	if len(records) == 0 && !fenced { // two changes of one partition cannot be decided on one image
+	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image
 		records = slices.Concat(v.deposeLeaders(r), v.raiseEpochs(r), v.electLongest(r, response))
 	}
 	entered := leaving && !b.InControlledShutdown
@@ -265,7 +277,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	}, nil
 }
 
-// unregisterBroker forgets a broker; its replicas stay assigned, out of sync.
+// unregisterBroker handles UnregisterBroker. The broker's replicas stay assigned, but leave the ISR.
 func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (decision, error) {
 	b := v.image.Broker(r.BrokerID)
 	if b == nil {
@@ -278,13 +290,13 @@ func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (decision, erro
 	return decision{records: records, response: &wire.UnregisterBrokerResponse{}, updateSessions: func() { v.sessions.forget(b.ID) }}, nil
 }
 
-// fence takes a broker out of service: it leads nothing and is in sync nowhere.
+// fence returns the records that fence a broker, after those that remove it from its leaderships and from the ISRs.
 func (v *view) fence(id int32) decision {
 	records := append(v.removeFromISRs(id), v.saveStamps(id)...)
 	return decision{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
 }
 
-// removeFromISRs gives the leaderships of a broker away and takes it out of every ISR.
+// removeFromISRs returns the records that remove a broker from every ISR, and elect new leaders for the partitions that it leads.
 func (v *view) removeFromISRs(id int32) []record {
 	return v.changePartitionsOf(id, func(c *partitionChange, _ topicRules) bool {
 		if !slices.Contains(c.ISR, id) && c.Leader != id {
@@ -296,9 +308,9 @@ func (v *view) removeFromISRs(id int32) []record {
 	})
 }
 
-// unfence puts a broker into service. Partitions without a leader that it can lead get it; those that name it
-// as their leader already (a controller died between taking them away and giving them back) get a new epoch,
-// so that no incarnation ever appends in the epoch of the one before. Its replicas in directories that are offline lead nothing.
+// unfence returns the records that unfence a broker, and elect it for the leaderless partitions that it can lead. A partition may
+// already name the broker as its leader, if a controller failed in the middle of a change. Such a partition gets a new leader epoch,
+// so that two incarnations never append in the same epoch. Replicas in offline directories are not elected.
 func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record {
 	records := v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
 		if dir, known := c.Directory(b.ID); known && slices.Contains(offline, dir) {
@@ -308,12 +320,12 @@ func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record
 		c.bumpEpoch = c.Leader == b.ID
 		return c.Leader == kafka.NoNode || c.bumpEpoch
 	})
-	// The record that lets it serve is the last, so that it is not seen before all its epochs.
+	// The UnfenceBrokerRecord comes last, so that the broker does not begin to serve before it has seen all its new leader epochs.
 	return append(records, record{&wire.UnfenceBrokerRecord{ID: b.ID, Epoch: b.Epoch}, 0})
 }
 
-// changePartitionsOf makes the records for the partitions with a replica on a broker. want completes the change of
-// one partition and says whether it is wanted.
+// changePartitionsOf returns the records that change the partitions with a replica on a broker. For each partition, want fills in
+// the partitionChange and reports whether to apply it.
 func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, rules topicRules) bool) []record {
 	var records []record
 	var topic *metadata.Topic
@@ -339,7 +351,8 @@ func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, ru
 	return records
 }
 
-// mayLeadAssuming judges replicas as they will be when one broker is gone and another is there; NoNode for neither.
+// mayLeadAssuming returns a predicate that reports whether a replica of p may lead: its broker is active and its directory is online.
+// The predicate treats broker down as inactive and broker up as active, whatever the image says. Pass NoNode to assume nothing.
 func (v *view) mayLeadAssuming(p *metadata.Partition, down, up int32) func(int32) bool {
 	return func(id int32) bool {
 		if id == down || id != up && !v.active(id) {
@@ -350,7 +363,8 @@ func (v *view) mayLeadAssuming(p *metadata.Partition, down, up int32) func(int32
 	}
 }
 
-// online reports whether a broker can serve a replica in a directory. A replica that has none yet can be served.
+// online reports whether a broker can serve a replica in the given log directory. A replica without an assigned directory counts as
+// online.
 func (v *view) online(id int32, dir kafka.DirectoryID) bool {
 	b := v.image.Broker(id)
 	if b == nil || dir == kafka.LostDirectory {
@@ -359,7 +373,7 @@ func (v *view) online(id int32, dir kafka.DirectoryID) bool {
 	return dir == kafka.MigratingDirectory || dir == kafka.UnassignedDirectory || len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir)
 }
 
-// leads reports whether a broker leads a partition.
+// leads reports whether a broker is the leader of any partition.
 func (v *view) leads(id int32) bool {
 	for tp := range v.index.partitions(id) {
 		if v.image.Partition(tp.TopicID, tp.Partition).Leader == id {
@@ -369,7 +383,7 @@ func (v *view) leads(id int32) bool {
 	return false
 }
 
-// isOnlyUnfenced reports whether no other broker serves.
+// isOnlyUnfenced reports whether all other brokers are fenced.
 func (v *view) isOnlyUnfenced(id int32) bool {
 	for b := range v.image.Brokers() {
 		if b.ID != id && !b.Fenced {
@@ -379,7 +393,7 @@ func (v *view) isOnlyUnfenced(id int32) bool {
 	return true
 }
 
-// activationRecords is what a new controller writes first.
+// activationRecords returns the records that a controller writes first when it becomes active.
 func (v *view) activationRecords() []record {
 	var records []record
 	for b := range v.image.Brokers() {
@@ -395,34 +409,38 @@ func (v *view) activationRecords() []record {
 	return slices.Concat(records, v.minISRForELR(), v.initialMode())
 }
 
-// sessions records when each broker was last heard. A broker without an entry has no session: it has registered and sent no heartbeat yet, or
-// it is fenced and silent.
+// sessions holds the heartbeat session of each broker, by broker id. It exists only in memory and is guarded by Controller.mu. A
+// broker without an entry has either registered and sent no heartbeat yet, or is fenced and silent.
 type sessions map[int32]*session
 
+// session is what the active controller knows from the heartbeats of one broker.
 type session struct {
-	heard bool // false: taken over from the controller before, nothing came yet
-	// replaced says that a new process of the broker waits for the end of this session.
+	heard bool // false while a session that was inherited from the previous controller has had no heartbeat
+	// replaced is true if a new process of the broker is waiting to register until this session expires.
 	replaced bool
-	// colocated says that the broker lives in the controller's own process, and has been heard there. Its silence means
-	// that this process is starved, never that the broker is dead while its judge lives: no silence ends the session.
+	// colocated is true if the broker runs in the controller's own process and has sent it a heartbeat. Such a session never expires:
+	// the broker cannot be dead while the controller runs, so missing heartbeats only mean that the process is starved.
 	colocated         bool
-	lastContact       time.Time
-	extension         time.Duration // how much of the silence since then does not count (extendSessionsWithoutQuorum)
-	heartbeatInterval time.Duration // about the time from one heartbeat to the next; some come early
-	earlyDeadline     time.Time     // of a suspect; zero for others
-	metadataOffset    int64         // of the metadata that the broker has applied
-	shutdownOffset    int64         // offset of the records that began its controlled shutdown, 0 for none
-	// inheritedAt is when this controller took the session over from the previous one; zero if the session began here.
+	lastContact       time.Time     // when the last heartbeat arrived or the session was inherited; see also extendAfterPause
+	extension         time.Duration // how much of the silence since lastContact does not count (extendSessionsWithoutQuorum)
+	heartbeatInterval time.Duration // an estimate of the time between heartbeats, which decays slowly because some arrive early
+	earlyDeadline     time.Time     // an earlier expiry that shortenSession has set; zero if there is none
+	metadataOffset    int64         // the metadata offset that the broker has applied
+	shutdownOffset    int64         // the offset of the last record that began its controlled shutdown; 0 if there is none
+	// inheritedAt is when this controller took the session over from the previous one. It is zero if the session began here.
 	inheritedAt time.Time
-	// runningAt is when a heartbeat last showed this controller that the broker runs (resign.go). Unlike last, nothing else moves it.
+	// runningAt is when a heartbeat last proved that the broker is running (resign.go). Unlike lastContact, only
+	// heartbeats advance it.
 	runningAt time.Time
-	// unreachable is that of the last heartbeat (demote.go).
+	// unreachable is true if the last heartbeat reported that the broker's followers cannot reach it (demote.go).
 	unreachable bool
-	// stamps and logEnds are those of the last heartbeat (restored_dirs.go).
+	// stamps are the reported usage timestamps of the broker's log directories, and logEnds are the log end positions in its last
+	// heartbeat. restored_dirs.go uses both.
 	stamps  []metadata.DirectoryStamp
 	logEnds map[kafka.TopicIDPartition]logEnd
 }
 
+// newSessions gives every unfenced broker a fresh session. A controller calls it when it becomes active.
 func newSessions(image *metadata.Image, now time.Time) sessions {
 	s := make(sessions)
 	for b := range image.Brokers() {
@@ -433,6 +451,7 @@ func newSessions(image *metadata.Image, now time.Time) sessions {
 	return s
 }
 
+// touch records a heartbeat, and creates the broker's session if it has none.
 func (s sessions) touch(id int32, now time.Time) *session {
 	e := s[id]
 	if e == nil {
@@ -462,7 +481,7 @@ func (e *session) expiry(timeout time.Duration) time.Time {
 	return t
 }
 
-// nextExpiry returns the first moment at which a session ends, zero when none can.
+// nextExpiry returns the earliest time at which a session expires, or the zero time if none can.
 func (s sessions) nextExpiry(timeout time.Duration) time.Time {
 	var first time.Time
 	for _, e := range s {
@@ -476,11 +495,11 @@ func (s sessions) nextExpiry(timeout time.Duration) time.Time {
 	return first
 }
 
-// lateness below which a loop counts as punctual.
+// lateWakeThreshold is how late the controller's loop must wake up before the delay counts as a pause of the process.
 const lateWakeThreshold = 100 * time.Millisecond
 
-// extendAfterPause extends all sessions when the loop itself woke late: a machine that was paused has no right to
-// call others silent.
+// extendAfterPause extends all sessions by the time that the controller's loop woke up late. A paused controller could not read
+// heartbeats, so it must not fence brokers for their silence during the pause.
 func (s sessions) extendAfterPause(late time.Duration) {
 	if late < lateWakeThreshold {
 		return
@@ -493,8 +512,8 @@ func (s sessions) extendAfterPause(late time.Duration) {
 	}
 }
 
-// othersSawShutdown reports whether all other brokers have applied the records that took the leaderships away from one
-// that shuts down: only then no client is sent to it any more.
+// othersSawShutdown reports whether all other unfenced brokers have applied the records that moved the leaderships off a broker in
+// controlled shutdown. Until then, their metadata may still direct clients to that broker.
 func (s sessions) othersSawShutdown(image *metadata.Image, id int32) bool {
 	e := s[id]
 	if e == nil || e.shutdownOffset == 0 {
@@ -508,7 +527,7 @@ func (s sessions) othersSawShutdown(image *metadata.Image, id int32) bool {
 	return true
 }
 
-// staleBroker returns a broker whose session ended and that is not fenced.
+// staleBroker returns an unfenced broker whose session has expired, if there is one. It drops other expired sessions that it passes.
 func (v *view) staleBroker() (int32, bool) {
 	for _, id := range slices.Sorted(maps.Keys(v.sessions)) {
 		if v.sessions.valid(id, v.now, v.sessionTimeout) {
@@ -517,14 +536,14 @@ func (v *view) staleBroker() (int32, bool) {
 		if b := v.image.Broker(id); b != nil && !b.Fenced {
 			return id, true
 		}
-		v.sessions.forget(id) // fenced already, or gone: nothing to judge
+		v.sessions.forget(id) // the broker is already fenced or unregistered
 	}
 	return 0, false
 }
 
 func compareIDs(a, b kafka.UUID) int { return slices.Compare(a[:], b[:]) }
 
-// sorted yields a map by key: its order reaches records and messages.
+// sorted iterates over a map in key order. Go's random map order must not determine the order of records or the text of messages.
 func sorted[K cmp.Ordered, V any](m map[K]V) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		for _, k := range slices.Sorted(maps.Keys(m)) {

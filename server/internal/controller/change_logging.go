@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
-// changeReason says why a request changes leaders, ISRs or the state of a broker.
+// changeReason describes, for the server log, why a request changes leaders, ISRs or the state of a broker.
 func changeReason(request wire.Message) string {
 	switch r := request.(type) {
 	case *wire.BrokerHeartbeatRequest:
@@ -45,7 +45,7 @@ func heartbeatReason(r *wire.BrokerHeartbeatRequest) string {
 	return "is available"
 }
 
-// logChanges logs what a committed batch does to brokers, leaders and ISRs, with one line for all partitions that change alike.
+// logChanges logs how a committed batch changes brokers, leaders and ISRs. Partitions with the same change share one log line.
 func (c *Controller) logChanges(reason string, before *metadata.Image, batch []record) {
 	type leaderChange struct{ from, to int32 }
 	var leaders streak.Summary[leaderChange]

@@ -13,30 +13,33 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
 
-// Much of how a partition is served comes from the file of its leader, and the files of brokers can differ. Brokers report the
-// settings of compatRules with their load. The balancer gives a broker a replica or a leader only if it would serve the partition as
-// its leader does.
+// Much of a partition's behavior, such as its default retention, comes from the configuration file of its leader, and the files of
+// brokers can differ. Moving a partition could then silently delete records or reject clients. So each broker includes the settings
+// of compatRules in its load report, and the balancer moves a replica or a leadership to a broker only if its settings are compatible
+// with those of the partition's current leader.
 
-// compatRule is a setting in which a broker must agree with the leader of a partition.
+// compatRule describes one setting in which a broker must be compatible with the leader of a partition.
 type compatRule struct {
-	// key is a broker's setting, or a topic's for which the broker gives the default. A topic that sets it is the same on all
-	// brokers.
+	// key is a broker config, or a topic config whose default comes from the broker. The rule does not apply to a topic that
+	// overrides the key, because the value is then the same on all brokers.
 	key string
-	// compatible compares the leader's value with the broker's. It is called for values that differ; nil means that they must not.
+	// compatible reports whether the broker's value is acceptable although it differs from the leader's. If it is nil, the values
+	// must be equal.
 	compatible func(leader, broker string) bool
-	// appliesTo says for which topics; nil means all.
+	// appliesTo selects the topics that the rule applies to; nil means all topics.
 	appliesTo func(topicTraits) bool
 }
 
-// topicTraits are what the rules ask about a topic.
+// topicTraits are the properties of a topic that determine which rules apply to it. overrides are its topic-level configs.
 type topicTraits struct {
 	name              string
 	overrides         map[string]string
 	tiered, compacted bool
 }
 
-// CompatSettings computes the values of these rules. Two are about several keys at once, and no table declares the third. The fourth only says
-// whether registryKey is set, because its URLs may hold a password.
+// The keys of the rules whose values CompatSettings computes instead of looking them up. objectStorage and listenerNames each
+// summarize several configs, and no config table declares allowEveryoneKey. schemaRegistry only says whether registryKey is set,
+// because its URLs may contain a password.
 const (
 	objectStorage    = "object storage"
 	listenerNames    = "listener names"
@@ -49,7 +52,7 @@ const registryKey = "confluent.schema.registry.url"
 var compatRules = []compatRule{
 	{key: objectStorage, compatible: leaderHasNone, appliesTo: func(t topicTraits) bool { return t.tiered }},
 
-	// What is deleted.
+	// Settings that determine which records are deleted.
 	{key: "cleanup.policy"},
 	{key: "retention.ms", compatible: atLeast, appliesTo: notInternal},
 	{key: "retention.bytes", compatible: atLeast, appliesTo: notInternal},
@@ -61,7 +64,7 @@ var compatRules = []compatRule{
 	{key: "offsets.retention.minutes", compatible: atLeast, appliesTo: topicNamed("__consumer_offsets")},
 	{key: "transactional.id.expiration.ms", compatible: atLeast, appliesTo: topicNamed("__transaction_state")},
 
-	// What an acknowledgement promises.
+	// Settings that determine what an acknowledgement guarantees.
 	{key: "durability", compatible: brokerHas("disk")},
 	{key: "min.insync.replicas"},
 	{key: "flush.messages", compatible: atMost},
@@ -69,7 +72,7 @@ var compatRules = []compatRule{
 	{key: "producer.id.expiration.ms", compatible: atLeast},
 	{key: "transaction.partition.verification.enable", compatible: brokerHas("true")},
 
-	// What is accepted, and how it is stored.
+	// Settings that determine which records are accepted, and how they are stored.
 	{key: "max.message.bytes", compatible: atLeast},
 	{key: "max.decompressed.message.bytes", compatible: atLeast},
 	{key: "socket.request.max.bytes", compatible: atLeast},
@@ -81,7 +84,7 @@ var compatRules = []compatRule{
 	{key: "transaction.max.timeout.ms", compatible: atLeast, appliesTo: topicNamed("__transaction_state")},
 	{key: "group.coordinator.rebalance.protocols", compatible: includes, appliesTo: topicNamed("__consumer_offsets")},
 
-	// Which clients are served.
+	// Settings that determine which clients are served.
 	{key: listenerNames, compatible: includes},
 	{key: "authorizer.class.name"},
 	{key: "authorizer.learning"},
@@ -101,7 +104,7 @@ func topicNamed(topic string) func(topicTraits) bool {
 	return func(t topicTraits) bool { return t.name == topic }
 }
 
-// parseLimit reads a limit. A negative one is none.
+// parseLimit parses a numeric limit. A negative or invalid value means no limit, and becomes math.MaxInt64.
 func parseLimit(value string) int64 {
 	if n, err := config.ParseInt64(value); err == nil && n >= 0 {
 		return n
@@ -122,8 +125,8 @@ func includes(leader, broker string) bool {
 	return !slices.ContainsFunc(config.ParseList(leader), func(item string) bool { return !slices.Contains(has, item) })
 }
 
-// CompatSettings returns the settings for the load report of a broker that has these layers of settings, its file last, and these
-// listeners. store names its object storage, and is "" if it has none.
+// CompatSettings returns the values of compatRules for a broker's load report. layers are the broker's config layers, with its
+// configuration file last. store is the location of its object storage, or "" if it has none.
 func CompatSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, store string,
 	listeners []string) []wire.ReportLoadRequestSettings {
 	file, registry := layers[len(layers)-1].Values, "none"
@@ -149,10 +152,10 @@ func CompatSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, 
 	return settings
 }
 
-// NumCompatSettings is how many settings CompatSettings returns if the tables have all keys.
+// NumCompatSettings returns how many settings CompatSettings returns if the config tables declare all keys.
 func NumCompatSettings() int { return len(compatRules) }
 
-// canonical returns one spelling for all values that mean the same.
+// canonical normalizes a config value, so that equivalent spellings compare as equal.
 func canonical(k *config.Key, value string) string {
 	switch value = strings.TrimSpace(value); k.Type {
 	case config.Bool:
@@ -163,10 +166,12 @@ func canonical(k *config.Key, value string) string {
 	return value
 }
 
-// brokerSettings is the reported settings of a broker. It lacks those that the broker's release does not report, and these fit.
+// brokerSettings are the settings that a broker has reported, by key. A key that the broker's release does not report is absent, and
+// counts as compatible.
 type brokerSettings map[string]string
 
-// incompatibility returns why a broker would not serve a topic as a leader does, as the end of a sentence; "" if it would.
+// incompatibility returns why this broker would serve a topic differently from its leader, or "" if the two are compatible. The text
+// is the end of a sentence.
 func (broker brokerSettings) incompatibility(leader brokerSettings, leaderID int32, t topicTraits) string {
 	if store, known := broker[objectStorage]; known && store == "" && t.tiered {
 		return "the topic is tiered, and the broker lacks remote.log.storage.system.enable=true"

@@ -30,7 +30,7 @@ type configResource struct {
 	name string
 }
 
-// alterConfigs decides AlterConfigs: the configs of a resource become exactly those of the request.
+// alterConfigs handles AlterConfigs, which replaces all configs of a resource with those in the request.
 func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (decision, error) {
 	response := &wire.AlterConfigsResponse{}
 	count := make(map[configResource]int)
@@ -85,8 +85,8 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (decisio
 	return decision{records: records, response: response}, nil
 }
 
-// countConfigRecords counts the records that the limit of a request applies to. A promotion also has a record for each partition, however many
-// the topic has.
+// countConfigRecords counts the records that maxRecordsPerRequest applies to. It skips PartitionRecords: promoting a linked topic
+// writes one for each partition, and must work however many partitions the topic has.
 func countConfigRecords(records []record) (n int) {
 	for _, r := range records {
 		if _, partition := r.message.(*wire.PartitionRecord); !partition {
@@ -96,20 +96,20 @@ func countConfigRecords(records []record) (n int) {
 	return n
 }
 
-// hasResult reports whether a resource that is named more than once has its answer: brokers answer every time that they
-// are asked, controllers once.
+// hasResult reports whether the response already has a result for a resource that the request names more than once. A broker
+// returns one result for each occurrence, and a controller that receives the request directly returns only one.
 func hasResult(caller Caller, count map[configResource]int, who configResource) bool {
 	return !caller.ViaBroker && count[who] == 0
 }
 
+// markHasResult records that the response has a result for a resource; see hasResult.
 func markHasResult(caller Caller, count map[configResource]int, who configResource) {
 	if !caller.ViaBroker {
 		count[who] = 0
 	}
 }
 
-// incrementalAlterConfigs decides IncrementalAlterConfigs: single keys are set, deleted, appended to or
-// subtracted from (KIP-339).
+// incrementalAlterConfigs handles IncrementalAlterConfigs, which sets, deletes, appends to or subtracts from single keys (KIP-339).
 func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterConfigsRequest) (decision, error) {
 	response := &wire.IncrementalAlterConfigsResponse{}
 	count := make(map[configResource]int)
@@ -129,7 +129,7 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 		}
 		markHasResult(caller, count, who)
 		n := countConfigRecords(changed)
-		if who.kind == kafka.ResourceLink { // one key deletes or pauses a link, with a record for each of its topics
+		if who.kind == kafka.ResourceLink { // one key can delete or pause a link, which writes a record for each of its topics
 			n = min(n, len(a.Configs))
 		}
 		if settings += n; settings > maxRecordsPerRequest {
@@ -145,7 +145,8 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 	return decision{records: records, response: response}, nil
 }
 
-// alterIncrementally makes the records of what a request does to one resource.
+// alterIncrementally returns the records that apply a request's operations to one resource. times is how often the request names
+// the resource.
 func (v *view) alterIncrementally(caller Caller, who configResource, times int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
 	keys := make([]string, len(operations))
 	null := ""
@@ -171,7 +172,7 @@ func (v *view) alterIncrementally(caller Caller, who configResource, times int, 
 	}
 	for i, o := range operations {
 		if i < last[o.Name] {
-			continue // a controller that is asked itself takes the last of several
+			continue // in a request that is sent directly to a controller, the last operation on a key wins
 		}
 		switch o.ConfigOperation {
 		case opSet:
@@ -189,13 +190,13 @@ func (v *view) alterIncrementally(caller Caller, who configResource, times int, 
 			}
 			wanted[o.Name] = value
 		default:
-			return nil, kafka.UnknownServerError // as Kafka answers an operation that does not exist
+			return nil, kafka.UnknownServerError // Kafka returns this error for an unknown operation
 		}
 	}
 	return v.alterResource(caller, who, wanted, keys)
 }
 
-// alteredValue is the list that a key holds after an append or a subtraction.
+// alteredValue returns the value of a list config after an APPEND or SUBTRACT operation.
 func (v *view) alteredValue(kind kafka.ResourceType, configs map[string]string, o wire.IncrementalAlterConfigsRequestConfigs) (string, error) {
 	verb := "append to"
 	if o.ConfigOperation == opSubtract {
@@ -223,7 +224,8 @@ func (v *view) alteredValue(kind kafka.ResourceType, configs map[string]string, 
 	return value, nil
 }
 
-// alteredList is a list with elements added that it lacks, or with the first of each taken away.
+// alteredList appends to a comma-separated list the elements that it lacks. With subtract, it instead removes the first occurrence
+// of each element.
 func alteredList(list, elements string, subtract bool) string {
 	var altered []string
 	change := strings.Split(strings.TrimRight(elements, ","), ",")
@@ -251,8 +253,9 @@ func alteredList(list, elements string, subtract bool) string {
 	return strings.Join(altered, ",")
 }
 
-// checkAlteration checks the form of an alteration. Brokers check much of it before they forward a request, but a request may come to a
-// controller directly (KIP-919).
+// checkAlteration validates the structure of a config change for one resource. times is how often the request names the resource,
+// and null is a key whose value is null, or "". Brokers check much of this before they forward a request, but a client may also send
+// the request directly to a controller (KIP-919).
 func checkAlteration(caller Caller, who configResource, times int, keys []string, null string) error {
 	known := false
 	switch who.kind {
@@ -299,8 +302,8 @@ func (v *view) tableOf(kind kafka.ResourceType) *config.Table {
 	return v.broker
 }
 
-// alterResource makes the records that bring a resource from its configs to the wanted ones. named are the keys that
-// the request named.
+// alterResource validates the wanted configs of a resource, and returns the records that replace its current configs with them.
+// named are the keys that appear in the request.
 func (v *view) alterResource(caller Caller, who configResource, wanted map[string]string, named []string) ([]record, error) {
 	if who.kind == kafka.ResourceLink {
 		return v.alterLink(who.name, wanted, named)
@@ -321,7 +324,8 @@ func (v *view) alterResource(caller Caller, who configResource, wanted map[strin
 	minISR := false
 	for key, value := range sorted(wanted) {
 		before, was := old[key]
-		// A broker reloads the file that a value names (a key store) even when the value is the same.
+		// A broker reloads the file that a config names, such as a key store, even if the value is unchanged. So the
+		// record is rewritten.
 		again := who.kind == kafka.ResourceBroker && isNamed[key]
 		if was && before == value && !again {
 			continue
@@ -337,7 +341,7 @@ func (v *view) alterResource(caller Caller, who configResource, wanted map[strin
 	}
 	records = append(records, after...)
 	if minISR && v.elr() {
-		// Eligible replicas were judged by the old minimum.
+		// The eligible leader replicas (ELR) were determined under the old min.insync.replicas, so they must be cleared.
 		switch {
 		case who.kind == kafka.ResourceTopic && v.hasELR(who.name):
 			records = append(records, record{&wire.ClearElrRecord{TopicName: who.name}, 0})
@@ -352,23 +356,24 @@ func (v *view) alterResource(caller Caller, who configResource, wanted map[strin
 	return records, nil
 }
 
-// alterTopic completes the wanted settings of a topic, and returns the records that must come before theirs, and after them.
+// alterTopic adds the controller-managed keys for tiering and links to the wanted configs of a topic. It returns the records that
+// must precede the topic's ConfigRecords, and those that must follow them.
 func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
 	levelRecords, err := v.countTierPeriod(t.Name, old, wanted)
 	if err != nil {
 		return nil, nil, err
 	}
 	raised := *v
-	if len(levelRecords) > 0 { // the link must not finalize a lower level after it
+	if len(levelRecords) > 0 { // relink must see the raised feature level, or it could finalize a lower one afterwards
 		raised.image = v.imageWith(levelRecords)
 	}
 	before, after, err = raised.relink(t, old, wanted)
 	return append(levelRecords, before...), after, err
 }
 
-// keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is
-// committed there, so their eligible replicas miss nothing under any minimum. Without them only an unclean election could give
-// the partition a leader again.
+// keepEligible returns the records that undo a ClearElrRecord for the leaderless partitions of a topic. Such a partition commits
+// nothing, so its eligible leader replicas lack no committed record under any min.insync.replicas. Without them, only an unclean
+// election could give the partition a leader again.
 func (v *view) keepEligible(t *metadata.Topic) (records []record) {
 	for i, p := range t.Partitions {
 		if p.Leader != kafka.NoNode || len(p.ELR)+len(p.LastKnownELR) == 0 {
@@ -388,7 +393,7 @@ func (v *view) hasELR(topic string) bool {
 	return t != nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.ELR)+len(p.LastKnownELR) > 0 })
 }
 
-// checkConfigs judges all configs that a resource will have.
+// checkConfigs validates the complete set of configs that a resource will have.
 func (v *view) checkConfigs(caller Caller, who configResource, old, wanted map[string]string, named []string) error {
 	switch who.kind {
 	case kafka.ResourceTopic:
@@ -416,7 +421,8 @@ func (v *view) checkConfigs(caller Caller, who configResource, old, wanted map[s
 	return v.checkGroupConfigs(who.name, wanted)
 }
 
-// checkTopicConfigs judges all configs that a topic will have; old are those it has, nil for a new topic.
+// checkTopicConfigs validates the complete set of configs that a topic will have. old are its current configs, or nil
+// for a new topic.
 func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 	for key, value := range sorted(wanted) {
 		if before, counted := old[key]; key == metadata.TierPeriodKey && counted && value == before {
@@ -447,7 +453,8 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 	})
 }
 
-// checkTiering judges the keys of tiered storage together (KIP-405, KIP-950, KIP-1241), and says what Kafka says.
+// checkTiering validates the tiered storage configs in combination (KIP-405, KIP-950, KIP-1241), with Kafka's error messages. text
+// returns the effective value of a key.
 func (v *view) checkTiering(old map[string]string, text func(key string) string) error {
 	invalid := kafka.InvalidConfig.Errorf
 	flag := func(key string) bool {
@@ -501,8 +508,8 @@ func (v *view) checkTiering(old map[string]string, text func(key string) string)
 	return nil
 }
 
-// checkBrokerConfigs judges configs of one broker or, with the empty name, the default of all. As in Kafka a
-// key that no room declares is stored: it may be meant for a plug-in.
+// checkBrokerConfigs validates the dynamic configs of one broker, or the cluster-wide defaults if name is empty. As in Kafka, an
+// unknown key is accepted, because it may be meant for a plug-in.
 func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[string]string, named []string) error {
 	node := kafka.NoNode
 	if name != "" {
@@ -529,7 +536,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 			return kafka.InvalidRequest.Errorf("Cannot update these configs at default cluster level: Set(%s)", key)
 		}
 		if !known || !set || !caller.ViaBroker {
-			continue // the broker that has the settings judges their values
+			continue // the broker that receives the settings validates their values
 		}
 		switch {
 		case k.Update == config.ReadOnly:
@@ -549,7 +556,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 	if caller.ViaBroker {
 		layers := append([]config.Layer{{Source: config.SourceDynamicBroker, Values: wanted}}, v.brokerLayers()...)
 		if name == "" {
-			layers = slices.Delete(layers, 1, 2) // the default as it was, which this one replaces
+			layers = slices.Delete(layers, 1, 2) // drop the current cluster-wide defaults, which wanted replaces
 		}
 		if err := cmp.Or(v.checkAddresses(wanted, layers), CheckTopicDefaults(v.topic, layers...)); err != nil {
 			return kafka.InvalidRequest.Errorf("%v", err)
@@ -581,20 +588,21 @@ func (v *view) brokerKey(name string) (*config.Key, bool) {
 	}
 }
 
-// isPerBrokerListenerKey reports whether a key is one of those of a listener that only a broker by itself may have.
+// isPerBrokerListenerKey reports whether a key is a listener setting that can be set only for one broker, and not cluster-wide.
 func isPerBrokerListenerKey(key string) bool {
 	base, is := listenerBaseKey(key)
 	return is && base != "max.connections" && base != "max.connection.creation.rate" && base != "num.network.threads"
 }
 
-// listenerBaseKey returns the key that a setting of one listener is about: max.connections for listener.name.internal.max.connections.
+// listenerBaseKey strips the listener prefix from a key. For listener.name.internal.max.connections, it returns max.connections.
 func listenerBaseKey(key string) (base string, is bool) {
 	rest, is := strings.CutPrefix(key, "listener.name.")
 	_, base, _ = strings.Cut(rest, ".")
 	return base, is
 }
 
-// blocksAllConnections reports whether a setting has a listener take no connection at all. A file may say so, a running broker may not be told to.
+// blocksAllConnections reports whether a setting would make a listener refuse every connection. The configuration file may have such
+// a value, but a dynamic update must not, because no client could connect to undo it.
 func blocksAllConnections(key, value string) bool {
 	if base, is := listenerBaseKey(key); is {
 		key = base
@@ -603,7 +611,7 @@ func blocksAllConnections(key, value string) bool {
 	return err == nil && n == 0 && (key == "max.connections" || key == "max.connection.creation.rate")
 }
 
-// checkAddresses judges whether any address could connect to a broker that has these configs.
+// checkAddresses rejects max.connections.per.ip=0 without overrides, because no address could then connect to the broker.
 func (v *view) checkAddresses(wanted map[string]string, layers []config.Layer) error {
 	const key, exceptions = "max.connections.per.ip", "max.connections.per.ip.overrides"
 	if value, set := wanted[key]; set {
@@ -617,8 +625,7 @@ func (v *view) checkAddresses(wanted map[string]string, layers []config.Layer) e
 	return nil
 }
 
-// CheckTopicDefaults judges what the settings of brokers give to topics that have none of their own: values that a topic can
-// have.
+// CheckTopicDefaults checks that every default which the broker settings supply to topics is a valid value of the topic config.
 func CheckTopicDefaults(topics *config.Table, ofBrokers ...config.Layer) error {
 	for k := range topics.All() {
 		value, set := topics.Effective(k.Name, ofBrokers...)
@@ -626,7 +633,7 @@ func CheckTopicDefaults(topics *config.Table, ofBrokers ...config.Layer) error {
 			continue
 		}
 		if n, err := config.ParseInt64(value); k.Name == "retention.ms" && err == nil && n < 0 {
-			continue // no limit, whichever
+			continue // any negative value means unlimited retention
 		}
 		if err := CheckTopicDefault(k, value); err != nil {
 			names := make([]string, len(k.Synonyms))
@@ -639,8 +646,8 @@ func CheckTopicDefaults(topics *config.Table, ofBrokers ...config.Layer) error {
 	return nil
 }
 
-// CheckTopicDefault judges a value that brokers give to topics. Of no retention Kafka takes 0 of a topic alone: of a broker it would
-// empty every log, where perhaps -1 was meant.
+// CheckTopicDefault validates a broker's default for a topic config. As in Kafka, retention.ms=0 is allowed only for a single topic.
+// As a default it would empty every log, and the operator may have meant -1.
 func CheckTopicDefault(k *config.Key, value string) error {
 	if n, err := config.ParseInt64(value); k.Name == "retention.ms" && err == nil && n == 0 {
 		return errors.New("0 would delete the records of all topics at once; -1 is no limit")
@@ -648,7 +655,7 @@ func CheckTopicDefault(k *config.Key, value string) error {
 	return k.Check(value)
 }
 
-// clientMatch are the things by which a client-metrics subscription picks clients (KIP-714).
+// clientMatch lists the client attributes by which a client-metrics subscription can select clients (KIP-714).
 var clientMatch = []string{"client_instance_id", "client_id", "client_software_name", "client_software_version", "client_source_address", "client_source_port"}
 
 func (v *view) checkClientMetrics(name string, wanted map[string]string) error {
@@ -681,7 +688,7 @@ func (v *view) checkClientMetrics(name string, wanted map[string]string) error {
 
 func trimmed(s string) string { return strings.TrimSpace(s) }
 
-// checkGroupConfigs judges a group's configs: the form of each, and the bounds that the brokers set.
+// checkGroupConfigs validates the configs of a group: the format of each value, and the bounds that the broker settings impose.
 func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 	if name == "" {
 		return kafka.InvalidRequest.Errorf("groups have no default resource; name a group")
@@ -731,8 +738,8 @@ func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 	return nil
 }
 
-// minISRForELR makes the records that keep the minimum of in-sync replicas the same on all nodes while eligible
-// leader replicas are kept: the cluster's default says it, and no broker for itself (KIP-966).
+// minISRForELR returns the records that make min.insync.replicas the same on all nodes, which eligible leader replicas require
+// (KIP-966). They set a cluster-wide default if there is none, and delete the values of individual brokers.
 func (v *view) minISRForELR() []record {
 	const key = "min.insync.replicas"
 	if !v.elr() {

@@ -10,8 +10,8 @@ import (
 
 var timeUnit = regexp.MustCompile(`\.(seconds|minutes|hours|days)$`)
 
-// unknownTopicKey returns the error for a key that topics lack. For a time in another unit it suggests the key in milliseconds, because
-// by spelling alone retention.hours is nearest to retention.bytes.
+// unknownTopicKey returns the error for an unknown topic config. If the key is a time in another unit, the error suggests the key in
+// milliseconds. A suggestion by spelling alone would offer retention.bytes for retention.hours.
 func unknownTopicKey(keys *config.Table, key string) error {
 	meant := timeUnit.ReplaceAllString(strings.TrimPrefix(key, "log."), ".ms")
 	if _, known := keys.Lookup(meant); known {

@@ -10,22 +10,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Proposer is the part of the quorum that the controller needs.
+// Proposer is the part of the metadata quorum (quorum.Node) that the controller uses to write to the metadata log.
 type Proposer interface {
 	// ProposeAsync appends the framed records as one atomic batch in the given leader epoch and returns the
 	// offset its last record will have. done is called once, from any goroutine, after the batch was committed
 	// and applied, or when it never will be. Batches are appended in the order of the calls. An error means that
 	// nothing was appended and done is not called; it is NOT_CONTROLLER when the epoch is over, and
 	// KAFKA_STORAGE_ERROR while the disk is full.
-	// done is never called from inside the call, and the call waits neither for done nor for a caller of Publish or LeaderChanged: the controller
-	// holds its lock meanwhile.
+	//
+	// The controller holds its lock during the call. So the implementation must not call done from inside the call, and must wait
+	// neither for done nor for a caller of Publish or LeaderChanged.
 	ProposeAsync(epoch int32, records [][]byte, done func(lastOffset int64, err error)) (expectedOffset int64, err error)
 	// EndOffset is the offset that the next record will get.
 	EndOffset() int64
-	// CheckFreeSpace reports whether there is room for what is no remedy for a full disk, as new topics are not: the error
-	// carries KAFKA_STORAGE_ERROR. Fewer records are refused by ProposeAsync, those of a deletion last of all.
+	// CheckFreeSpace returns KAFKA_STORAGE_ERROR if the disk is too full for changes that add data, such as new topics. ProposeAsync
+	// accepts records for longer than that, so that a topic can still be deleted to free space.
 	CheckFreeSpace() error
-	// KRaftVersion is the level of kraft.version, which the quorum keeps beside its voters.
+	// KRaftVersion returns the level of kraft.version, which the quorum stores with its voters instead of in the metadata image.
 	KRaftVersion() int16
 }
 
@@ -35,45 +36,48 @@ type Caller struct {
 	ClientID  string
 	Host      string
 	Listener  string
-	// ViaBroker tells that the request came to a broker's listener, and Broker to whose: a broker takes
-	// configuration only for itself. False for requests of a controller's listener.
+	// ViaBroker is true if the request arrived at a broker's listener, and false if it arrived at a controller's. Broker is the id of
+	// that broker, which is needed because a broker accepts per-broker configs only for itself.
 	ViaBroker bool
 	Broker    int32
-	// Ticket bounds a forwarded request in time; nil for others.
+	// Ticket limits how late a forwarded request may still be applied (ticket.go). It is nil for other requests.
 	Ticket *Ticket
 }
 
-// Options are what a controller is made of.
+// Options are the dependencies and settings of a Controller.
 type Options struct {
 	NodeID    int32
 	ClusterID string
 	Quorum    Proposer
-	// TopicConfigs and BrokerConfigs are the joined tables of all rooms; GroupConfigs, ClientMetricsConfigs and LinkConfigs
-	// default to the controller's own.
+	// TopicConfigs and BrokerConfigs declare the config keys of all packages together. GroupConfigs, ClientMetricsConfigs and
+	// LinkConfigs default to the keys that this package declares.
 	TopicConfigs, BrokerConfigs, GroupConfigs, ClientMetricsConfigs, LinkConfigs *config.Table
-	// Static are the values of the server's own file, by broker key.
+	// Static holds the values in this node's configuration file, by broker config key.
 	Static map[string]string
 	// Features are the levels that this build supports; nil means metadata.ServedFeatures.
 	Features map[string]metadata.FeatureRange
 	Log      *slog.Logger
-	// Rand places replicas and draws topic ids; nil draws from the system's entropy.
+	// Rand is used for replica placement and topic ids. If it is nil, a source is seeded from the system's entropy.
 	Rand *rand.Rand
-	// Now reads the clock of the loop; nil is time.Now. Deciders are handed the time.
+	// Now is the controller's clock; nil means time.Now. Deciders read no clock, and get the time through their view.
 	Now func() time.Time
 	// BalanceNewCluster stores balance.mode=needed in a cluster that has neither brokers nor topics yet.
 	BalanceNewCluster bool
-	// ProbeBroker sends a broker a request at its advertised address, and returns within seconds. Nil: every broker counts as reachable.
+	// ProbeBroker sends a request to a broker's advertised address, and must return within seconds. If it is nil, every broker counts
+	// as reachable.
 	ProbeBroker func(broker int32) error
-	// OnUncleanElection is told of each unclean election when it is committed. It must not call the controller, or wait.
+	// OnUncleanElection is called for each unclean election once it is committed. It must neither block nor call the controller.
 	OnUncleanElection func(partition kafka.TopicPartition, leader int32)
-	// ElectsAddingReplicas plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
+	// ElectsAddingReplicas enables a deliberate bug that the simulator must find: unclean elections may choose replicas that a
+	// reassignment is adding. Like the next two fields, it has an effect only with the build tag "planted".
 	ElectsAddingReplicas bool
-	// TrustsRestored plants another: an older copy of a log directory is taken for the directory itself.
+	// TrustsRestored enables a deliberate bug: an older copy of a log directory is treated as the current directory.
 	TrustsRestored bool
-	// TrustsUnfenced plants a third: a leader may resign to any unfenced broker.
+	// TrustsUnfenced enables a deliberate bug: a leader may resign in favor of any unfenced broker, even one without
+	// a recent heartbeat.
 	TrustsUnfenced bool
-	// MaxBatchRecords bounds the records of one proposed batch; 0 means 10,000. Longer changes are cut into several batches, each of which leaves
-	// the cluster in a state from which the next controller can continue.
+	// MaxBatchRecords is the maximum number of records in one proposed batch; 0 means 10,000. A longer change is split into several
+	// batches, each of which leaves the cluster in a state from which the next controller can continue.
 	MaxBatchRecords int
 }
 
@@ -83,10 +87,10 @@ const (
 	maxRecordsPerRequest    = 10_000
 )
 
-// tooManyRecords refuses a request as a whole.
+// tooManyRecords is the error that rejects a whole request because it would exceed maxRecordsPerRequest.
 var tooManyRecords = kafka.PolicyViolation.Errorf("the request needs more than %d records", maxRecordsPerRequest)
 
-// settings are what deciders know beside the image.
+// settings are the static inputs of the deciders, in addition to the metadata image. They do not change after New.
 type settings struct {
 	nodeID                                int32
 	clusterID                             string
@@ -108,7 +112,7 @@ type settings struct {
 	log                     *slog.Logger
 }
 
-// staticValue returns what the server's file says of a broker key, or its default; "" for null.
+// staticValue returns the value of a broker config in this node's configuration file, or else its default. It returns "" for null.
 func (s *settings) staticValue(key string) string {
 	v, _ := s.broker.Effective(key, config.Layer{Source: config.SourceStaticBroker, Values: s.static})
 	return v

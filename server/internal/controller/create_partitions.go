@@ -5,7 +5,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// createPartitions decides CreatePartitions: topics grow, each for itself.
+// createPartitions handles CreatePartitions. Each topic succeeds or fails independently.
 func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, error) {
 	response := &wire.CreatePartitionsResponse{}
 	addResult := func(name string, err error) {
@@ -31,7 +31,7 @@ func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, erro
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		switch {
-		case count[t.Name] > 1: // said at the end
+		case count[t.Name] > 1: // reported once, after this loop
 		case tooMany:
 			addResult(t.Name, kafka.PolicyViolation.Errorf("the request asks for %d more partitions; at most %d are allowed in one request", additional, maxPartitionsPerRequest))
 		case v.image.LinkOf(t.Name) != "":
@@ -57,7 +57,7 @@ func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, erro
 func (v *view) addPartitions(t *wire.CreatePartitionsRequestTopics) ([]record, error) {
 	topic := v.image.Topic(t.Name)
 	if topic == nil {
-		return nil, kafka.UnknownTopicOrPartition // Kafka says no more, so clients know it by its code
+		return nil, kafka.UnknownTopicOrPartition // without a message, as in Kafka, so that clients recognize it by its code
 	}
 	have := len(topic.Partitions)
 	additional := int(t.Count) - have

@@ -11,10 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Delegation tokens (KIP-48, KIP-900). The secret of a token follows from its id and delegation.token.secret.key, so it is nowhere
-// stored. Tokens that have expired are forgotten when the next one is made.
+// This file implements delegation tokens (KIP-48, KIP-900). A token's HMAC is derived from its id and delegation.token.secret.key,
+// so it is not stored anywhere. Expired tokens are removed when the next token is created.
 
-// versionTokens is the level of metadata.version that has the records of tokens: 3.6-IV2.
+// versionTokens is the level of metadata.version that introduced the records of delegation tokens: 3.6-IV2.
 const versionTokens = 14
 
 func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) (decision, error) {
@@ -68,7 +68,7 @@ func (v *view) timestampAfter(period int64) int64 {
 	return now + min(period, math.MaxInt64-max(now, 0))
 }
 
-// findToken finds the valid token of a secret.
+// findToken returns the unexpired delegation token with the given HMAC, or the error code for the response.
 func (v *view) findToken(hmac []byte) (*metadata.DelegationToken, kafka.ErrorCode) {
 	secret := v.staticValue(login.TokenSecretKey)
 	if secret == "" {
@@ -86,7 +86,7 @@ func (v *view) findToken(hmac []byte) (*metadata.DelegationToken, kafka.ErrorCod
 	return nil, kafka.DelegationTokenNotFound
 }
 
-// tokenExpiryRecord is the record that has a token expire at another time.
+// tokenExpiryRecord returns the record that changes the expiry time of a token to the timestamp ms.
 func tokenExpiryRecord(t *metadata.DelegationToken, ms int64) record {
 	return record{&wire.DelegationTokenRecord{TokenID: t.ID, Owner: t.Owner, Requester: t.Requester, Renewers: t.Renewers, IssueTimestamp: t.IssueTimestamp, MaxTimestamp: t.MaxTimestamp, ExpirationTimestamp: ms}, 0}
 }
@@ -110,11 +110,12 @@ func (v *view) renewToken(caller Caller, r *wire.RenewDelegationTokenRequest) (d
 
 // isSuperUser reports whether this node's authorizer has a principal in super.users.
 func (v *view) isSuperUser(principal string) bool {
-	authorizer, _, _ := auth.ParseSettings(func(key string) string { return v.static[key] }) // checked at the start
+	authorizer, _, _ := auth.ParseSettings(func(key string) string { return v.static[key] }) // the settings were validated at startup
 	return authorizer.Super(principal)
 }
 
-// expireToken differs from Kafka in that a super user may shorten the life of any token. Nobody else could revoke that of a removed user.
+// expireToken handles ExpireDelegationToken. Unlike in Kafka, a super user may shorten the lifetime of any token, because nobody
+// else could revoke the token of a removed user.
 func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) (decision, error) {
 	response := wire.NewExpireDelegationTokenResponse()
 	t, code := v.findToken(r.Hmac)
@@ -124,7 +125,7 @@ func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) 
 	if response.ErrorCode = code; code != kafka.None {
 		return respond(response)
 	}
-	if response.ExpiryTimestampMs = r.ExpiryTimePeriodMs; r.ExpiryTimePeriodMs < 0 { // at once
+	if response.ExpiryTimestampMs = r.ExpiryTimePeriodMs; r.ExpiryTimePeriodMs < 0 { // a negative period expires the token at once
 		return decision{records: []record{{&wire.RemoveDelegationTokenRecord{TokenID: t.ID}, 0}}, response: response}, nil
 	}
 	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.timestampAfter(r.ExpiryTimePeriodMs))

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// protectionKey is described only where it is set, so that a tool that copies all settings of a topic to Apache Kafka keeps working.
+// protectionKey declares the topic config deletion.protection.enable. DescribeConfigs lists it only where it is set, so that a tool
+// that copies all configs of a topic to Apache Kafka keeps working.
 func protectionKey() config.Key {
 	return config.Key{
 		Name: topicpolicy.DeletionProtection, Extension: true, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium, OnlySet: true,
@@ -26,9 +27,10 @@ func (v *view) checkDeletable(topic string) error {
 	return nil
 }
 
-// checkProtection judges the records that change a topic. It refuses to add the setting while a node would ignore it, with the error
-// code that such a node gives; a broker has checked the voters that are not brokers. It also refuses to restart the copy of a protected
-// topic, which deletes the topic if its source was recreated.
+// checkProtection validates the records that change a topic against its deletion protection. It refuses to add the config while a
+// broker's release would ignore it, with the error code that such a release returns. A broker has already checked the voters that are
+// not brokers. It also refuses to restart the replication of a protected linked topic, because that deletes the topic if it was
+// recreated at the source.
 func (a *policyAdmission) checkProtection(topic string, records []record) error {
 	const key = topicpolicy.DeletionProtection
 	if !setsConfig(records, key) && !setsConfig(records, kafka.TopicLinkRestart) {
@@ -48,6 +50,7 @@ func (a *policyAdmission) checkProtection(topic string, records []record) error 
 	return nil
 }
 
+// setsConfig reports whether any of the records sets the config key to a value.
 func setsConfig(records []record, key string) bool {
 	return slices.ContainsFunc(records, func(r record) bool {
 		m, is := r.message.(*wire.ConfigRecord)
@@ -55,8 +58,8 @@ func setsConfig(records []record, key string) bool {
 	})
 }
 
-// keepingProtection returns the request with the setting added for each protected topic for which it does not name it. AlterConfigs
-// replaces all settings, so a tool that only knows those of Kafka would otherwise remove the protection.
+// keepingProtection returns a copy of the request that includes deletion.protection.enable for each protected topic where the request
+// omits it. AlterConfigs replaces all configs, so a tool that knows only Kafka's would otherwise remove the protection.
 func (v *view) keepingProtection(request *wire.AlterConfigsRequest) *wire.AlterConfigsRequest {
 	const key = topicpolicy.DeletionProtection
 	kept := *request

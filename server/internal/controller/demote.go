@@ -7,8 +7,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A broker leads only as a last resort if an operator has demoted it or drains it, or if it has resigned and its followers still cannot
-// reach it (replica/resign.go). It stays in the ISRs, and the assignments keep their order, so a preferred election undoes everything.
+// A broker is elected leader only as a last resort in three cases: an operator has demoted it (balance.broker=demote), an operator is
+// draining it (balance.broker=drain), or it has resigned its leaderships and its followers still cannot reach it (replica/resign.go).
+// Such a broker stays in the ISRs and the replica order is unchanged, so a preferred leader election later restores its leaderships.
 
 // resortRank orders the candidates of an election. The lowest rank wins.
 type resortRank uint8
@@ -17,7 +18,7 @@ const (
 	notLastResort resortRank = iota
 	// drainingResort also covers a broker that was demoted before its drain, because both states share the setting balance.broker.
 	drainingResort
-	// impairedResort is a broker that is demoted or unreachable. A draining broker is preferred to it, since that is usually healthy.
+	// impairedResort is the rank of a demoted or unreachable broker. A draining broker ranks better, because it is usually healthy.
 	impairedResort
 )
 
@@ -34,7 +35,8 @@ func (v *view) lastResort(id int32) resortRank {
 
 func (s sessions) unreachable(id int32) bool { return s[id] != nil && s[id].unreachable }
 
-// toProbe returns the unreachable brokers.
+// toProbe returns the sorted ids of the brokers that report themselves as unreachable. Heartbeat responses list them, so that the
+// other brokers probe them.
 func (s sessions) toProbe() (ids []int32) {
 	for id, e := range s {
 		if e.unreachable {
@@ -45,18 +47,19 @@ func (s sessions) toProbe() (ids []int32) {
 	return ids
 }
 
-// demoteInterval is the time between two looks at the demoted brokers.
+// demoteInterval is the minimum time between two checks for partitions that demoted brokers still lead.
 const demoteInterval = time.Second
 
-// demotionState is the state of the last look.
+// demotionState is what Controller.demote remembers from its last check. brokers are those that were demoted at that time.
 type demotionState struct {
 	nextCheck time.Time
 	brokers   []int32
-	// idleOffset is the offset of the last image in which they had nothing to hand over.
+	// idleOffset is the offset of the last image in which no leadership had to move. The check is skipped until the image changes.
 	idleOffset int64
 }
 
-// demote takes the leaderships from demoted brokers, and makes a preferred election due when a demotion ends. The lock is held.
+// demote moves the leaderships off demoted brokers, and schedules a preferred leader election when a demotion ends. The caller
+// holds c.mu.
 func (c *Controller) demote(l *activeState, now time.Time) {
 	d := &l.demotions
 	if now.Before(d.nextCheck) || d.idleOffset == l.image.Offset() {
@@ -89,7 +92,8 @@ func (c *Controller) demote(l *activeState, now time.Time) {
 	}
 }
 
-// moveLeadersOff asks a broker to hand over the partitions that another can lead, or makes the records if it cannot be asked.
+// moveLeadersOff requests a handover for each partition that a broker leads and that another suitable replica can lead, up to
+// maxElectionsPerStep. If the broker does not support handovers, it returns the records that elect the successors at once.
 func (v *view) moveLeadersOff(leader int32) (records []record, requested int) {
 	compat := v.compatChecker()
 	for at := range v.index.partitions(leader) {
@@ -118,7 +122,8 @@ func (v *view) moveLeadersOff(leader int32) (records []record, requested int) {
 	return records, requested
 }
 
-// firstChoice returns the first candidate, and passes over those that lead only as a last resort if it can. It returns NoNode for none.
+// firstChoice returns the first replica that is a candidate and is not a last resort. If all candidates are last resorts, it returns
+// the first one with the best rank. It returns NoNode if there is no candidate.
 func firstChoice(replicas []int32, candidate func(int32) bool, lastResort func(int32) resortRank) int32 {
 	choice := kafka.NoNode
 	for _, id := range replicas {

@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// assignReplicas decides AssignReplicasToDirs: a broker says in which directory its replicas lie (KIP-858).
+// assignReplicas handles AssignReplicasToDirs, by which a broker reports the log directory of each of its replicas (KIP-858).
 func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (decision, error) {
 	response := &wire.AssignReplicasToDirsResponse{}
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
@@ -49,8 +49,8 @@ func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (decision, er
 	return decision{records: records, response: response}, nil
 }
 
-// assignReplica notes the directory of a replica. One that lies in a directory that is offline leads nothing
-// and is in sync nowhere.
+// assignReplica returns the record that sets the log directory of one replica, and false if nothing changes. If the directory is
+// offline, the replica also loses its leadership and leaves the ISR.
 func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadata.Topic, p *metadata.Partition, partition int32, rules topicRules) (record, bool) {
 	directories := slices.Clone(p.Directories)
 	for len(directories) < len(p.Replicas) {
@@ -62,7 +62,7 @@ func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadat
 	here, mayLead := v.active(broker) && v.online(broker, dir), v.mayLeadAssuming(p, broker, kafka.NoNode)
 	c.mayLead = func(id int32) bool { return id == broker && here || mayLead(id) }
 	if dir == kafka.LostDirectory && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(other int32) bool { return other != broker }) {
-		c.markLost(broker, lostLog) // what it had is damaged, and others have it; the last seat is not taken
+		c.markLost(broker, lostLog) // the log is damaged, and another replica is electable; the last electable replica is kept
 	}
 	if !v.online(broker, dir) {
 		c.isr = notNil(without(slices.Clone(p.ISR), broker))
@@ -73,12 +73,12 @@ func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadat
 	return c.record()
 }
 
-// newlyOffline returns the directories that a broker counts as lost now and was registered with.
+// newlyOffline returns the directories that a broker reports as offline and that its registration still lists.
 func (v *view) newlyOffline(b *metadata.Broker, offline []kafka.DirectoryID) []kafka.DirectoryID {
 	return slices.DeleteFunc(slices.Clone(offline), func(d kafka.DirectoryID) bool { return !slices.Contains(b.LogDirs, d) })
 }
 
-// directoriesFailed takes the replicas in failed directories out of service.
+// directoriesFailed returns the records that remove the replicas in failed directories from their leaderships and ISRs.
 func (v *view) directoriesFailed(b *metadata.Broker, offline []kafka.DirectoryID) []record {
 	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
 		dir, ok := c.Directory(b.ID)

@@ -1,18 +1,19 @@
-// Package controller decides about the cluster: (request, image, now) → (records, response).
+// Package controller implements the KRaft controller: it turns (request, metadata image, time) into (metadata records, response).
 //
-// Every request that changes the cluster comes here. A decider (one file per subject: topics.go, brokers.go,
-// configs.go …) is a pure function of the request and a view of the cluster; it returns the records that make
-// the change and the response that says so. It owns no goroutine, clock or lock. run.go turns the crank:
+// Every request that changes the cluster comes here. A decider is a method of view that handles one kind of request,
+// with one file for each subject (topics.go, brokers.go, configs.go and so on). It is a function of the request and
+// the view of the cluster, and returns the records that make the change together with the response. It owns no
+// goroutine, clock or lock. run.go drives the deciders:
 //
 //	request ──► decide on the speculative image ──► propose the records ──► committed ──► response
 //	                       ▲                             │
 //	                       └──── replayed at once ◄──────┘
 //
-// The speculative image is the committed one plus the controller's own records that are still on their way, so
-// that requests need not wait for each other's syncs. It is dropped when leadership is lost or a proposal
-// fails; what was decided on it is then answered with NOT_CONTROLLER. A response never leaves before all records
-// that it was decided on are committed, also one that brings no records of its own.
+// The speculative image is the committed image plus the controller's own records that are not committed yet. It lets a request be
+// decided without waiting for the fsync of the previous one. It is dropped when this node loses the leadership or a proposal fails,
+// and the requests that were decided on it then fail with NOT_CONTROLLER. A response is not sent before all records that it was
+// decided on are committed, even if the request wrote no records of its own.
 //
-// A change of k partitions costs O(k log n): the image is a persistent tree, and an index tells which partitions
-// a broker holds. The balancer alone looks at all partitions, on a goroutine of its own and without the lock (balancer.go).
+// A change of k partitions costs O(k log n), because the image is a persistent tree and replicaIndex knows the partitions of each
+// broker. The balancer needs all partitions for each decision, so it runs on its own goroutine and without the lock (balancer.go).
 package controller

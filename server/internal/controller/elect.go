@@ -14,8 +14,8 @@ const (
 	electionUnclean   int8 = 1
 )
 
-// electLeaders decides ElectLeaders. A request for all partitions answers only for those where an election was
-// due, but names every topic.
+// electLeaders handles ElectLeaders. The response to a request for all partitions lists every topic, but omits the partitions that
+// needed no election.
 func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decision, error) {
 	response := &wire.ElectLeadersResponse{}
 	kind := r.ElectionType
@@ -57,6 +57,8 @@ func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decisio
 	return decision{records: records, response: response}, nil
 }
 
+// electLeader runs a preferred or unclean election for one partition. It returns errHandoverPending if it has requested a handover
+// from the current leader instead of electing at once (elect_wait.go).
 func (v *view) electLeader(kind int8, name string, partition int32) (*record, error) {
 	if kind != electionPreferred && kind != electionUnclean {
 		return nil, kafka.InvalidRequest.Errorf("%d is no type of election", kind)
@@ -82,7 +84,7 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	if kind == electionUnclean {
 		c.election, c.mayElectAdding = electUnclean, true // the operator has given up on the replicas that are down
 		logs, silent := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
-		if len(logs) > 0 && !slices.ContainsFunc(silent, c.mayLead) { // else that one may be longer
+		if len(logs) > 0 && !slices.ContainsFunc(silent, c.mayLead) { // a live replica that has not reported may have a longer log
 			c.longest = []int32{longestLog(logs).broker}
 		}
 	}
@@ -100,7 +102,8 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	return nil, kafka.EligibleLeadersNotAvailable.Errorf("no replica of %s-%d is alive", name, partition)
 }
 
-// preferred is the replica that should lead: the first. While a reassignment is under way that is the first of its target.
+// preferred returns the preferred leader of a partition, which is its first replica. During a reassignment, that is the first replica
+// of the target.
 func preferred(p *metadata.Partition) int32 {
 	if len(p.Replicas) == 0 {
 		return kafka.NoNode

@@ -8,25 +8,27 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A preferred election that a client asks for is a handover, too (handover.go). Its response must come after the election, so the
-// controller decides the request again for the partitions whose leaders it has asked, until they have handed over.
+// A preferred leader election that a client requests is carried out as a handover: the current leader first lets its followers catch
+// up (handover.go). The response must not be sent before the election has happened. So the controller repeats the request for the
+// partitions with a pending handover, until their leaders have handed over.
 
-// errHandoverPending is the result of such a partition. The client gets it if the leader takes too long.
+// errHandoverPending is the result of a partition whose leader has not handed over yet. The client sees it only after a timeout.
 const errHandoverPending = kafka.RequestTimedOut
 
 const (
-	// handoverTimeout is how long the response waits: a heartbeat, and the 5 s for which a leader waits for its followers.
+	// handoverTimeout is how long the response waits. It covers one heartbeat and the 5 s that a leader waits for its followers.
 	handoverTimeout = 8 * time.Second
-	// The pause between two decisions doubles from electionPauseMin to electionPauseMax.
+	// The pause between two attempts doubles from electionPauseMin to electionPauseMax.
 	electionPauseMin, electionPauseMax = 20 * time.Millisecond, 320 * time.Millisecond
-	// electionHandoverTTL is for how long a leader is asked after the last decision.
+	// electionHandoverTTL is how long after the last attempt the handover request is still sent to the leader.
 	electionHandoverTTL = time.Second
 )
 
-// awaitHandovers completes the response to ElectLeaders, which rests on an offset, and returns the offset that it rests on then.
+// awaitHandovers waits for the pending handovers in an ElectLeaders response, and updates their results in place. offset is the last
+// metadata offset that the response depends on, and the function returns that offset for the updated response.
 func (c *Controller) awaitHandovers(ctx context.Context, caller Caller, response *wire.ElectLeadersResponse, version int16,
 	offset int64) (int64, error) {
-	caller.Ticket = nil // the request has come in time, and ctx ends when its client gives up
+	caller.Ticket = nil // the request has arrived in time, and ctx ends when its client gives up
 	timeout := time.NewTimer(handoverTimeout)
 	defer timeout.Stop()
 	for pause := electionPauseMin; ; pause = min(2*pause, electionPauseMax) {
@@ -57,7 +59,7 @@ func (c *Controller) awaitHandovers(ctx context.Context, caller Caller, response
 	}
 }
 
-// pendingElections returns a request for the partitions that wait for their leaders, and their results in its order.
+// pendingElections returns a request for the partitions whose handover is pending, and pointers to their results in the same order.
 func pendingElections(response *wire.ElectLeadersResponse) (*wire.ElectLeadersRequest, []*wire.ElectLeadersResponsePartitionResult) {
 	again := &wire.ElectLeadersRequest{ElectionType: electionPreferred}
 	var open []*wire.ElectLeadersResponsePartitionResult

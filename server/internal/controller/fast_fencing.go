@@ -7,11 +7,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Disconnected says that the connection to a broker was closed. That makes it a suspect: it is fenced after half a second of
-// silence instead of a whole session, unless it is heard of again. One that sends its heartbeats less often has the time of two of them.
+// A closed or refused connection shows that a broker has failed long before its session expires. This file uses these events to
+// shorten the session, so that failover is faster.
+
+// Disconnected tells the controller that the connection to a broker was closed. Unless a heartbeat arrives, the
+// broker is then fenced after half a second instead of a whole session. A broker that sends heartbeats less often is
+// given two heartbeat intervals.
 //
-// A broker that hears of an election keeps the lease of the previous controller although its heartbeats fail. So a new controller
-// fences no broker for a closed connection before that lease has ended.
+// After a controller election, a broker keeps the lease of the previous controller although its heartbeats fail. The
+// lease promises that the broker will not be fenced (lease.go), so a new controller does not fence it for a closed
+// connection before that lease has ended.
 func (c *Controller) Disconnected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -22,8 +27,9 @@ func (c *Controller) Disconnected(broker int32) {
 	c.shortenSession(broker, max(c.suspectTimeout, leased))
 }
 
-// Refused says that the host of a broker refuses connections: its process is gone, and it is fenced at once. A controller that
-// takes over later does so, too, unless Connected has been called since, or the broker has returned.
+// Refused tells the controller that a broker's host refuses connections. The broker's process has then exited, so it is fenced at
+// once. If this node becomes the active controller later, it fences the broker at that time, unless Connected has been called or
+// the broker has returned.
 func (c *Controller) Refused(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -31,15 +37,16 @@ func (c *Controller) Refused(broker int32) {
 	c.shortenSession(broker, 0)
 }
 
-// Connected says that there is a connection to a broker.
+// Connected tells the controller that a connection to a broker succeeded, which cancels an earlier Refused.
 func (c *Controller) Connected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.refused, broker)
 }
 
-// forgetRefusals drops the refusals of the brokers that register or are unfenced in a new image. Without it: 1. a broker restarts, 2. this
-// node has not reached its new address yet, 3. it becomes the active controller, and fences the running broker. The lock is held.
+// forgetRefusals drops the refused connections of brokers that have registered again or were unfenced in a new image. Otherwise
+// this could happen: a broker restarts, this node has not connected to its new address yet, and this node then becomes the active
+// controller and fences the running broker. The caller holds c.mu.
 func (c *Controller) forgetRefusals(image *metadata.Image) {
 	for id := range c.refused {
 		before, after := c.committed.Broker(id), image.Broker(id)
@@ -49,7 +56,8 @@ func (c *Controller) forgetRefusals(image *metadata.Image) {
 	}
 }
 
-// shortenSession ends a broker's session after a while, unless it is heard of again. The lock is held.
+// shortenSession makes a broker's session expire after the given delay, unless a heartbeat arrives first. A delay above 0 is
+// extended to cover two heartbeat intervals since the last heartbeat. The caller holds c.mu.
 func (c *Controller) shortenSession(broker int32, after time.Duration) {
 	if c.active == nil {
 		return
@@ -68,10 +76,10 @@ func (c *Controller) shortenSession(broker int32, after time.Duration) {
 	}
 }
 
-// logFencing logs why the session of a broker has ended. The lock is held.
+// logFencing logs why the session of a broker has expired. The caller holds c.mu.
 func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	switch silent := now.Sub(s.lastContact); {
-	case s.replaced || !s.heard && c.formerLeader == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
+	case s.replaced || !s.heard && c.formerLeader == kafka.NoNode: // normal after a restart of the whole cluster, so no warning is logged
 		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
 	case c.refused[broker]:
 		c.log.Warn("fencing a broker whose port refuses connections; check whether its process is running", "broker", broker)

@@ -13,8 +13,8 @@ const (
 	featureELR      = metadata.EligibleLeaderReplicasFeature
 )
 
-// metadataChanges are the levels of metadata.version that brought new records or fields: a downgrade below one
-// of them would lose what they say.
+// metadataChanges are the levels of metadata.version that introduced new records or fields. A downgrade below one of them could lose
+// metadata.
 var metadataChanges = []int16{8, 11, 13, 14, 15, 16, 17, 18, 23, 30, 31, 32, 33}
 
 // Types of an update of a feature (KIP-778).
@@ -24,12 +24,12 @@ const (
 	unsafeDowngrade int8 = 3
 )
 
-// updateFeatures decides UpdateFeatures: all updates hold, or none.
+// updateFeatures handles UpdateFeatures. Either all updates of the request are applied, or none.
 func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (decision, error) {
 	response := &wire.UpdateFeaturesResponse{}
 	wanted := make(map[string]int16)
 	var order []string
-	release := v.image.MetadataVersion() // once all updates hold: what a feature needs may come with it
+	release := v.image.MetadataVersion() // the level after this request, which may raise it for another feature's sake
 	for _, u := range r.FeatureUpdates {
 		if u.Feature == featureMetadata {
 			release = u.MaxVersionLevel
@@ -39,7 +39,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (dec
 		kind := u.UpgradeType
 		if version == 0 {
 			kind = upgrade
-			if u.AllowDowngrade && u.MaxVersionLevel < v.level(u.Feature) { // it may go down, and need not
+			if u.AllowDowngrade && u.MaxVersionLevel < v.level(u.Feature) { // the flag permits a downgrade but does not require one
 				kind = safeDowngrade
 			}
 		}
@@ -61,7 +61,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (dec
 	var records []record
 	for _, name := range order {
 		level := wanted[name]
-		if name == featureKRaft || v.level(name) == level { // the quorum raises the first
+		if name == featureKRaft || v.level(name) == level { // the quorum, not the controller, raises kraft.version
 			continue
 		}
 		records = append(records, record{&wire.FeatureLevelRecord{Name: name, FeatureLevel: level}, 0})
@@ -81,6 +81,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (dec
 	return decision{records: records, response: response}, nil
 }
 
+// imageWith returns the image that results from applying records to the view's image. The view itself is unchanged.
 func (v *view) imageWith(records []record) *metadata.Image {
 	delta := metadata.NewDelta(v.image)
 	for _, r := range records {
@@ -99,8 +100,9 @@ func (v *view) level(feature string) int16 {
 	return v.image.Feature(feature)
 }
 
-// finalizeLevel returns the record that raises metadata.LinkFeature to a level, unless it is there. harm says what is wrong with a release
-// that lacks the level. A broker has checked the voters that are no brokers.
+// finalizeLevel returns the record that raises metadata.LinkFeature (millrace.version) to a level, or nothing if it is already there.
+// It fails if a broker does not support the level, and deficiency then completes the error message "broker N runs a release ...".
+// Voters that are not brokers have already been checked by a broker.
 func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
 	if v.image.Feature(metadata.LinkFeature) >= level {
 		return nil, nil
@@ -125,7 +127,7 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 		return invalid("%d is no type of update", kind)
 	case level < 0:
 		return invalid("a level is not negative")
-	case level == current && current > 0: // also of a feature that came from Apache Kafka and is not served
+	case level == current && current > 0: // also for a feature that was imported from Apache Kafka and is not supported here
 		return nil
 	case name == metadata.LinkFeature && level == 0 && v.hasLinks():
 		return invalid("the cluster has links; delete them first")
@@ -133,7 +135,7 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 		return invalid("%s was tiered as a copy, and earlier releases would not find its objects", v.tieredAsCopy())
 	case name == metadata.LinkFeature && level < current && v.tieredAgain() != "":
 		return invalid("%s was tiered again, and earlier releases would not find its objects", v.tieredAgain())
-	case !known && level == 0 && current > 0: // it came from Apache Kafka, and may be turned off
+	case !known && level == 0 && current > 0: // a feature that was imported from Apache Kafka may be disabled
 		return nil
 	case !known:
 		return invalid("controller %d does not support this feature", v.nodeID)

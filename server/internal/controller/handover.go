@@ -11,14 +11,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A leader may have acknowledged records (acks=1) that its followers lack. So the controller does not take a partition from a
-// leader that works. It asks the leader in the responses to its heartbeats, and elects the successor when the leader says in
-// AlterPartition that the ISR has all those records (replica/handover.go). A broker of an earlier release cannot say that, and
-// loses its partitions at once.
+// A handover is a planned change of leader that loses no acknowledged record. A leader may have acknowledged records (acks=1) that
+// its followers lack, so the controller does not simply replace a working leader. It requests a handover in its responses to the
+// leader's heartbeats, and elects the successor when the leader confirms in AlterPartition that the ISR has all those records
+// (replica/handover.go). A broker of an earlier release cannot confirm that, and is replaced at once.
 
-// handoverRequests are the requests to leaders. A new controller starts without any; the balancer and the preferred election ask again.
+// handoverRequests are the handovers that the controller is requesting from leaders. They exist only in memory: a new controller
+// starts without any, and the balancer and the preferred leader election request them again.
 type handoverRequests struct {
-	// unsupported are the brokers whose last heartbeat lacked hands_over.
+	// unsupported are the brokers whose last heartbeat lacked the field hands_over, because their release does not support handovers.
 	unsupported map[int32]bool
 	pending     map[int32]map[kafka.TopicIDPartition]handover // by leader
 }
@@ -28,15 +29,16 @@ type handover struct {
 	expiresAt              time.Time
 }
 
-// handoverTTL is for how long a request of the controller's own is repeated.
+// handoverTTL is how long a handover that the controller itself initiates is repeated in heartbeat responses.
 const handoverTTL = 30 * time.Second
 
-// requestHandover asks the leader of a partition to hand it over. It returns false if the caller has to elect the successor itself.
+// requestHandover requests that the leader of a partition hand it over to successor. It returns false if no handover is possible or
+// needed, in which case the caller has to elect the successor itself.
 func (v *view) requestHandover(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
 	return v.requestHandoverFor(handoverTTL, at, p, successor)
 }
 
-// requestHandoverFor is requestHandover with the time for which the request is repeated.
+// requestHandoverFor is like requestHandover, but repeats the request for ttl instead of handoverTTL.
 func (v *view) requestHandoverFor(ttl time.Duration, at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
 	h := &v.balancer.handovers
 	if p.Leader == kafka.NoNode || p.Leader == successor || h.unsupported[p.Leader] {
@@ -49,7 +51,7 @@ func (v *view) requestHandoverFor(ttl time.Duration, at kafka.TopicIDPartition, 
 	return true
 }
 
-// heartbeatWithHandovers decides a heartbeat, and adds the open requests to the response.
+// heartbeatWithHandovers handles a heartbeat, and adds the broker's pending handovers and the brokers to probe to the response.
 func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	decided, err := v.heartbeat(r)
 	if response, ok := decided.response.(*wire.BrokerHeartbeatResponse); ok && response.ErrorCode == kafka.None {
@@ -61,7 +63,8 @@ func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (decision,
 	return decided, err
 }
 
-// pendingHandovers returns the requests to a leader in a fixed order, and forgets those that are done or void.
+// pendingHandovers returns the handovers that are requested from a leader, sorted by partition. It drops those that have completed,
+// have expired or no longer apply.
 func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatResponseHandOvers) {
 	all := &v.balancer.handovers
 	for at, h := range all.pending[leader] {
@@ -81,9 +84,9 @@ func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatRespon
 	return open
 }
 
-// awaitsHandover reports whether a reassignment that the ISR completes has to wait, because it removes a leader that works and will
-// hand over by itself. The metadata shows that state, so it outlasts the controller. A client that names the replicas or the
-// leader does not wait.
+// awaitsHandover reports whether the completion of a reassignment must wait, because it would remove a working leader that will hand
+// over by itself. That state is visible in the metadata, so it survives a controller failover. A change that sets the replicas or the
+// leader explicitly does not wait.
 func (c *partitionChange) awaitsHandover(to *assignment, isr []int32) bool {
 	if c.assignment != nil || c.election == electPreferred || c.election == electSuccessor {
 		return false

@@ -8,9 +8,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// alterPartition decides AlterPartition: a leader proposes a new ISR (KIP-497). It must know the partition's current leader epoch and
-// partition epoch. Every member must be alive in the incarnation that the leader saw (KIP-841, KIP-903), with its log in a directory that is
-// online.
+// alterPartition handles AlterPartition, by which a leader proposes a new ISR (KIP-497). The leader must send the partition's
+// current leader epoch and partition epoch. Every proposed member must be active with the broker epoch that the leader saw
+// (KIP-841, KIP-903), and must have its log in an online directory.
 func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (decision, error) {
 	response := &wire.AlterPartitionResponse{}
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
@@ -41,6 +41,8 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (dec
 	return decision{records: v.endPromotions(records), response: response}, nil
 }
 
+// alterISR handles one partition of an AlterPartition request, and fills in its result. It can return records together with the error
+// NEW_LEADER_ELECTED.
 func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules,
 	r *wire.AlterPartitionRequestPartitions, version int16, result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {
@@ -61,13 +63,14 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	}
 	switch {
 	case r.LeaderEpoch > p.LeaderEpoch || r.PartitionEpoch > p.PartitionEpoch:
-		// The broker is ahead: it follows a newer controller.
+		// The broker has newer metadata than this node, so a newer controller must exist.
 		return nil, kafka.NotController
 	case r.Unreachable && r.PartitionEpoch < p.PartitionEpoch:
 		// The request was delayed, and the leader may have acknowledged records alone since.
 		return nil, kafka.InvalidUpdateVersion
 	case (r.HandedOver || r.Unreachable) && from.BrokerID == p.Leader && !slices.Contains(isr, p.Leader):
-		// A leader on a full disk may be unable to store the metadata that has the current epochs, so they are not compared.
+		// The leader resigns (resign.go). The epochs are not compared, because a leader with a full disk may be unable to store the
+		// metadata that has the current ones.
 		return v.resign(kafka.TopicIDPartition{TopicID: topic.ID, Partition: r.PartitionIndex}, p, r.Successor)
 	case r.LeaderEpoch < p.LeaderEpoch:
 		return nil, kafka.FencedLeaderEpoch
@@ -118,7 +121,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	if made.Leader != noLeaderChange {
 		result.LeaderEpoch++
 	}
-	if made.Isr != nil { // it has completed a reassignment, and some of the ISR leave
+	if made.Isr != nil { // the change may have completed a reassignment, which removes replicas from the proposed ISR
 		result.Isr = made.Isr
 	}
 	result.PartitionEpoch++

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// TopicKeys are the topic keys that the controller alone reads. The others are declared where they act, in commitlog and replica.
+// TopicKeys returns the topic configs that only the controller reads. The others are declared by the packages that use them,
+// commitlog and replica.
 func TopicKeys() []config.Key {
 	return append(linkTopicKeys(), protectionKey(), config.Key{
 		Name: "errors.deadletterqueue.group.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
@@ -16,7 +17,7 @@ func TopicKeys() []config.Key {
 	})
 }
 
-// BrokerKeys are the broker keys that act in the controller.
+// BrokerKeys returns the broker configs that the controller uses.
 func BrokerKeys() []config.Key {
 	return append(balanceKeys(), []config.Key{
 		{Name: "auto.leader.rebalance.enable", Type: config.Bool, Default: config.Value("true"), Importance: config.High,
@@ -39,9 +40,9 @@ func BrokerKeys() []config.Key {
 
 var durationPattern = regexp.MustCompile(`^by_duration:P(\d+D)?(T(\d+H)?(\d+M)?(\d+(\.\d+)?S)?)?$`)
 
-// GroupKeys are the keys of the group resource (KIP-848, 932, 1071, 1240).
+// GroupKeys returns the configs of the GROUP resource type (KIP-848, KIP-932, KIP-1071, KIP-1240).
 func GroupKeys() []config.Key {
-	// A group's number defaults to a setting of the brokers.
+	// A numeric group config takes its default from the broker config with the same name and the prefix "group.".
 	number := func(name, value string, low int64, owner, doc string) config.Key {
 		return config.Key{Name: name, Type: config.Int, Default: config.Value(value), Valid: config.AtLeast(low), Importance: config.Medium, Owner: owner, Doc: doc,
 			Synonyms: []config.Synonym{{Name: "group." + name}}}
@@ -54,7 +55,8 @@ func GroupKeys() []config.Key {
 		k.Internal, k.Synonyms = true, []config.Synonym{{Name: "group." + k.Name}}
 		return k
 	}
-	// Kafka has no retry delay, so a group without one is described as in Kafka.
+	// Kafka has no retry backoff for share groups. These keys are listed only when set, so that DescribeConfigs
+	// otherwise matches Kafka.
 	delay := func(name, value, doc string) config.Key {
 		return config.Key{Name: name, Type: config.Int, Default: config.Value(value), Valid: config.Between(0, 3_600_000),
 			Importance: config.Medium, OnlySet: true, Extension: true, Doc: doc}
@@ -112,7 +114,7 @@ func GroupKeys() []config.Key {
 	}
 }
 
-// groupBound names the broker keys that bound a group's key, and Kafka's defaults of them.
+// groupBound names the broker configs that hold the minimum and maximum of a group config, with Kafka's defaults for them.
 type groupBound struct {
 	minKey, maxKey string
 	min, max       int64
@@ -135,7 +137,7 @@ var groupBounds = func() map[string]groupBound {
 	return b
 }()
 
-// ClientMetricsKeys are the keys of the client-metrics resource (KIP-714).
+// ClientMetricsKeys returns the configs of the CLIENT_METRICS resource type (KIP-714).
 func ClientMetricsKeys() []config.Key {
 	const owner = "client telemetry"
 	return []config.Key{

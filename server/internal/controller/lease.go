@@ -8,21 +8,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
-// quorumDescriber is a Proposer that has other voters, and reports when it heard from them.
+// A lease is the controller's promise, in a heartbeat response, that no controller will fence the broker for missing heartbeats
+// during a given time (metadata.Lease). While it lasts, the broker can assume that it has not been replaced as a partition leader.
+
+// quorumDescriber is implemented by a Proposer that can report when it last heard from the other voters.
 type quorumDescriber interface{ Describe() quorum.Status }
 
 var _ quorumDescriber = (*quorum.Node)(nil)
 
 const (
-	// longPause is how late the controller's loop must be before the voters may have elected another leader meanwhile.
+	// longPause is how long this controller must be paused or disconnected before the voters may have elected another leader.
 	longPause = minLeaderSilence / 2
-	// staleAfterPause is for how long after a pause the messages of other voters count as old: they waited in the sockets.
+	// staleAfterPause is how long after a pause incoming messages count as stale, because they may have waited in the sockets.
 	staleAfterPause = 250 * time.Millisecond
 )
 
-// grantLease says in the response to a heartbeat for how long no controller will fence the broker for its silence (metadata.Lease). A
-// controller that is cut off, or has just been paused, still answers heartbeats while its successor counts down the session. So the
-// session counts from when a majority of the voters last followed this controller. The lock is held.
+// grantLease sets the duration of the lease in a heartbeat response. A controller that is disconnected from the quorum, or has just
+// been paused, still responds to heartbeats while its successor is already counting down the broker's session. So the lease is
+// counted from the last contact with a majority of the voters, and not from now. The caller holds c.mu.
 func (c *Controller) grantLease(request *wire.BrokerHeartbeatRequest, response *wire.BrokerHeartbeatResponse, now time.Time) {
 	if response.ErrorCode != kafka.None {
 		return
@@ -33,7 +36,8 @@ func (c *Controller) grantLease(request *wire.BrokerHeartbeatRequest, response *
 	}
 }
 
-// lastMajorityContact returns when a majority of the voters last followed this controller; false when that is not known.
+// lastMajorityContact returns when a majority of the voters last followed this controller. It returns false if that time is unknown,
+// or is unreliable because the process has just been paused.
 func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 	q, ok := c.quorum.(quorumDescriber)
 	if !ok {
@@ -55,9 +59,10 @@ func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 	return followed, followed.After(c.active.resumedAt.Add(staleAfterPause))
 }
 
-// extendSessionsWithoutQuorum stops the sessions while no majority of the voters is heard. The fault is then most likely in this node's network. No
-// fencing could be committed now, and afterwards it would hit every broker. late is what sessions.extendAfterPause has just added.
-// The lock is held.
+// extendSessionsWithoutQuorum stops the brokers' sessions from running down while this controller hears no majority
+// of the voters. The cause is then most likely this node's own network. No fencing could be committed during the
+// outage, and afterwards every broker would be fenced at once. late is the time that sessions.extendAfterPause has
+// just added, which must not count twice. The caller holds c.mu.
 func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Duration) {
 	l := c.active
 	followed, _ := c.lastMajorityContact(now)
@@ -74,7 +79,7 @@ func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Durati
 	l.extendedUntil = now
 }
 
-// notePause records that the process has just resumed, if the loop is overdue.
+// notePause records that the process has just resumed from a pause, if the controller's loop is overdue by at least longPause.
 func (l *activeState) notePause(now time.Time) {
 	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= longPause {
 		l.resumedAt = now

@@ -11,18 +11,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A copy keeps the leader epochs of its source in its log, and its own leader epoch is never below them: clients would ignore its metadata.
+// This file changes the state of linked partitions. A link replicates topics from a source cluster, and the local topic is called a
+// copy. A promotion ends the replication, and makes the copy writable.
+
+// A copy stores the source's leader epochs in its log. Its own leader epoch must never be lower than those, because clients would
+// then ignore its metadata as stale.
 const (
-	// raiseStep rounds a raised epoch up, so that an election at the source rarely costs one here.
+	// raiseStep is the multiple to which a raised leader epoch is rounded up, so that few elections at the source need a change here.
 	raiseStep = 64
-	// promotionStep is the range of epochs that a promotion jumps into. The place in it comes from the cluster id, so that neither the
-	// source nor another promoted copy uses the same epoch for other records.
+	// promotionStep is the size of a range of leader epochs. A promotion jumps into the next range, at a position that is derived
+	// from the cluster id, so that neither the source nor another promoted copy uses the same epoch for different records.
 	promotionStep = linkproto.PromotedEpoch
-	// maxLeaderEpoch leaves room for elections below the largest epoch.
+	// maxLeaderEpoch is the highest epoch that a jump may reach. It leaves enough epochs below MaxInt32 for later elections.
 	maxLeaderEpoch = math.MaxInt32 - promotionStep
 )
 
-// promotedEpoch is the first leader epoch of a partition after its promotion.
+// promotedEpoch returns the first leader epoch of a partition after its promotion.
 func promotedEpoch(current int32, clusterID string) (int32, error) {
 	hash := fnv.New32a()
 	hash.Write([]byte(clusterID))
@@ -46,8 +50,10 @@ func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkSt
 	return record{&r, v.partitionVersion()}
 }
 
-// newCopy describes a copy that begins now, in the place of an earlier one or of none. The generation comes from the clock: a copy that
-// is deleted and made again has the same topic id, and the metadata keeps nothing of the deleted one.
+// newCopy returns the state of a copy that starts from an empty log now. earlier is the copy that it replaces, if
+// any. The link generation, which distinguishes successive copies of a partition, comes from the clock: a copy that
+// is deleted and created again has the same topic id, and the metadata keeps nothing of the deleted one. The
+// generation stays 0 while any broker does not support it.
 func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 	c := metadata.LinkCopy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
 	for b := range v.image.Brokers() {
@@ -59,7 +65,8 @@ func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 	return c
 }
 
-// alterLinked decides what the leader of a linked partition asks for. The request has the current epochs. A repeated one changes nothing.
+// alterLinked handles the link fields of an AlterPartition request, by which the leader of a linked partition changes the link state
+// or raises the leader epoch. The caller has checked the request's epochs. Repeating a request changes nothing.
 func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
 	result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	p := t.Partition(r.PartitionIndex)
@@ -94,7 +101,8 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch, c)}, nil
 }
 
-// endPromotions adds to the records of an AlterPartition request those that end the promotion of topics whose last partitions they open.
+// endPromotions takes the records of an AlterPartition request. If they make the last partitions of a promoted topic writable, it
+// appends the record that deletes the topic config kafka.TopicLinkOpening, which completes the promotion.
 func (v *view) endPromotions(records []record) []record {
 	var opened []kafka.TopicID
 	for _, r := range records {

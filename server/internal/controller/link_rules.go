@@ -10,10 +10,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// maxRulesPerRequest is how many rules one request of a link changes. Their records fit into one batch, so a rule is committed with its mark.
+// A link can replicate the ACLs and client quotas of its source cluster (link.sync). This file calls both rules. For each replicated
+// rule, the link's configs hold a mark (metadata.LinkRuleMark), which distinguishes it from rules that users created locally.
+
+// maxRulesPerRequest is the maximum number of rules that one request of a link changes. Their records fit into one batch, so a rule
+// and its mark are committed atomically.
 const maxRulesPerRequest = 1000
 
-// copyRules decides what a link reports of the ACLs and quotas at its source.
+// copyRules handles a link's report of the ACLs and quotas at its source, and applies the differences to this cluster.
 func (v *view) copyRules(source *wire.CreateAclsRequestLink) decision {
 	var changes []metadata.RuleChange
 	if !config.IsTrue(v.image.Link(source.Name)[kafka.LinkPaused]) {
@@ -37,7 +41,8 @@ func (v *view) copyRules(source *wire.CreateAclsRequestLink) decision {
 	return decision{records: records, response: &wire.CreateAclsResponse{Link: outcome}}
 }
 
-// ruleRecord makes the record that sets or removes a rule, and describes it for the log. It checks the rule as if a user had sent it.
+// ruleRecord returns the record that sets or removes an ACL or a quota, and a description for the server log. It validates the rule
+// as if a user had sent it.
 func (v *view) ruleRecord(r metadata.Rule) (one record, text string, err error) {
 	if text = "set " + r.String(); r.Value == 0 {
 		text = "remove " + r.String()
@@ -67,8 +72,8 @@ func (v *view) keepSharedRules(deleted string) (records []record) {
 	return records
 }
 
-// unlinkDeleted returns the records by which links remember a topic that is being deleted. A link does not copy that name again, unless it
-// is in standby mode: then the source decides which topics exist.
+// unlinkDeleted returns the records that update the configs of links when a topic is deleted. A link does not replicate a topic of
+// that name again, unless it is in standby mode, where the source decides which topics exist.
 func (v *view) unlinkDeleted(topic string) (records []record) {
 	key := metadata.LinkDeletedMark + topic
 	for link := range v.image.ConfigResources(kafka.ResourceLink) {
@@ -87,8 +92,8 @@ func (v *view) unlinkDeleted(topic string) (records []record) {
 	return records
 }
 
-// checkBrokersSupport refuses a setting while a broker runs a release that would ignore it. In the case of link.sync, that broker would also
-// let a caller without ALTER on the cluster change the link's source.
+// checkBrokersSupport rejects the config key while any broker runs a release below the given feature level, which would ignore it. In
+// the case of link.sync, such a broker would also let a caller without ALTER on the cluster change the link's source.
 func (v *view) checkBrokersSupport(key string, level int16) error {
 	for b := range v.image.Brokers() {
 		if b.Features[metadata.LinkFeature].Max < level {
@@ -98,7 +103,7 @@ func (v *view) checkBrokersSupport(key string, level int16) error {
 	return nil
 }
 
-// checkSyncingBroker refuses the registration of such a broker while a link has link.sync.
+// checkSyncingBroker rejects the registration of a broker whose release does not support link.sync, while any link has that config.
 func (v *view) checkSyncingBroker(supported metadata.FeatureRange) error {
 	if supported.Max >= metadata.RulesLevel {
 		return nil

@@ -10,13 +10,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A tiered copy keeps its objects under its generation (metadata.LinkCopy). Within a generation it is never cut, so no object has records
-// that a user has given up.
+// This file has the rules for a linked topic (a copy) that uses tiered storage. The objects of a tiered copy are stored under its
+// link generation, which changes whenever replication restarts from an empty log (metadata.LinkCopy). Within one generation a
+// tiered copy is never truncated, so object storage never holds records that a user has chosen to discard.
 
-// LinkTiered is the setting of a link that makes its new copies tiered.
+// LinkTiered is the link config that enables tiered storage for the topics that the link creates from then on.
 const LinkTiered = "link.tiered"
 
-// tierCopy checks the settings of a topic that stays linked. If they turn tiered storage on, it returns the records that must come first.
+// tierCopy validates the tiering configs of a topic that stays linked. If they enable tiered storage, it returns the records that
+// must precede the ConfigRecords.
 func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]record, error) {
 	invalid := kafka.InvalidConfig.Errorf
 	switch {
@@ -47,8 +49,8 @@ func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]rec
 	return records, nil
 }
 
-// mayHaveOwnRecords reports whether a topic was linked back, and a partition has not begun anew since. A generation is the time at
-// which it began.
+// mayHaveOwnRecords reports whether a linked topic may contain records that were produced locally: it was linked after it had been
+// writable, and a partition has not been re-replicated since. A link generation is the time at which that copy began.
 func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 	since, err := config.ParseInt64(settings[kafka.TopicLinkSince])
 	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Generation < since })
@@ -59,7 +61,7 @@ func (v *view) allowTieredCopies() ([]record, error) {
 	return v.finalizeLevel(metadata.TieredLevel, "without tiered copies")
 }
 
-// tierIfRequested turns tiered storage on in the settings of a new copy, if its link asks for that and the settings allow it.
+// tierIfRequested enables tiered storage in the configs of a new copy, if its link has link.tiered and the other configs allow it.
 func (v *view) tierIfRequested(link string, wanted map[string]string) {
 	if !config.IsTrue(v.image.Link(link)[LinkTiered]) {
 		return
@@ -70,8 +72,8 @@ func (v *view) tierIfRequested(link string, wanted map[string]string) {
 	}
 }
 
-// checkTieredSourceConfigs refuses settings of the source that a tiered copy cannot have. The words block a promotion, after which the old settings
-// could delete records that the source keeps.
+// checkTieredSourceConfigs rejects configs from the source that are invalid for a tiered copy. The error contains the text
+// linkproto.TieredUnfit, which blocks a promotion: afterwards, the outdated configs could delete records that the source retains.
 func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	if !isTiered(old) {
 		return nil
@@ -82,7 +84,8 @@ func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	return nil
 }
 
-// tieredAsCopy returns the name of a topic that needs metadata.TieredLevel, or "".
+// tieredAsCopy returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredLevel. It returns "" if
+// there is none.
 func (v *view) tieredAsCopy() string {
 	for t := range v.image.Topics() {
 		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Tiered }) {

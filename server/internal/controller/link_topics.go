@@ -12,7 +12,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// linkTopicKeys are the settings that say how a topic is linked.
+// A link replicates topics from a source cluster, and the local read-only topic is called a copy. Users control a copy through its
+// topic configs: deleting kafka.TopicLink promotes the copy to a writable topic, and setting it on a writable topic links it back.
+
+// linkTopicKeys returns the topic configs that control how a topic is linked.
 func linkTopicKeys() []config.Key {
 	key := func(name string, kind config.Type, valid config.Validator, doc string) config.Key {
 		return config.Key{Name: name, Type: kind, Valid: valid, Importance: config.Low, OnlySet: true, Extension: true,
@@ -32,8 +35,9 @@ func linkTopicKeys() []config.Key {
 	}
 }
 
-// relink works out what a user's change of a topic's settings means for its link. It completes wanted, and returns the records that must
-// come before those of the settings, and after them. A change that is cut short between batches can then be repeated.
+// relink handles the effect of a user's config change on a topic's link, and updates wanted accordingly. It returns the records that
+// must precede the ConfigRecords, and those that must follow them. With this order, a change that is interrupted between two batches
+// can be repeated.
 func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
 	from, was := old[kafka.TopicLink]
 	to, is := wanted[kafka.TopicLink]
@@ -66,8 +70,9 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	return nil, nil, nil
 }
 
-// checkCopy checks a change of the settings of a topic that stays linked. A setting that follows the source may be set to the value that
-// it has anyway, as tools do that apply a manifest. That changes nothing, so checkCopy removes it from wanted.
+// checkCopy validates a config change of a topic that stays linked. Configs that are replicated from the source
+// cannot be changed, but may be set to their current value, as tools that apply a manifest do. That changes nothing,
+// so checkCopy removes them from wanted.
 func (v *view) checkCopy(topic, link string, old, wanted map[string]string) error {
 	if wanted[kafka.TopicLink] != link {
 		return kafka.InvalidConfig.Errorf("%s is copied by the link %s; promote it before another link takes it", topic, link)
@@ -83,7 +88,8 @@ func (v *view) checkCopy(topic, link string, old, wanted map[string]string) erro
 	return nil
 }
 
-// promote has the partitions of a copy opened for writes.
+// promote returns the records that start making the partitions of a copy writable. It removes the link configs from wanted, and sets
+// kafka.TopicLinkOpening if any partition still has to finish the promotion.
 func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	maps.DeleteFunc(wanted, func(key, _ string) bool { return copyrules.IsLinkKey(key) })
 	if isTiered(wanted) && !isTiered(old) {
@@ -94,7 +100,7 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
-		case metadata.LinkClosing: // it has copied nothing, and its transactions are this cluster's
+		case metadata.LinkClosing: // nothing was replicated yet, and the transactions in the log are this cluster's
 			records = append(records, v.linkRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1, own))
 		case metadata.LinkCopying:
 			epoch, err := promotedEpoch(p.LeaderEpoch, v.clusterID)
@@ -110,12 +116,12 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 	return records, nil
 }
 
-// retainedCopyState returns what a partition keeps when it is promoted or linked back.
+// retainedCopyState returns the part of a partition's link state that survives when it is promoted or linked back.
 func retainedCopyState(c metadata.LinkCopy) metadata.LinkCopy {
 	return metadata.LinkCopy{Generation: c.Generation, Tiered: c.Tiered}
 }
 
-// linkBack makes a copy of a topic that has been written to here.
+// linkBack returns the records that turn a writable local topic into a copy of the link's source.
 func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	_, opening := old[kafka.TopicLinkOpening]
 	switch {
@@ -132,7 +138,7 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 	if config.IsTrue(v.image.Link(link)[kafka.LinkPaused]) {
 		wanted[kafka.LinkPaused] = "true"
 	}
-	for i, p := range t.Partitions { // the new epoch fences appends under way
+	for i, p := range t.Partitions { // the new leader epoch fences appends that are in progress
 		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, retainedCopyState(p.Copy())))
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
@@ -141,13 +147,13 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 	return records, nil
 }
 
-// excludeTopicRecord is the record that keeps a link from copying a topic again.
+// excludeTopicRecord returns the record that stops a link from replicating a topic again.
 func excludeTopicRecord(link, topic string) record {
 	return configRecord(kafka.ResourceLink, link, kafka.LinkLeft+topic, config.Value("true"))
 }
 
-// keepLink gives the settings of AlterConfigs, which replaces all, those about the link that it does not name. Otherwise a tool that
-// sets up topics would promote them.
+// keepLink adds to wanted the link-related configs that an AlterConfigs request omits. AlterConfigs replaces all configs, so a tool
+// that provisions topics would otherwise delete the link config and promote the topic by accident.
 func keepLink(old, wanted map[string]string) {
 	_, linked := old[kafka.TopicLink]
 	for key, value := range old {
@@ -157,7 +163,7 @@ func keepLink(old, wanted map[string]string) {
 	}
 }
 
-// copyTopic decides what a link reports of a topic at its source: it creates the copy, or brings it up to date.
+// copyTopic handles a link's report of a topic at its source. It creates the local copy, or updates its configs and partition count.
 func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, error) {
 	link, t := source.Link.Name, v.image.Topic(source.Name)
 	_, left := v.image.Link(link)[kafka.LinkLeft+source.Name]
@@ -197,8 +203,8 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		delete(wanted, kafka.TopicLinkCut)
 	}
 	if restart && source.Link.TopicID != t.ID {
-		// link.since.ms lasts as long as the offsets of the groups, which go with the topic's id. It says which of them the link
-		// may replace.
+		// link.since.ms determines which committed group offsets the link may replace. Those offsets are deleted with the old topic
+		// id, so the config is deleted too.
 		delete(wanted, kafka.TopicLinkSince)
 		without := *v
 		without.image = v.imageWith([]record{removeTopic(t)})
@@ -208,8 +214,8 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 	return v.updateCopy(t, source, restart, wanted)
 }
 
-// copyFactor returns the replication factor of a new copy. Unless the link sets it, it is the source's as far as there are brokers, and
-// at least this cluster's default.
+// copyFactor returns the replication factor of a new copy. Unless the link sets one, it is the source's factor, reduced to the number
+// of available brokers, but at least this cluster's default.replication.factor.
 func (v *view) copyFactor(source *wire.CreateTopicsRequestTopics) int16 {
 	if factor, err := config.ParseInt32(v.image.Link(source.Link.Name)[linkFactor]); err == nil {
 		return int16(factor)
@@ -225,8 +231,8 @@ func (v *view) copyFactor(source *wire.CreateTopicsRequestTopics) int16 {
 
 const minInSyncKey = "min.insync.replicas"
 
-// copyMinInSync returns the source's min.insync.replicas if it is above this cluster's, and the new copy has the source's replicas.
-// Otherwise it returns "". The setting is this cluster's own from then on.
+// copyMinInSync returns the source's min.insync.replicas if it is higher than this cluster's, and the new copy has at least as many
+// replicas as the source. Otherwise it returns "". The value is copied only at creation, and does not follow the source afterwards.
 func (v *view) copyMinInSync(source *wire.CreateTopicsRequestTopics, factor int16) string {
 	ours, _ := config.ParseInt32(v.topicValue(source.Name, minInSyncKey))
 	for _, c := range source.Configs {
@@ -280,7 +286,7 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 	return records, nil
 }
 
-// markAsCopies makes copies of the new partitions among the records.
+// markAsCopies sets the link state LinkCopying in every PartitionRecord among the records, and returns them.
 func (v *view) markAsCopies(records []record, tiered bool) []record {
 	c := v.newCopy(metadata.LinkCopy{Tiered: tiered})
 	for _, r := range records {

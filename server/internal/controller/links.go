@@ -13,7 +13,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// linkFactor is the setting of a link that says how many replicas its copies get.
+// A link replicates topics from a source cluster into this one. It is stored as a config resource of type kafka.ResourceLink, so it
+// is created, changed and deleted through IncrementalAlterConfigs. This file validates those changes.
+
+// linkFactor is the link config that sets the replication factor of the topics that the link creates.
 const linkFactor = "link.replication.factor"
 
 // LinkKeys are the keys of a link that the controller reads. Package link declares the others.
@@ -47,7 +50,7 @@ func LinkKeys() []config.Key {
 	}
 }
 
-// alterLink makes the records that create a link, change it or delete it. named are the keys that the request named.
+// alterLink returns the records that create, change or delete a link. named are the keys that appear in the request.
 func (v *view) alterLink(name string, wanted map[string]string, named []string) ([]record, error) {
 	old := v.image.Link(name)
 	if _, connects := wanted[kafka.LinkServers]; !connects {
@@ -65,7 +68,8 @@ func (v *view) alterLink(name string, wanted map[string]string, named []string) 
 		}
 		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: 1}, 0})
 	}
-	// A broker has just checked the voters, and the first copy may come much later.
+	// Finalize the feature level now: a broker has just checked that the voters support it, and the first tiered topic may be created
+	// much later.
 	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) {
 		level, err := v.allowTieredCopies()
 		if err != nil {
@@ -107,7 +111,7 @@ func (v *view) deleteLink(name string, old map[string]string, named []string) ([
 		configChanges(kafka.ResourceLink, name, rest, nil)), nil
 }
 
-// checkLink checks all settings that a link will have.
+// checkLink validates the configs that a link will have after a change.
 func (v *view) checkLink(name string, old, wanted map[string]string, named []string) error {
 	if kafka.CheckTopicName(name) != nil {
 		return kafka.InvalidRequest.Errorf("%q is not a name for a link: use up to %d ASCII letters, digits, '.', '_' and '-'",
@@ -170,7 +174,7 @@ func (v *view) checkMode(old, wanted map[string]string) error {
 	return nil
 }
 
-// checkSourceID checks a setting that says which id the source of a copy has.
+// checkSourceID validates a link config that maps the id of a local linked topic to the topic's id at the source.
 func checkSourceID(key, value string) error {
 	_, badKey := kafka.ParseUUID(strings.TrimPrefix(key, kafka.LinkSourceID))
 	_, badValue := kafka.ParseUUID(value)
@@ -181,8 +185,8 @@ func checkSourceID(key, value string) error {
 	return nil
 }
 
-// checkExclusion checks a change of the key that excludes a topic. A new copy has the id of the deleted one, so every broker must have
-// deleted its replica before.
+// checkExclusion validates a change of the link config that excludes a topic from replication. Removing it creates the topic again
+// with the id of the deleted one, so no broker may be fenced: every broker must already have deleted its old replica.
 func (v *view) checkExclusion(topic, value string, set bool) error {
 	if set && (value != "true" || kafka.CheckTopicName(topic) != nil) {
 		return kafka.InvalidConfig.Errorf("%s is followed by the name of a topic, and its value is true", kafka.LinkLeft)
@@ -218,7 +222,7 @@ func (v *view) checkSecrets(old, wanted map[string]string, named []string) error
 	return nil
 }
 
-// configChanges makes the records that bring a resource from its settings to the wanted ones.
+// configChanges returns the ConfigRecords that change the configs of a resource from old to wanted.
 func configChanges(kind kafka.ResourceType, name string, old, wanted map[string]string) (records []record) {
 	for key, value := range sorted(wanted) {
 		if before, was := old[key]; !was || before != value {
@@ -233,7 +237,7 @@ func configChanges(kind kafka.ResourceType, name string, old, wanted map[string]
 	return records
 }
 
-// AlteredLinkConfigs returns the settings of a link after the operations of a request that the controller has accepted.
+// AlteredLinkConfigs returns the configs of a link after the operations of a request that the controller has already accepted.
 func AlteredLinkConfigs(old map[string]string, operations []wire.IncrementalAlterConfigsRequestConfigs) map[string]string {
 	wanted := make(map[string]string, len(old))
 	maps.Copy(wanted, old)

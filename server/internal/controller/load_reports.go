@@ -8,26 +8,28 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// loadReports are what the brokers have measured. The controller asks for them in its responses to heartbeats, so a broker sends none to a
-// controller of an earlier release, and none while nothing is to be balanced. They are kept in memory only.
+// loadReports holds the brokers' measurements of disk usage and traffic, which are the input of the balancer. The controller requests
+// them in its heartbeat responses, so a broker sends none to a controller of an earlier release, and none while there is nothing to
+// balance. The reports exist only in memory, and are guarded by Controller.mu.
 type loadReports struct {
 	newest map[int32]*loadReport
-	// requestedAt is when the controller last began to ask all brokers; zero while it asks none. A decision needs reports from needed or later.
+	// requestedAt is when the controller last began to request reports from all brokers, or zero while it requests none. The next
+	// decision of the balancer needs reports that arrived at neededSince or later.
 	requestedAt, neededSince time.Time
-	// overdueSince says since when a broker that is up has been asked in vain.
+	// overdueSince holds, for each unfenced broker whose report is missing, the time since which the balancer has waited for it.
 	overdueSince map[int32]time.Time
 }
 
-// loadReport is not changed once stored.
+// loadReport is one broker's report and its time of arrival. It is immutable once stored.
 type loadReport struct {
 	*wire.ReportLoadRequest
 	at time.Time
 }
 
-// reportTimeout is how long a decision waits for the report of a broker that is up. One of an earlier release sends none.
+// reportTimeout is how long the balancer waits for the report of an unfenced broker. A broker of an earlier release never sends one.
 const reportTimeout = 2 * time.Minute
 
-// of returns the report of a broker that is up, nil if this registration has sent none.
+// of returns the newest report of a broker. It returns nil if the broker is fenced, or has sent none in its current broker epoch.
 func (r *loadReports) of(b *metadata.Broker) *loadReport {
 	if last := r.newest[b.ID]; last != nil && last.BrokerEpoch == b.Epoch && !b.Fenced {
 		return last
@@ -35,18 +37,18 @@ func (r *loadReports) of(b *metadata.Broker) *loadReport {
 	return nil
 }
 
-// lacks reports whether a broker is up and has not reported since a time.
+// lacks reports whether a broker is unfenced and has sent no load report since the given time.
 func (r *loadReports) lacks(b *metadata.Broker, since time.Time) bool {
 	last := r.of(b)
 	return !b.Fenced && (last == nil || last.at.Before(since))
 }
 
-// wants reports whether a broker is to send a report.
+// wants reports whether the next heartbeat response should request a load report from a broker.
 func (r *loadReports) wants(b *metadata.Broker) bool {
 	return !r.requestedAt.IsZero() && b != nil && r.lacks(b, r.requestedAt)
 }
 
-// missing returns the brokers whose reports a decision lacks, and whether it still waits for one of them.
+// missing returns the brokers whose reports the next decision lacks, and whether any of them is still within reportTimeout.
 func (r *loadReports) missing(image *metadata.Image, now time.Time) (brokers []int32, waits bool) {
 	silent := make(map[int32]time.Time)
 	for b := range image.Brokers() {
@@ -64,7 +66,8 @@ func (r *loadReports) missing(image *metadata.Image, now time.Time) (brokers []i
 	return brokers, waits
 }
 
-// storeLoadReport answers a ReportLoad. The last report that was asked for makes a decision due. The lock is held.
+// storeLoadReport handles ReportLoad. When the last requested report has arrived, it schedules a round of the balancer. The caller
+// holds c.mu.
 func (c *Controller) storeLoadReport(request *wire.ReportLoadRequest, now time.Time) *wire.ReportLoadResponse {
 	v, s := c.view(now), &c.active.balancer
 	if err := v.checkEpoch(request.BrokerID, request.BrokerEpoch); err != nil || s.reports.requestedAt.IsZero() {

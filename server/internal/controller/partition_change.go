@@ -8,96 +8,102 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// recovering says that a partition's leader was elected uncleanly and has not yet cleaned up (KIP-704).
+// The leader recovery states (KIP-704). recovering means that the leader was elected uncleanly, and has not finished its recovery.
 const (
 	recovered  int8 = 0
 	recovering int8 = 1
 )
 
-// noLeaderChange is the leader of a PartitionChangeRecord that leaves the leader alone.
+// noLeaderChange is the value of PartitionChangeRecord.Leader that leaves the leader unchanged.
 const noLeaderChange int32 = -2
 
-// electionPolicy says how far the choice of a leader may go.
+// electionPolicy determines which replicas an election may choose, and which it prefers.
 type electionPolicy int8
 
 const (
-	electOnline    electionPolicy = iota // keep the leader while it can lead; else the first replica that is in sync or eligible
-	electPreferred                       // the first replica, when it is in sync; else as electOnline
-	electUnclean                         // as electOnline; if no replica is in sync, any live one: data may be lost
-	electSuccessor                       // the leader has handed over: the successor, when it is in sync; else as electOnline
+	electOnline    electionPolicy = iota // keep the leader if it can lead; otherwise elect the first replica in the ISR or ELR
+	electPreferred                       // elect the preferred replica if it is in sync; otherwise like electOnline
+	electUnclean                         // like electOnline, but fall back to any live replica, which may lose records
+	electSuccessor                       // after a handover, elect the successor if it is in sync; otherwise like electOnline
 )
 
-// replicaLoss says what a replica has lost. With any loss it is neither in sync nor eligible.
+// replicaLoss says how much of its log a replica may have lost. After any loss, the replica leaves both the ISR and the ELR.
 type replicaLoss int8
 
 const (
 	lostNothing replicaLoss = iota
-	// lostTail is what a crash takes from the page cache. The replica still counts as the last known leader.
+	// lostTail means that a crash may have lost records that were not fsynced. The replica can still be the last known leader.
 	lostTail
-	// lostRecent is all that came after an earlier moment, whose copy the replica has now.
+	// lostRecent means that the log was restored from an older copy, and lacks everything that was written after that copy.
 	lostRecent
-	// lostLog is the whole log: it is damaged, or gone with its directory. A directory may only be unmounted.
+	// lostLog means that the whole log is damaged, or that its directory is missing. A missing directory may only be unmounted.
 	lostLog
 )
 
-// partitionChange makes the record that brings a partition from its state to a wanted one: it chooses the
-// leader, keeps ISR and ELR true (KIP-966), and says nothing that does not change.
+// partitionChange builds the PartitionChangeRecord that brings a partition from its current state to a wanted one. It chooses the
+// leader, maintains the ISR and the eligible leader replicas (ELR, KIP-966), and sets only the fields that change.
 //
-// The leader is, in this order: the current one, while it is in the wanted ISR and may lead; the first replica in the ISR; the first eligible
-// one (ELR), which then is the only member of the ISR. If ISR and ELR are empty it is the last known leader, or with electUnclean any live
-// replica: these two begin an unclean recovery. A replica that a reassignment adds may have copied next to nothing, and its
-// election would delete the records of the others, so it is elected uncleanly only with arriving.
+// The leader is chosen in this order:
+//
+//  1. The current leader, if it is in the wanted ISR and may lead.
+//  2. The first replica in the ISR.
+//  3. The first replica in the ELR, which then becomes the only member of the ISR.
+//  4. The last known leader if the ISR and ELR are empty, or with electUnclean any live replica. Both begin an unclean recovery.
+//
+// A replica that a reassignment is adding may have copied almost nothing, and its election would delete the records of the others. So
+// it is elected uncleanly only if mayElectAdding is set.
 type partitionChange struct {
 	*metadata.Partition
 	topic     kafka.TopicID
 	partition int32
 
 	election  electionPolicy
-	successor int32 // of electSuccessor
-	// mayElectAdding lets electUnclean take a replica that is being added, if no other is alive.
+	successor int32 // the replica that electSuccessor prefers
+	// mayElectAdding lets electUnclean choose a replica that a reassignment is adding, if no other replica is alive.
 	mayElectAdding bool
-	// handsOver says that the leader will hand over by itself if a reassignment removes it.
+	// handsOver is true if the leader will hand over by itself when a reassignment removes it (handover.go).
 	handsOver bool
-	// mayLead judges a replica: its broker is active, and its directory is online.
+	// mayLead reports whether a replica can lead: its broker is active, and its log directory is online.
 	mayLead func(broker int32) bool
-	// lastResort is view.lastResort.
+	// lastResort ranks the brokers that should lead only if no other can, such as demoted ones; see view.lastResort.
 	lastResort func(broker int32) resortRank
 	minISR     int
 	elr        bool
 	version    int16
-	// lost are the brokers whose replicas have had the loss.
+	// lost are the brokers whose replicas have lost records, and loss says how many.
 	lost []int32
 	loss replicaLoss
 	// longest is the replica that an unclean election prefers, or empty.
 	longest []int32
-	// bumpEpoch asks for a new leader epoch even when the leader stays.
+	// bumpEpoch requests a new leader epoch even if the leader does not change.
 	bumpEpoch bool
 
-	// the wanted state; nil leaves the old one
+	// The following fields are the wanted state. A nil value keeps the current one.
 	isr         []int32
 	directories []kafka.DirectoryID
-	recovery    int8 // -1 leaves the old one
+	recovery    int8 // -1 keeps the current leader recovery state
 	assignment  *assignment
-	// directoryFor is where a replica goes that has no directory yet.
+	// directoryFor chooses the log directory of a new replica on a broker.
 	directoryFor func(broker int32) kafka.DirectoryID
 }
 
-// markLost says that the replica of a broker has lost records.
+// markLost records that the replica on a broker has lost records, and how many.
 func (c *partitionChange) markLost(broker int32, what replicaLoss) {
 	c.lost, c.loss = []int32{broker}, what
 }
 
-// losesLastKnown reports whether a replica has lost so much that it does not count as the last known leader.
+// losesLastKnown reports whether a replica has lost more than its unsynced tail, so that it no longer counts as the
+// last known leader.
 func (c *partitionChange) losesLastKnown(broker int32) bool {
 	return c.loss > lostTail && slices.Contains(c.lost, broker)
 }
 
-// electable reports whether a replica may be elected as one that has all committed records.
+// electable reports whether a replica is in the ISR or the ELR. Such a replica has all committed records, and can be elected cleanly.
 func electable(p *metadata.Partition, broker int32) bool {
 	return slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker)
 }
 
-// record returns the record, false when nothing changes.
+// record returns the PartitionChangeRecord for this change, and false if nothing changes.
 func (c *partitionChange) record() (record, bool) {
 	isr := slices.Clone(c.ISR)
 	if c.isr != nil {
@@ -113,10 +119,11 @@ func (c *partitionChange) record() (record, bool) {
 		to = &assignment{replicas: to.target()}
 	}
 	var elr []int32
-	least := min(c.minISR, len(to.replicas)-len(to.adding)) // as the leader counts it: replicas that are being added do not raise it
+	// least is the effective min ISR. As on the leader, replicas that are being added do not raise it.
+	least := min(c.minISR, len(to.replicas)-len(to.adding))
 	if c.elr && len(isr) < least {
-		// Replicas that drop out while the ISR is below the minimum stay eligible: the watermark does not advance without them, so they miss nothing
-		// that was acknowledged.
+		// Replicas that leave the ISR while it is below the minimum stay eligible. The high watermark does not advance in that
+		// state, so they lack no committed record.
 		for _, r := range to.replicas {
 			if (slices.Contains(c.ELR, r) || slices.Contains(c.ISR, r)) && !slices.Contains(isr, r) && !slices.Contains(c.lost, r) {
 				elr = append(elr, r)
@@ -129,7 +136,7 @@ func (c *partitionChange) record() (record, bool) {
 	change.SetDefaults()
 	change.PartitionID, change.TopicID = c.partition, c.topic
 	empty := true
-	// One that is a replica no more must find out: it follows a leader epoch that is over.
+	// Removing a replica bumps the leader epoch, so that the removed replica notices that the epoch it follows has ended.
 	bump := c.bumpEpoch || slices.ContainsFunc(c.Replicas, func(r int32) bool { return !slices.Contains(to.replicas, r) })
 	if leader != c.Leader || bump && leader != kafka.NoNode {
 		change.Leader = leader
@@ -148,7 +155,7 @@ func (c *partitionChange) record() (record, bool) {
 		}
 	}
 	if len(isr) == 0 && !c.elr {
-		isr = to.filterAssigned(c.ISR) // without ELR the last members stay, as the record of which replicas may lead
+		isr = to.filterAssigned(c.ISR) // without ELR the last members stay in the ISR, to record which replicas may be elected
 		if len(to.replicas) > 1 {
 			isr = slices.DeleteFunc(isr, c.losesLastKnown)
 		}
@@ -158,7 +165,8 @@ func (c *partitionChange) record() (record, bool) {
 	if c.recovery >= 0 {
 		recovery = c.recovery
 	}
-	// No replica is left that could be elected. The logs are compared (restored_dirs.go), unless the last one may return with its directory.
+	// If no electable replica is left, the replica with the longest log will be elected (restored_dirs.go). That does not apply after
+	// lostLog, because the last replica may still return with its directory.
 	compares := leader == kafka.NoNode && len(isr)+len(elr)+len(lastKnown) == 0 && (c.loss == lostTail || c.loss == lostRecent)
 	if unclean || compares {
 		recovery = recovering
@@ -191,7 +199,8 @@ func (c *partitionChange) record() (record, bool) {
 	return record{change, c.version}, !empty
 }
 
-// nextLastKnown returns the last known leader after the change. It is kept from the day the ISR became empty until there is a leader again.
+// nextLastKnown returns the last known leader after the change. It is stored from when the ISR becomes empty until a
+// leader is elected.
 func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int32) []int32 {
 	switch {
 	case !c.elr || leader != kafka.NoNode:
@@ -202,7 +211,8 @@ func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int3
 	return c.lastKnown()
 }
 
-// elect chooses the leader.
+// elect chooses the leader in the order that partitionChange describes, or NoNode. fromISR says whether the leader is a member of
+// isr, and unclean whether its election may lose committed records.
 func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32, fromISR, unclean bool) {
 	replicas := to.replicas
 	good := func(r int32) bool { return slices.Contains(isr, r) && c.mayLead(r) }
@@ -242,14 +252,15 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	return kafka.NoNode, false, false
 }
 
-// awaitsOnlyCopy reports whether a partition with one replica is moving, and the replica that led last may return. Without the move the
-// partition would wait for that replica, too, so the copy that the move has left behind is no reason to lose records.
+// awaitsOnlyCopy reports whether a partition with replication factor 1 is being reassigned, and the replica that led last may still
+// return. Without the reassignment the partition would wait for that replica too, so the stale second copy that the reassignment has
+// left behind does not justify an unclean election.
 func (c *partitionChange) awaitsOnlyCopy(to *assignment) bool {
 	latest := slices.DeleteFunc(to.filterAssigned(slices.Concat(c.ISR, c.ELR, c.LastKnownELR)), c.losesLastKnown)
 	return to.isReassigning() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
 }
 
-// lastKnown is the last known leader, unless it has lost its log.
+// lastKnown returns the last known leader, or nil if that replica has lost more than its unsynced tail.
 func (c *partitionChange) lastKnown() []int32 {
 	if slices.ContainsFunc(c.LastKnownELR, c.losesLastKnown) {
 		return nil
@@ -257,12 +268,12 @@ func (c *partitionChange) lastKnown() []int32 {
 	return c.LastKnownELR
 }
 
-// without returns the list less some members, in place.
+// without removes the given members from a list in place, and returns the shortened list.
 func without(list []int32, members ...int32) []int32 {
 	return slices.DeleteFunc(list, func(r int32) bool { return slices.Contains(members, r) })
 }
 
-// notNil keeps an empty list apart from "no change".
+// notNil turns a nil list into an empty one. In a PartitionChangeRecord, nil means that the field does not change.
 func notNil(list []int32) []int32 {
 	if list == nil {
 		return []int32{}

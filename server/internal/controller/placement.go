@@ -9,45 +9,46 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// placer spreads the partitions of one topic over brokers and racks (KIP-36, KIP-631):
+// placer assigns the replicas of one topic's new partitions to brokers and racks (KIP-36, KIP-631):
 //
-//   - the broker that leads the fewest partitions of the topic leads the next one;
-//   - a partition never has two replicas on one broker, nor two in one rack while another rack is free;
-//   - of the brokers that the racks allow, those of the best rank follow, and of these the one with the fewest replicas of the topic;
-//   - the partitions of a leader have different second replicas, so that many brokers share its load when it fails.
+//   - The broker that leads the fewest partitions of the topic leads the next one.
+//   - A partition never has two replicas on one broker, nor two in one rack while another rack has none.
+//   - Among the brokers that the racks allow, a follower goes to the best placementRank, and then to the broker with the fewest
+//     replicas of the topic.
+//   - The partitions of one leader have different second replicas, so that many brokers share its load when it fails.
 //
-// Chance decides between equals. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
+// Ties are broken randomly. Brokers that are draining, or whose directories are all cordoned (KIP-1066), get no replicas.
 type placer struct {
 	rng *rand.Rand
 	// hosts are in an order in which the racks alternate, so that the leaders of a small topic are in different racks.
 	hosts  []*placementBroker
-	inRack []int // how many brokers of each rack are taken
+	inRack []int // by rack, the number of replicas that the current partition has there
 }
 
-// placementBroker is a broker, with what it has of the topic.
+// placementBroker is a candidate broker, with the numbers of the topic's preferred leaders and replicas that it has so far.
 type placementBroker struct {
 	id                int32
 	rack              int
 	rank              placementRank
 	leaders, replicas int
-	taken             bool // see placer.setTaken
+	taken             bool // the broker has a replica of the current partition; see placer.setTaken
 }
 
-// placementRank orders the brokers that could take a replica. Only the first rank leads.
+// placementRank orders the brokers that could take a replica; lower is better. Only brokers of rankLive become leaders.
 type placementRank uint8
 
 const (
 	rankLive   placementRank = iota
-	rankFenced               // or held for its settings
-	// Where there are several racks, a broker without one may stand in any of them, so it comes after all of them:
-	// rankRackless is added to its rank.
+	rankFenced               // fenced, or held back by the balancer because its settings are incompatible
+	// rankRackless is added to the rank of a broker without broker.rack if there are several racks. Such a broker could be in any of
+	// them, so it comes after all brokers with a rack.
 	rankRackless
 )
 
-// newPlacer returns the placer for a topic that has these partitions already.
+// newPlacer returns a placer for a topic. existing are the partitions that the topic already has, or nil for a new topic.
 func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	byRack, byID := make(map[string][]*placementBroker), make(map[int32]*placementBroker)
-	others := false // a broker that is not held can lead
+	others := false // whether any broker can lead that the balancer does not hold back
 	for b := range v.image.Brokers() {
 		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.heldAsIncompatible(b.ID)
 	}
@@ -85,7 +86,7 @@ func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	return &placer{rng: v.rand, hosts: interleaveRacks(byRack, v.rand), inRack: make([]int, len(byRack))}
 }
 
-// interleaveRacks numbers the racks, and returns their brokers in a random order in which those of each rack are evenly spaced.
+// interleaveRacks numbers the racks, and returns all brokers in a random order in which the brokers of each rack are evenly spaced.
 func interleaveRacks(byRack map[string][]*placementBroker, rng *rand.Rand) (all []*placementBroker) {
 	position, number := make(map[*placementBroker]float64), 0
 	for _, hosts := range sorted(byRack) {
@@ -101,7 +102,7 @@ func interleaveRacks(byRack map[string][]*placementBroker, rng *rand.Rand) (all 
 	return all
 }
 
-// cordoned reports whether no directory of the broker takes new replicas.
+// cordoned reports whether all log directories of a broker are cordoned, so that it accepts no new replicas.
 func cordoned(b *metadata.Broker) bool {
 	if len(b.LogDirs) == 0 || len(b.CordonedDirs) == 0 {
 		return false
@@ -136,8 +137,8 @@ func (p *placer) place(count, factor int) ([][]int32, error) {
 		partitions[i] = make([]*placementBroker, factor)
 		partitions[i][0] = leader
 	}
-	// The last partitions have no choice if their leaders are the brokers that lack replicas. A further pass corrects that in earlier
-	// ones. Each change lowers the sum of the squares of holds, so the passes end.
+	// After one pass, the last partitions may be unable to use the brokers with the fewest replicas, because those are their leaders.
+	// Further passes correct that in earlier partitions. Each change lowers the sum of the squared replica counts, so the loop ends.
 	for changed := true; changed; {
 		changed = false
 		for _, replicas := range partitions {
@@ -147,7 +148,8 @@ func (p *placer) place(count, factor int) ([][]int32, error) {
 	return inFailoverOrder(partitions), nil
 }
 
-// chooseFollowers puts the best broker in each position behind the leader, and reports whether one has changed. A position may be nil.
+// chooseFollowers puts the best available broker into each follower position of one partition, and reports whether any position
+// changed. A position that has not been filled yet is nil.
 func (p *placer) chooseFollowers(replicas []*placementBroker) (changed bool) {
 	for _, h := range replicas {
 		p.setTaken(h, true)
@@ -175,7 +177,7 @@ func (p *placer) chooseFollowers(replicas []*placementBroker) (changed bool) {
 	return changed
 }
 
-// setTaken notes whether a broker has a replica of the partition whose followers are being chosen.
+// setTaken records whether a broker has a replica of the partition whose followers are being chosen.
 func (p *placer) setTaken(h *placementBroker, taken bool) {
 	if h == nil {
 		return
@@ -192,7 +194,8 @@ func (p *placer) better(a, b *placementBroker) bool {
 	return cmp.Or(p.inRack[a.rack]-p.inRack[b.rack], cmp.Compare(a.rank, b.rank), a.replicas-b.replicas) < 0
 }
 
-// inFailoverOrder returns the ids of the replicas. The second of a partition is the follower that succeeds its leader least often.
+// inFailoverOrder orders the followers of each partition, and returns the broker ids. The second replica takes over when the leader
+// fails, so among the best-ranked followers it is the one that is least often the second replica for the same leader.
 func inFailoverOrder(partitions [][]*placementBroker) [][]int32 {
 	type succession struct{ leader, next int32 }
 	counts, ids := make(map[succession]int), make([][]int32, len(partitions))
@@ -212,8 +215,8 @@ func inFailoverOrder(partitions [][]*placementBroker) [][]int32 {
 	return ids
 }
 
-// directory is where a new replica goes as far as the controller can say: into the only directory that is free,
-// or where the broker decides (KIP-858).
+// directory returns the log directory for a new replica. That is the broker's directory if it has only one. Otherwise the replica is
+// left unassigned, and the broker chooses (KIP-858).
 func (v *view) directory(broker int32) kafka.DirectoryID {
 	b := v.image.Broker(broker)
 	if b == nil || v.image.MetadataVersion() < versionDirectories {

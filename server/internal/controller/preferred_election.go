@@ -7,11 +7,12 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// maxElectionsPerStep is how many partitions get their preferred leader in one step, so that the clients of a large cluster do not all
-// move at the same moment.
+// maxElectionsPerStep is the maximum number of partitions that change their leader in one step, so that the clients of a large
+// cluster do not all have to move at the same moment.
 const maxElectionsPerStep = 1000
 
-// electPreferredLeaders gives partitions back to their preferred leaders when that is due. The lock is held.
+// electPreferredLeaders runs the periodic preferred leader election (auto.leader.rebalance.enable) if it is due. If the step was
+// full, the next one follows after a second. The caller holds c.mu.
 func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 	if l.preferredElectionAt.IsZero() || now.Before(l.preferredElectionAt) {
 		return
@@ -35,8 +36,9 @@ func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 	c.log.Info("moved leaders to the preferred replicas of their partitions", "partitions", len(records))
 }
 
-// preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and
-// makes the records for those that cannot.
+// preferredLeaders finds up to maxElections partitions whose preferred (first) replica could lead but does not. It requests a
+// handover from their current leaders (handover.go) and counts these in requested. For leaders that do not support handovers, it
+// returns the records that elect the preferred replica at once.
 func (v *view) preferredLeaders(maxElections int) (records []record, requested int) {
 	elr, version, compat := v.elr(), v.partitionVersion(), v.compatChecker()
 	skipped, reason := 0, ""

@@ -10,7 +10,7 @@ import (
 // producerIDBlock is how many producer ids a broker gets at a time (KIP-730).
 const producerIDBlock = 1000
 
-// allocateProducerIDs hands a broker the next block of producer ids.
+// allocateProducerIDs handles AllocateProducerIds, and gives a broker the next block of producer ids.
 func (v *view) allocateProducerIDs(r *wire.AllocateProducerIdsRequest) (decision, error) {
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		return respond(&wire.AllocateProducerIdsResponse{ErrorCode: kafka.CodeOf(err)})

@@ -13,11 +13,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// alterQuotas decides AlterClientQuotas (KIP-546). Entities fail one by one: nothing of one that is wrong is changed.
+// alterQuotas handles AlterClientQuotas (KIP-546). Each entity succeeds or fails independently, and none of the operations of an
+// invalid entity is applied.
 func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (decision, error) {
 	response := wire.NewAlterClientQuotasResponse()
 	var records []record
-	times := make(map[string]int) // how often the request has an entity
+	times := make(map[string]int) // how often each entity appears in the request
 	for i := range r.Entries {
 		times[metadata.QuotaKey(quotaEntity(&r.Entries[i]))]++
 	}
@@ -26,7 +27,7 @@ func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (decision, error) {
 		of := quotaEntity(e)
 		key := metadata.QuotaKey(of)
 		if times[key] == 0 {
-			continue // answered at its first place
+			continue // the entity got its result at its first occurrence
 		}
 		result := wire.AlterClientQuotasResponseEntries{}
 		message := make([]wire.ClientQuotaRecordEntity, len(e.Entity))
@@ -76,7 +77,7 @@ func quotaEntity(e *wire.AlterClientQuotasRequestEntries) []metadata.QuotaEntity
 	return of
 }
 
-// checkQuota says what is wrong with the quotas of one entity.
+// checkQuota validates one entity of an AlterClientQuotas request and its operations.
 func checkQuota(e *wire.AlterClientQuotasRequestEntries) error {
 	parts := make(map[string]bool)
 	for _, part := range e.Entity {
@@ -120,7 +121,7 @@ func checkQuota(e *wire.AlterClientQuotasRequestEntries) error {
 	return nil
 }
 
-// isHost reports whether a text is an address, or could be the name of a host: a controller asks no name server.
+// isHost reports whether text is an IP address or a syntactically possible host name. The controller does not query DNS.
 func isHost(text string) bool {
 	if net.ParseIP(text) != nil {
 		return true

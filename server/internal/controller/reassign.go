@@ -9,15 +9,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// alterReassignments decides AlterPartitionReassignments (KIP-455): partitions get other replicas, or keep those they had. A
-// reassignment goes like this:
+// alterReassignments handles AlterPartitionReassignments (KIP-455), which starts, changes or cancels reassignments. A
+// reassignment has three steps:
 //
-//  1. The new replicas join the old ones, and fetch from the leader.
-//  2. Leaders ask for other ISRs as ever. The first ISR that has every replica of the target completes the reassignment
-//     (partitionChange.record), so that no moment is without enough replicas in sync.
-//  3. The replicas that are not in the target go, with their logs. If the leader is one of them, the first of the others leads.
+//  1. The new replicas are added to the old ones, and fetch from the leader.
+//  2. The leader expands the ISR as usual. The first ISR that contains the whole target completes the reassignment
+//     (partitionChange.record), so the partition never has too few in-sync replicas because of it.
+//  3. The replicas that are not in the target are removed, with their logs. If the leader is among them, the first of
+//     the others leads.
 //
-// Where the target is in sync already, all of that is one record.
+// If the target is already in sync, one record does all three steps.
 func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (decision, error) {
 	if len(r.Topics) == 0 {
 		none := ""
@@ -25,7 +26,7 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (d
 	}
 	response := &wire.AlterPartitionReassignmentsResponse{AllowReplicationFactorChange: r.AllowReplicationFactorChange}
 	var records []record
-	// A record says what differs from the image, so a second one for the same partition takes the place of the first.
+	// Each record is a difference from the same image, so a second record for a partition must replace the first.
 	places := make(map[kafka.TopicPartition]int)
 	for i := range r.Topics {
 		t := &r.Topics[i]
@@ -54,7 +55,7 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (d
 	return decision{records: records, response: response}, nil
 }
 
-// reassign makes the record for one partition, nil when nothing is to change.
+// reassign returns the record that starts, changes or cancels the reassignment of one partition, or nil if nothing changes.
 func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestPartitions, anyFactor bool) (*record, error) {
 	topic := v.image.Topic(name)
 	if topic == nil {
@@ -84,7 +85,7 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 	return nil, nil
 }
 
-// checkTarget judges the replicas that a partition is to have.
+// checkTarget validates the target replicas of a reassignment. anyFactor allows them to change the replication factor.
 func (v *view) checkTarget(current *assignment, target []int32, anyFactor bool) error {
 	if err := v.checkAssignment(target, -1); err != nil {
 		return err
@@ -103,11 +104,11 @@ func (v *view) checkTarget(current *assignment, target []int32, anyFactor bool) 
 	return nil
 }
 
-// cancelReassignment takes the new replicas away again. Where none of the old ones is in sync any more, records that only the new
-// ones have would be lost: that takes the permission for unclean elections.
+// cancelReassignment fills in c so that it removes the adding replicas again. If none of the original replicas is in sync any more,
+// records that only the adding replicas have would be lost, so the topic must then allow unclean elections.
 func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules topicRules) error {
 	if !current.isReassigning() {
-		return kafka.NoReassignmentInProgress // Kafka says no more
+		return kafka.NoReassignmentInProgress // without a message, as in Kafka
 	}
 	c.assignment = &assignment{replicas: current.original()}
 	c.isr = notNil(c.assignment.filterAssigned(c.ISR))
@@ -124,7 +125,8 @@ func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules
 	return nil
 }
 
-// listReassignments decides ListPartitionReassignments: the partitions that move, of the topics that are named or, with null, of all.
+// listReassignments handles ListPartitionReassignments. It lists the ongoing reassignments of the requested partitions, or of all
+// partitions if the list of topics is null.
 func (v *view) listReassignments(r *wire.ListPartitionReassignmentsRequest) wire.Message {
 	response := &wire.ListPartitionReassignmentsResponse{}
 	add := func(t *metadata.Topic, partitions iter.Seq[int32]) {

@@ -11,15 +11,16 @@ type record struct {
 	version int16
 }
 
-// decision is what a decider decided: records to write, and what to answer once they are committed.
+// decision is the result of handling a request: the metadata records to write, and the response to send once they are committed.
 type decision struct {
 	records  []record
 	response wire.Message
-	// updateSessions is run when the change was accepted by the quorum: effects on liveness, which is no metadata.
+	// updateSessions, if not nil, runs after the quorum has accepted the records. It updates the brokers' heartbeat sessions, which
+	// exist only in memory and are not part of the metadata.
 	updateSessions func()
 }
 
-// respond is a change that writes nothing.
+// respond returns a decision that has a response and no records.
 func respond(response wire.Message) (decision, error) { return decision{response: response}, nil }
 
 // Levels of metadata.version at which a record got a new version (reference: MetadataVersion of Kafka 4.4).
@@ -63,7 +64,7 @@ func (v *view) registrationChangeVersion() int16 {
 	return 1
 }
 
-// elr reports whether eligible leader replicas are kept (KIP-966).
+// elr reports whether the feature eligible leader replicas (ELR, KIP-966) is enabled.
 func (v *view) elr() bool { return v.image.Feature(featureELR) > 0 }
 
 // configRecord sets a config, or deletes it when the value is nil.

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// replicaIndex tells which partitions have a replica on a broker: for each broker a set of topics, for each of those
-// a bit per partition. It follows the speculative image, record batch by record batch.
+// replicaIndex maps each broker to the partitions that have a replica on it, as one bitmap of partition numbers for each topic. It is
+// updated with every proposed batch, so it includes the controller's uncommitted records.
 type replicaIndex struct {
 	brokers map[int32]map[kafka.TopicID][]uint64
 }
@@ -24,7 +24,7 @@ func newReplicaIndex(image *metadata.Image) *replicaIndex {
 	return x
 }
 
-// replace moves from one state of a topic to the next; nil for none.
+// replace updates the index after a topic has changed. old is nil for a created topic, and new is nil for a deleted one.
 func (x *replicaIndex) replace(old, new *metadata.Topic) {
 	if old != nil && new != nil && old.ID != new.ID {
 		x.replace(old, nil)
@@ -86,11 +86,11 @@ func (x *replicaIndex) clear(broker int32, topic kafka.TopicID, partition int32)
 	delete(x.brokers[broker], topic)
 }
 
-// hasReplicas reports whether a broker has a replica.
+// hasReplicas reports whether any replica is assigned to a broker.
 func (x *replicaIndex) hasReplicas(broker int32) bool { return len(x.brokers[broker]) > 0 }
 
-// partitions yields the partitions with a replica on the broker, by topic id and number: the order reaches
-// records, so it must not be that of a map.
+// partitions iterates over the partitions with a replica on the broker, sorted by topic id and partition number. Callers write
+// records in this order, so it must not depend on Go's random map order.
 func (x *replicaIndex) partitions(broker int32) iter.Seq[kafka.TopicIDPartition] {
 	return func(yield func(kafka.TopicIDPartition) bool) {
 		topics := x.brokers[broker]

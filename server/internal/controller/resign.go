@@ -9,18 +9,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A leader resigns when it hands a partition over and also leaves the ISR, because no follower reaches it or because its disk is full.
-// Afterwards it is in neither the ISR nor the ELR, so it cannot be elected again. If the other members are in fact down, the only
-// running replica is then useless, and it truncates committed records if one of them returns on an older disk.
+// A leader resigns by handing a partition over and also leaving the ISR, because no follower can reach it or because its disk is
+// full. Afterwards it is in neither the ISR nor the ELR, so it cannot be elected again. If the other ISR members are in fact down,
+// the only running replica is then useless, and it would truncate committed records if one of them returned with an older disk.
 //
 // That a broker is unfenced does not show that it runs: a new controller gives every broker a fresh session, and a session may be longer
 // than the leader assumes. So a resignation needs a recent heartbeat from each remaining member.
 
-// maxHeartbeatAge is for how long a heartbeat shows that its broker runs. It covers the longest pause between two heartbeats and a
-// slow round trip, and is shorter than the silence after which a leader resigns.
+// maxHeartbeatAge is how long a heartbeat counts as evidence that its broker is running. It covers the longest interval between two
+// heartbeats plus a slow round trip, and is shorter than the silence of the followers after which a leader resigns.
 const maxHeartbeatAge = metadata.MaxRenewal + 2*time.Second
 
-// resign decides a resignation. The successor comes from the current ISR, as in a failover.
+// resign handles the resignation of a partition's leader. As in a failover, the successor comes from the current ISR. On success it
+// returns the record together with the error NEW_LEADER_ELECTED.
 func (v *view) resign(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) ([]record, error) {
 	c := v.newPartitionChange(at, p)
 	c.isr, c.election, c.successor = without(slices.Clone(p.ISR), p.Leader), electSuccessor, successor

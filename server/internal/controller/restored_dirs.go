@@ -13,32 +13,38 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A broker may start on a copy of a log directory from an earlier moment: a backup, or a snapshot of its volume. The copy has the
-// directory's id, and looks whole. If its replicas were elected as complete, the others would cut what they lack. Three rules prevent that:
+// A broker may start on an older copy of a log directory, such as a backup or a volume snapshot. The copy has the directory's id,
+// and appears to be complete. If one of its replicas were elected, the followers would truncate the committed records that it
+// lacks. Three rules prevent that:
 //
-//  1. A registration that shows an earlier moment than the controller knows loses its places in the ISR and the ELR (restoredDirs).
-//     So does one that asks for it (replication.UntrustedBrokerEpoch).
-//  2. If no electable replica is left then, the partition waits until all replicas have reported where their logs end. The longest
-//     log leads (electLongest). Until then it has no leader and is "recovering", which is how the next controller knows the state.
-//     The longest log may have missed a deletion, so it first saves the highest log start offset of all replicas (missedStart).
-//  3. A copy from the last seconds of a broker that crashed looks like the disk itself. So an electable follower never cuts below its
-//     high watermark. It objects, and the leader loses its places (deposeLeaders). Above the watermark it objects to a leader that
-//     has just started, and whose log is a beginning of its own (replication/unverified_leader.go).
+//  1. A broker whose registration shows an older state than the controller knows leaves the ISR and the ELR (restoredDirs). The
+//     evidence is its previous broker epoch, or a directory's stamp: a timestamp that only rises while the directory is in use. A
+//     broker can also request this treatment (replication.UntrustedBrokerEpoch).
+//  2. If no electable replica is left, the partition waits until all replicas have reported where their logs end, and the longest
+//     log is elected (electLongest). Until then the partition has no leader and is in the state "recovering", which tells the next
+//     controller to continue. The longest log may have missed a deletion, so it first saves the highest log start offset of all
+//     replicas (missedStart).
+//  3. A copy from the last seconds before a crash cannot be told from the real disk. So an electable follower never truncates below
+//     its high watermark. It sends an objection in its heartbeat instead, and the leader leaves the ISR and the ELR
+//     (deposeLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a prefix
+//     of its own (replication/unverified_leader.go).
 
-// stampInterval is how often the metadata gets the stamps of a broker. Fencing saves them at once, so this matters only if the
-// controller fails together with the broker.
+// stampInterval is how often the directory stamps from heartbeats are written to the metadata. Fencing a broker writes them at
+// once, so the interval matters only if the controller fails together with the broker.
 const stampInterval = time.Minute
 
-// logEnd is where a replica's log ended in a leader epoch without a leader.
+// logEnd is a replica's report of where its log ends, made while the partition had no leader. The report is valid only as long as the
+// partition's leader epoch equals leaderEpoch.
 type logEnd struct {
 	broker      int32
 	leaderEpoch int32
-	// lastEpoch is the last leader epoch in the log. A log with a later one has all that was committed before that epoch.
+	// lastEpoch is the last leader epoch in the log. It is compared first, because a log with a later epoch has everything that was
+	// committed before that epoch.
 	lastEpoch int32
 	offset    int64
-	// start decides between equal ends: the other log is from before a deletion.
+	// start is the log start offset, which breaks ties: the log with the lower start has missed a deletion.
 	start int64
-	// canAdvanceStart says that the replica advances its start on request. Brokers of 0.5.0 do not.
+	// canAdvanceStart is true if the replica advances its log start offset when the controller requests it. Release 0.5.0 does not.
 	canAdvanceStart bool
 }
 
@@ -46,7 +52,8 @@ func (e logEnd) compare(other logEnd) int {
 	return cmp.Or(cmp.Compare(e.lastEpoch, other.lastEpoch), cmp.Compare(e.offset, other.offset), cmp.Compare(e.start, other.start))
 }
 
-// storeLogReports keeps what a heartbeat says of the broker's logs. The first heartbeat only begins the session.
+// storeLogReports saves the directory stamps and log ends of a heartbeat in the broker's session. It ignores a broker's first
+// heartbeat, because the session does not exist yet.
 func (s sessions) storeLogReports(r *wire.BrokerHeartbeatRequest) {
 	e := s[r.BrokerID]
 	if e == nil {
@@ -72,8 +79,8 @@ func stampOf(stamps []metadata.DirectoryStamp, dir kafka.DirectoryID) int64 {
 	return 0
 }
 
-// mergeStamps returns the reported stamps, and the known ones of other directories. A directory that has failed is reported no more,
-// and is the most likely to be replaced by a copy.
+// mergeStamps returns the reported directory stamps, plus the known stamps of directories that were not reported. A failed
+// directory is no longer reported, but it is the one that is most likely to be replaced by an older copy.
 func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.DirectoryStamp {
 	all := slices.Clone(reported)
 	for _, s := range known {
@@ -84,7 +91,7 @@ func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.Directory
 	return all
 }
 
-// saveStamps returns the record that stores the stamps of a broker's last heartbeat, if one of them has risen.
+// saveStamps returns the record that writes the directory stamps in a broker's session to the metadata, if any of them has risen.
 func (v *view) saveStamps(id int32) []record {
 	b, s := v.image.Broker(id), v.sessions[id]
 	risen := func(now metadata.DirectoryStamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
@@ -98,8 +105,9 @@ func (v *view) saveStamps(id int32) []record {
 	return []record{{r, v.registrationChangeVersion()}}
 }
 
-// saveStamps stores the stamps that have risen, once in stampInterval. A heartbeat does not do that, because its response would wait for the
-// commit, and a slow disk would make the broker look silent. The lock is held.
+// saveStamps writes the directory stamps that have risen to the metadata, at most once in stampInterval. Heartbeats
+// do not write them, because the response would wait for the commit, and a slow controller disk would make the broker
+// appear silent. The caller holds c.mu.
 func (c *Controller) saveStamps(l *activeState, now time.Time) {
 	if c.active != l || l.proposalFailed || now.Sub(l.stampsSavedAt) < stampInterval {
 		return
@@ -119,7 +127,8 @@ func (c *Controller) saveStamps(l *activeState, now time.Time) {
 	l.stampsSavedAt = now
 }
 
-// restoredDirs returns the directories of a registration that are from an earlier moment of the broker. old may be nil.
+// restoredDirs returns the log directories in a registration that are older copies of what the broker last used. old is the broker's
+// previous registration, or nil.
 func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequest) (dirs []kafka.DirectoryID) {
 	if old == nil || r.PreviousBrokerEpoch == old.Epoch || planted.Enabled && v.trustsRestored {
 		return nil
@@ -153,8 +162,8 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 	return dirs
 }
 
-// reportedLogs returns the logs that the replicas have reported, in the order of the assignment. silent are the registered
-// brokers that have not: they are down, their logs are damaged, or they run an earlier release.
+// reportedLogs returns the log ends that a partition's replicas have reported, in replica order. unreported are the registered
+// brokers without a report: they are down, their logs are damaged, or they run an earlier release.
 func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (logs []logEnd, unreported []int32) {
 	for _, id := range p.Replicas {
 		var end logEnd
@@ -173,7 +182,7 @@ func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (l
 }
 
 // longestLog returns the longest of one or more logs. A log whose records are all deleted may have no leader epoch left. It still
-// rules out the logs that end before its start: they have only deleted records, and would use offsets a second time.
+// rules out the logs that end before its start offset, because they have only deleted records and would reuse offsets.
 func longestLog(logs []logEnd) logEnd {
 	outdated := func(e logEnd) bool {
 		return slices.ContainsFunc(logs, func(other logEnd) bool {
@@ -183,10 +192,12 @@ func longestLog(logs []logEnd) logEnd {
 	return slices.MaxFunc(slices.DeleteFunc(slices.Clone(logs), outdated), logEnd.compare)
 }
 
-// missedStart returns the log whose start offset the longest log must save before it leads, if there is one.
+// missedStart reports whether the longest log has missed a deletion. If so, it returns the log with the highest start offset, which
+// the longest log must adopt before it is elected.
 //
-// Electing that log instead could lose acknowledged records. Taking its start cannot: only DeleteRecords and retention advance a start,
-// and a clean election of that replica would have the same effect. A start beyond the longest log is from before an unclean election.
+// Electing that other log instead could lose acknowledged records. Adopting its start offset cannot: only DeleteRecords and
+// retention advance a start offset, and a clean election of that replica would have the same effect. A start offset beyond the end
+// of the longest log dates from before an unclean election, and is ignored.
 func missedStart(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
 	highest = longest
 	for _, e := range logs {
@@ -197,8 +208,9 @@ func missedStart(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
 	return highest, longest.canAdvanceStart && highest.start > longest.start
 }
 
-// electLongest elects leaders for those partitions of a heartbeat whose logs can be compared now. It adds to the response the log
-// start offsets that this broker must save first.
+// electLongest elects the replica with the longest log for each leaderless partition in a heartbeat whose replicas
+// have now all reported. If this broker has the longest log but must first advance its log start offset, that offset
+// is added to the response instead.
 func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.BrokerHeartbeatResponse) (records []record) {
 	for _, l := range r.LogEnds {
 		at := kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}
@@ -234,8 +246,8 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 	return records
 }
 
-// deposeLeaders takes partitions from the leaders that a heartbeat objects to. That is safe even if the objection is wrong: the
-// follower is electable, so it has all committed records.
+// deposeLeaders replaces the leaders that a follower objects to in its heartbeat, because they lack records that the follower has.
+// That is safe even if the objection is wrong: the follower is in the ISR or ELR, so it has all committed records.
 func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		at := kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.PartitionIndex}
@@ -245,7 +257,7 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 		}
 		c := v.newPartitionChange(at, p)
 		c.markLost(p.Leader, lostRecent)
-		c.election, c.successor = electSuccessor, r.BrokerID // another member may have copied this leader's log
+		c.election, c.successor = electSuccessor, r.BrokerID // another ISR member may have replicated the leader's incomplete log
 		c.mayLead = v.mayLeadAssuming(p, p.Leader, kafka.NoNode)
 		changed, _ := c.record()
 		records = append(records, changed)
@@ -258,7 +270,7 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 	return records
 }
 
-// newPartitionChange returns a change that leaves a partition as it is.
+// newPartitionChange returns a partitionChange with the partition's current state, for the caller to modify.
 func (v *view) newPartitionChange(at kafka.TopicIDPartition, p *metadata.Partition) partitionChange {
 	return partitionChange{
 		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.rules(v.image.TopicByID(at.TopicID).Name).minISR,

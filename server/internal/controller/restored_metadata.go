@@ -7,21 +7,25 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// The controllers may have started on older copies of their disks, so that the logs of a broker are newer than the metadata. Those logs
-// have leader epochs and producer ids that the controller would give out again. It cannot know the highest ones, so it jumps far.
+// The controllers may have been restored from older copies of their disks, so that the brokers' partition logs are newer than the
+// metadata. Those logs contain leader epochs and producer ids that the controller would assign a second time. The controller cannot
+// know the highest values in use, so it skips far ahead.
 
 const (
-	// epochsSkipped takes a leader epoch past those that its followers may have.
+	// epochsSkipped is added to the last leader epoch in a leader's log, to get past the epochs that its followers' logs may have.
 	epochsSkipped = 1000
-	// producerIDsPerSecond is more new producers than a cluster has on average. A log would drop the batches of an id that it knows.
+	// producerIDsPerSecond is the rate at which producer ids are skipped, and exceeds the average rate of new producers in a cluster.
+	// A partition would drop the batches of a reused id as duplicates.
 	producerIDsPerSecond = 256
 	// maxSkippedProducerID keeps a wrong clock from reaching the ids of linked clusters, which begin at 2⁴⁰.
 	maxSkippedProducerID = 1 << 39
 )
 
+// producerIDEra is the time from which skipProducerIDs counts.
 var producerIDEra = time.Date(2026, time.December, 1, 0, 0, 0, 0, time.UTC)
 
-// raiseEpochs gives new epochs to the leaders of a heartbeat whose logs have later ones.
+// raiseEpochs returns the records that raise the leader epoch of each partition whose leader reports, in its heartbeat, that its log
+// has a later epoch than the metadata.
 func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		t := v.image.TopicByID(o.TopicID)
@@ -38,8 +42,9 @@ func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	return records
 }
 
-// skipProducerIDs returns the record that moves the next producer id up to the clock. Nothing shows for certain that the metadata was
-// restored, but every restore restarts the brokers. old is nil for a new one, so a new cluster counts from 0.
+// skipProducerIDs returns the record that advances the next producer id to a value derived from the clock. It does so whenever a
+// broker restarts, because a restore of the metadata cannot be detected reliably, but always restarts the brokers. old is nil for a
+// new broker, which skips nothing, so a new cluster counts from 0.
 func (v *view) skipProducerIDs(old *metadata.Broker, r *wire.BrokerRegistrationRequest, epoch int64) []record {
 	next := min(int64(v.now.Sub(producerIDEra)/time.Second)*producerIDsPerSecond, maxSkippedProducerID)
 	if old == nil || old.Incarnation == r.IncarnationID || next <= v.image.NextProducerID() {

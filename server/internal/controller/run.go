@@ -18,80 +18,86 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Controller decides while its node leads the metadata quorum, and says NOT_CONTROLLER otherwise.
+// Controller handles the requests that change the cluster's metadata while its node leads the metadata quorum. Otherwise it rejects
+// them with NOT_CONTROLLER.
 type Controller struct {
 	settings
 	quorum    Proposer
 	rand      *rand.Rand
 	clock     func() time.Time
 	maxBatch  int
-	createdAt time.Time // tickets count from here
+	createdAt time.Time // the origin of the times in tickets (ticket.go)
 
+	// mu guards the fields from here to cancelled.
 	mu           sync.Mutex
-	committed    *metadata.Image
-	leader       int32
-	formerLeader int32 // the last leader before this one
+	committed    *metadata.Image // the newest committed image
+	leader       int32           // the leader of the metadata quorum, or NoNode
+	formerLeader int32           // the last known leader before the current one
 	epoch        int32
 	active       *activeState // nil unless this node is the active controller
-	// activationDue says that this node leads and has not begun to decide. It begins with the next Tick or request and not
-	// in the call that says so, because that comes from the quorum, and beginning asks the quorum.
+	// activationDue is true if this node leads the quorum but is not the active controller yet. Activation happens in
+	// the next Tick or request. It cannot happen in LeaderChanged, because the quorum calls that method and
+	// activation calls back into the quorum.
 	activationDue bool
-	// openTransaction says that the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
+	// openTransaction is true if the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
 	openTransaction bool
-	// refused are the brokers whose host has refused a connection since the last one.
+	// refused are the brokers whose host has refused a connection since the last successful one (fast_fencing.go).
 	refused map[int32]bool
-	// cancelled says when clients have cancelled reassignments. It outlives a leader epoch.
+	// cancelled holds when a client cancelled the reassignment of a partition, so that the balancer does not start it again. Unlike
+	// the state in active, it survives a change of the quorum's epoch.
 	cancelled map[kafka.TopicIDPartition]time.Time
 	moved     moveCounts
 
-	timedOut atomic.Int64 // brokers that were fenced for their silence
-	unclean  atomic.Int64 // leaders that were elected uncleanly
+	timedOut atomic.Int64 // counts the brokers that were fenced because their session expired
+	unclean  atomic.Int64 // counts the unclean leader elections
 
-	wake         chan struct{} // the loop sleeps towards a deadline; this tells that it moved
-	wakeBalancer chan struct{} // the same for the loop of the balancer
+	wake         chan struct{} // wakes the loop that calls Tick, when its next deadline may have changed
+	wakeBalancer chan struct{} // wakes the loop that calls RunBalancer
 	stop         chan struct{}
 	loops        sync.WaitGroup
 }
 
-// activeState is the state of the controller in one leader epoch.
+// activeState is the state of the active controller in one epoch of the quorum. It is guarded by Controller.mu, and is discarded when
+// the node loses the leadership or a proposal fails.
 type activeState struct {
 	epoch      int32
-	image      *metadata.Image // committed plus own uncommitted records
+	image      *metadata.Image // the speculative image: the committed one plus this controller's uncommitted records
 	index      *replicaIndex
 	sessions   sessions
-	nextOffset int64 // offset that the next record gets
+	nextOffset int64 // the offset that the next record will get
 
-	// inFlight counts proposals that are not done; the waiters of decisions without records of their own are
-	// parked behind the last one.
+	// inFlight counts the proposed batches that have neither been committed nor failed. The response to a request that wrote no
+	// records may still depend on them, so it waits in deferred for the last one.
 	inFlight      int
-	deferred      []*deferredResponse // in the order of their proposals; those at the front are answered first
-	lastProposed  int64               // number of the last proposal
-	lastCommitted int64               // number of the last proposal that was committed
+	deferred      []*deferredResponse // in the order of their proposals
+	lastProposed  int64               // the sequence number of the last proposal
+	lastCommitted int64               // the sequence number of the last proposal that was committed
 
-	// proposalFailed is set when a proposal failed: the image holds records that are not in the log. The state is
-	// built again from the committed image when nothing is in flight any more.
+	// proposalFailed is set when a proposal has failed, so that image may contain records that are not in the log. Once no proposal
+	// is in flight any more, the state is rebuilt from the committed image.
 	proposalFailed bool
-	// wakeAt is when the loop wants to look at the sessions, preferredElectionAt when at the balance of the leaders.
+	// wakeAt is when Tick next checks the sessions. preferredElectionAt is when the next automatic preferred leader election is due.
 	wakeAt, preferredElectionAt time.Time
-	// stampsSavedAt is when the stamps of log directories were last saved (restored_dirs.go).
+	// stampsSavedAt is when the usage timestamps of the brokers' log directories were last written to the metadata
+	// (restored_dirs.go).
 	stampsSavedAt time.Time
-	// resumedAt is when the process last resumed after a pause.
+	// resumedAt is when the process last resumed after a pause (notePause).
 	resumedAt time.Time
-	// extendedUntil is up to when extendSessionsWithoutQuorum has extended the sessions.
+	// extendedUntil is the time up to which extendSessionsWithoutQuorum has extended the sessions.
 	extendedUntil time.Time
-	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.
+	// reconfigured are the topics whose configs have changed since electUnclean last checked them. The key "" stands for all topics.
 	reconfigured map[string]bool
 	balancer     balancerState
 	demotions    demotionState
 }
 
-// deferredResponse is an answer that waits for a proposal.
+// deferredResponse is a response that must not be sent before a proposal is committed.
 type deferredResponse struct {
-	after int64 // number of the proposal
+	after int64 // the sequence number of that proposal
 	done  chan error
 }
 
-// New makes a controller. It decides nothing before LeaderChanged says that its node leads.
+// New returns a controller. It handles no requests before LeaderChanged reports that its node leads the quorum.
 func New(o Options) *Controller {
 	c := &Controller{
 		settings: settings{
@@ -145,23 +151,23 @@ func New(o Options) *Controller {
 	return c
 }
 
-// fenceRetry is when a fencing, or a beginning, is tried again that the quorum refused.
+// fenceRetry is the delay before the controller retries a fencing or an activation whose records the quorum refused.
 const fenceRetry = time.Second
 
-// Start begins to watch over the brokers' sessions and to balance, until Close.
+// Start starts the two goroutines that expire the brokers' sessions and run the balancer. They run until Close.
 func (c *Controller) Start() {
 	c.loops.Go(func() { c.loop(c.Tick, c.wake) })
 	c.loops.Go(func() { c.loop(c.RunBalancer, c.wakeBalancer) })
 }
 
-// Close stops what Start began and waits for it. Requests that wait for a commit are not cut off; the quorum
-// answers them when it closes.
+// Close stops the goroutines of Start and waits for them. It does not interrupt requests that are waiting for a commit; the quorum
+// completes those when it closes.
 func (c *Controller) Close() {
 	close(c.stop)
 	c.loops.Wait()
 }
 
-// loop calls step at the times that it returns, and when woken.
+// loop calls step repeatedly until Close: at the time that the previous call returned, or earlier if wake is signaled.
 func (c *Controller) loop(step func(now time.Time) time.Time, wake <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -190,14 +196,14 @@ func signal(wake chan<- struct{}) {
 	}
 }
 
-// Tick judges the sessions of the brokers at now and returns when it wants to be called again; the zero time
-// for never, until something changes.
+// Tick does the controller's periodic work: it fences the brokers whose sessions have expired, and runs the elections that are due.
+// It returns when it should be called again, or the zero time if only an event can create new work.
 func (c *Controller) Tick(now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.activateIfDue()
 	select {
-	case <-c.wake: // This call serves it. A signal from begin would otherwise cut short the pause after a refused proposal.
+	case <-c.wake: // Drain the signal, or one from activateIfDue would shorten the pause after a refused proposal.
 	default:
 	}
 	l := c.active
@@ -231,7 +237,7 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		l.sessions.forget(stale)
 	}
 	l.wakeAt = l.sessions.nextExpiry(c.sessionTimeout)
-	// It looks oftener than it must, to notice soon and closely how long it was itself away.
+	// Wake up more often than the sessions require, so that a pause of this process is detected early and measured accurately.
 	if soon := now.Add(c.sessionTimeout / 8); l.wakeAt.After(soon) {
 		l.wakeAt = soon
 	}
@@ -244,14 +250,15 @@ func (c *Controller) Tick(now time.Time) time.Time {
 	if c.active != l || l.proposalFailed {
 		return c.nextIdleTick(now)
 	}
-	c.electPreferredLeaders(l, now) // where there are other brokers, this comes around often enough
+	c.electPreferredLeaders(l, now) // needs no deadline of its own: with other brokers, Tick runs often enough
 	if c.active != l {
 		return c.nextIdleTick(now)
 	}
 	return l.wakeAt
 }
 
-// nextIdleTick is when Tick wants to be called again while nothing is decided: soon where this node is to begin anew. The lock is held.
+// nextIdleTick returns when Tick should run again while this node is not the active controller: after fenceRetry if an activation is
+// due, and otherwise never. The caller holds c.mu.
 func (c *Controller) nextIdleTick(now time.Time) time.Time {
 	if c.activationDue {
 		return now.Add(fenceRetry)
@@ -259,7 +266,7 @@ func (c *Controller) nextIdleTick(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// view is what a decider sees now. The lock is held.
+// view returns the state on which a request is decided at the given time. The caller holds c.mu, and this node must be active.
 func (c *Controller) view(now time.Time) *view {
 	l := c.active
 	l.nextOffset = max(l.nextOffset, c.quorum.EndOffset()) // the quorum writes records of its own when the voters change
@@ -267,7 +274,7 @@ func (c *Controller) view(now time.Time) *view {
 		balancer: &l.balancer}
 }
 
-// Publish takes the committed image; it is a metadata.Publisher.
+// Publish stores the newest committed image. It is a metadata.Publisher.
 func (c *Controller) Publish(image *metadata.Image, _ *metadata.Delta) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,8 +282,8 @@ func (c *Controller) Publish(image *metadata.Image, _ *metadata.Delta) {
 	c.committed = image
 }
 
-// SetOpenTransaction reports whether the committed log ends within a metadata transaction. Records written before the end of the transaction have no
-// effect, so the next active controller aborts it first.
+// SetOpenTransaction tells the controller whether the committed log ends within a metadata transaction. Records that are written
+// inside an open transaction have no effect, so the next active controller aborts the transaction first.
 func (c *Controller) SetOpenTransaction(open bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -312,7 +319,8 @@ func (c *Controller) Leader() (id, epoch int32) {
 	return c.leader, c.epoch
 }
 
-// deactivate drops the speculative state. Answers that wait stay with their proposals, which fail by themselves.
+// deactivate discards the speculative state, and fails the deferred responses with NOT_CONTROLLER. Requests that wait for their own
+// proposals are left alone, because the quorum fails those proposals.
 func (c *Controller) deactivate() {
 	l := c.active
 	if l == nil {
@@ -325,7 +333,8 @@ func (c *Controller) deactivate() {
 	l.deferred = nil
 }
 
-// activateIfDue starts to decide, on the committed image, when that is due.
+// activateIfDue makes this node the active controller if activationDue is set. It builds the state from the committed image, and
+// proposes the activation records. The caller holds c.mu.
 func (c *Controller) activateIfDue() {
 	if !c.activationDue {
 		return
@@ -340,7 +349,7 @@ func (c *Controller) activateIfDue() {
 	for id := range c.refused {
 		c.shortenSession(id, 0)
 	}
-	if c.formerLeader != c.nodeID { // the broker of that node has most likely been silent for as long as its controller
+	if c.formerLeader != c.nodeID { // the broker on the former leader's node has probably been silent for as long as its controller
 		c.shortenSession(c.formerLeader, max(c.suspectTimeout, c.sessionTimeout-minLeaderSilence))
 	}
 	c.log.Info("this node is now the active controller", "node", c.nodeID, "epoch", c.epoch)
@@ -353,7 +362,7 @@ func (c *Controller) activateIfDue() {
 		if err := c.propose("the leader is fenced", records, nil); err != nil {
 			c.log.Warn("the new active controller could not write its activation records to the metadata log; will retry. Check that a "+
 				"majority of the controllers is running", "err", err)
-			if c.active != nil && !c.active.proposalFailed { // else settle or abandon has it begin anew
+			if c.active != nil && !c.active.proposalFailed { // otherwise completeProposal or markProposalFailed schedules the next activation
 				c.active, c.activationDue = nil, true
 			}
 		}
@@ -367,16 +376,16 @@ func (c *Controller) notController() error {
 	return kafka.NotController.Errorf("node %d is not the active controller, and knows of no other", c.nodeID)
 }
 
-// Handle decides a request and returns its response when all it rests on is committed. An error carries
-// NOT_CONTROLLER when this node does not decide (any more), REQUEST_TIMED_OUT when ctx ends first: what was
-// decided may then still come true. Errors that the response has a place for come in the response.
+// Handle processes a request, and returns the response once all records that it depends on are committed. The error is
+// NOT_CONTROLLER if this node is not, or is no longer, the active controller, and REQUEST_TIMED_OUT if ctx ends first. The change
+// may still be committed afterwards. Errors for which the response has a field are returned in the response.
 func (c *Controller) Handle(ctx context.Context, caller Caller, request wire.Message, version int16) (wire.Message, error) {
 	response, _, err := c.Decide(ctx, caller, request, version)
 	return response, err
 }
 
-// Decide is Handle that also returns the offset of the last record that the response rests on. A broker whose image has that offset
-// knows what it tells its client.
+// Decide is like Handle, but also returns the offset of the last record that the response depends on. A broker whose image has
+// reached that offset has the metadata that it reports to its client.
 func (c *Controller) Decide(ctx context.Context, caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, err error) {
 	response, offset, err = c.decideOnce(ctx, caller, request, version)
 	if r, ok := response.(*wire.ElectLeadersResponse); ok {
@@ -387,7 +396,7 @@ func (c *Controller) Decide(ctx context.Context, caller Caller, request wire.Mes
 	return response, offset, err
 }
 
-// decideOnce decides a request, and waits for the commit.
+// decideOnce handles a request and waits for the commit. Unlike Decide, it does not wait for leader handovers.
 func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire.Message,
 	version int16) (response wire.Message, offset int64, err error) {
 	if ctx.Err() != nil {
@@ -415,7 +424,8 @@ func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire
 	return response, offset, nil
 }
 
-// submit decides and proposes. The channel yields when the response may leave; nil: at once.
+// submit runs the decider of a request and proposes its records. The returned channel receives nil when the response may be sent,
+// or the error of the proposal. If the channel itself is nil, the response may be sent at once.
 func (c *Controller) submit(caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, waiting <-chan error, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -455,7 +465,7 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 			return nil, -1, nil, err
 		}
 	case l.inFlight > 0 && !c.isCommitted(request, decided.response):
-		// What was read may rest on records that are on their way: the answer goes behind the last of them.
+		// The response may reflect records that are not committed yet, so it waits for the last proposal.
 		wait = make(chan error, 1)
 		l.deferred = append(l.deferred, &deferredResponse{l.lastProposed, wait})
 	}
@@ -475,9 +485,9 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	return decided.response, l.image.Offset(), wait, nil
 }
 
-// isCommitted reports whether the answer to a heartbeat says what is committed already, and asks for no shutdown. It
-// leaves at once then: a broker sends the next heartbeat when it has the answer to the last, so one that waited
-// behind the commit of a slow disk would make its broker look silent.
+// isCommitted reports whether a response is a heartbeat response that only states what is already committed, and orders no
+// shutdown. Such a response is sent at once. A broker sends its next heartbeat only after the previous response, so waiting for a
+// commit on a slow disk would make the broker appear silent.
 func (c *Controller) isCommitted(request, response wire.Message) bool {
 	r, ok := request.(*wire.BrokerHeartbeatRequest)
 	if !ok {
@@ -488,13 +498,14 @@ func (c *Controller) isCommitted(request, response wire.Message) bool {
 	return heartbeatResponse.ErrorCode == kafka.None && !heartbeatResponse.ShouldShutDown && b != nil && b.Epoch == r.BrokerEpoch && b.Fenced == heartbeatResponse.IsFenced
 }
 
-// propose replays records into the speculative image and hands them to the quorum, cut into batches. wait, if
-// any, yields when the last batch is committed, or the first error. reason is logged with the changes of leaders. The lock is held.
+// propose applies records to the speculative image, and passes them to the quorum in batches of at most maxBatch. If wait is not
+// nil, it receives nil when the last batch is committed, or the first error. reason is logged with the resulting changes of leaders
+// and ISRs. The caller holds c.mu.
 func (c *Controller) propose(reason string, records []record, wait chan error) error {
 	return c.proposeFor(Caller{}, reason, records, wait)
 }
 
-// proposeFor is propose for the records of a request. The log names the caller.
+// proposeFor is like propose, for the records of a request. The log lines about created and deleted topics name the caller.
 func (c *Controller) proposeFor(caller Caller, reason string, records []record, wait chan error) error {
 	l := c.active
 	for begun := false; len(records) > 0; begun = true {
@@ -557,7 +568,8 @@ func (c *Controller) proposeFor(caller Caller, reason string, records []record, 
 	return nil
 }
 
-// completeProposal is called when a proposal was committed or failed.
+// completeProposal is called when the proposal with the given sequence number is committed or has failed. It releases the responses
+// that were waiting for it.
 func (c *Controller) completeProposal(l *activeState, number int64, err error, wait chan error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -577,7 +589,7 @@ func (c *Controller) completeProposal(l *activeState, number int64, err error, w
 			outcome = c.proposalError(err)
 		}
 		select {
-		case wait <- outcome: // a change of several batches may fail more than once; the first word counts
+		case wait <- outcome: // several batches of one change may fail, and only the first error is delivered
 		default:
 		}
 	}
@@ -587,15 +599,16 @@ func (c *Controller) completeProposal(l *activeState, number int64, err error, w
 	}
 }
 
-// scheduleReactivation has the controller begin anew on what is committed. The quorum may refuse a proposal and this node lead on in the same epoch, as
-// when it was to hand the leadership over and the other node did not take it: no LeaderChanged comes then.
+// scheduleReactivation discards the speculative state l, and schedules a new activation if this node still leads the
+// same epoch. The quorum can refuse a proposal without losing the leadership, for example if a leadership transfer
+// fails, and then never calls LeaderChanged.
 func (c *Controller) scheduleReactivation(l *activeState) {
 	if c.active == l {
 		c.active, c.activationDue = nil, c.leader == c.nodeID && c.epoch == l.epoch
 	}
 }
 
-// markProposalFailed marks the speculative state as wrong after a failed proposal.
+// markProposalFailed marks the speculative state as invalid after a failed proposal, and fails the deferred responses.
 func (c *Controller) markProposalFailed(l *activeState, err error) {
 	if l.proposalFailed {
 		return

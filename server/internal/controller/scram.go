@@ -7,7 +7,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/login"
 )
 
-// alterScram decides AlterUserScramCredentials (KIP-554). Users fail one by one; one that is named twice fails for that.
+// alterScram handles AlterUserScramCredentials (KIP-554). Each user succeeds or fails independently, and a user that the request
+// names twice fails with DUPLICATE_RESOURCE.
 func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (decision, error) {
 	times := make(map[string]int)
 	var order []string
@@ -20,7 +21,8 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (decision, e
 		name(d.Name)
 	}
 	for i, u := range r.Upsertions {
-		// A restore sends both mechanisms of a user side by side, so that a user is never half restored.
+		// A restore from a backup sends both mechanisms of a user in adjacent entries, so that a user is never half restored. Such
+		// a pair does not count as a duplicate.
 		if i == 0 || len(u.Keys) == 0 || u.Name != r.Upsertions[i-1].Name || u.Mechanism == r.Upsertions[i-1].Mechanism {
 			name(u.Name)
 		}
@@ -75,7 +77,8 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (decision, e
 	return decision{records: records, response: response}, nil
 }
 
-// scramKeys returns what is stored of a credential. A restore sends these keys in place of the password, which no backup has.
+// scramKeys returns the salt and keys to store for a credential. They are normally derived from the salted password. A restore
+// sends the keys themselves, because a backup does not contain passwords.
 func scramKeys(u wire.AlterUserScramCredentialsRequestUpsertions) (keys backupproto.Keys, err error) {
 	stored, server := login.ScramKeys(u.Mechanism, u.SaltedPassword)
 	switch {

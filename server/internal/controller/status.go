@@ -12,15 +12,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Status is what the active controller knows about the cluster beside the image.
+// Status is the in-memory state of the active controller that health checks need, and that the metadata image does not show.
 type Status struct {
-	Since    time.Time // when it became active; zero if it is not
+	Since    time.Time // when this node became the active controller; zero if it is not active
 	Balancer struct {
 		Off     bool
-		Blocked int    // moves
-		First   string // one of them, and why it waits
-		Passing bool   // all of them wait for something that ends by itself
-		Note    string // what holds back the whole balancer
+		Blocked int    // the number of blocked moves
+		First   string // describes one blocked move and its reason
+		Passing bool   // no blocked move needs an operator
+		Note    string // what delays the balancer as a whole, such as missing load reports
 	}
 }
 
@@ -47,7 +47,8 @@ func (c *Controller) Status() (s Status) {
 	return s
 }
 
-// needsOperator reports whether a move stays blocked until an operator acts. A replica or a leader that is missing is a fault of its own.
+// needsOperator reports whether a blocked move stays blocked until an operator acts. A missing replica or leader does not count,
+// because that is a separate problem.
 func needsOperator(w balance.Wait) bool {
 	switch w.Why.Reason {
 	case balance.Behind, balance.NoLeader, balance.Moving, balance.Cancelled, balance.Reassigned, balance.BrokerAway, balance.Budget, balance.Coarse:
@@ -61,7 +62,7 @@ func (c *Controller) MinInSync(image *metadata.Image, topic string) int {
 	return (&view{settings: &c.settings, image: image}).rules(topic).minISR
 }
 
-// reportUncleanElections counts and reports elections that are committed.
+// reportUncleanElections counts committed unclean elections, and passes each to Options.OnUncleanElection.
 func (c *Controller) reportUncleanElections(image *metadata.Image, elections []*wire.PartitionChangeRecord) {
 	c.unclean.Add(int64(len(elections)))
 	for _, e := range elections {
@@ -71,14 +72,15 @@ func (c *Controller) reportUncleanElections(image *metadata.Image, elections []*
 	}
 }
 
-// notesRequest is a request whose decider is the caller's.
+// notesRequest wraps a request together with the function that decides it; see Controller.UpdateNotes.
 type notesRequest struct {
 	wire.Message
 	decide func(notes map[string]string) (map[string]*string, error)
 }
 
-// UpdateNotes answers a request by changing the settings of metadata.NotesBroker. The function gets them under the controller's lock, and
-// returns the changes; nil deletes a setting. Note returns as Decide does.
+// UpdateNotes handles a request by changing the controller's notes: key-value pairs that are stored as the configs of the
+// nonexistent broker metadata.NotesBroker. decide gets the current notes under the controller's lock and returns the changes, in
+// which a nil value deletes a note. The offset and the error are as for Decide.
 func (c *Controller) UpdateNotes(ctx context.Context, caller Caller, request wire.Message,
 	decide func(notes map[string]string) (map[string]*string, error)) (offset int64, err error) {
 	_, offset, err = c.decideOnce(ctx, caller, notesRequest{request, decide}, 0)

@@ -8,8 +8,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Ticket keeps a forwarded request from acting long after its client has given up. Networks deliver late, and nodes share no clock. So the
-// broker fetches a ticket right before it sends the request, and the controller judges the age of the ticket by its own clock:
+// Ticket prevents a forwarded admin request from being applied long after its client has given up. The network can deliver a
+// request late, and nodes share no clock. So the broker fetches a ticket right before it forwards the request, and the controller
+// measures the age of the ticket with its own clock:
 //
 //	broker                                   controller
 //	  ── TicketRequest: names of topics ───►
@@ -18,34 +19,36 @@ import (
 //	                                          a name belongs to another topic by now: INCONSISTENT_TOPIC_ID
 //	                                          it is late, and would undo a newer change: INCONSISTENT_TOPIC_ID
 //
-// After NOT_CONTROLLER the broker fetches another ticket if its client still waits. The ids stay those of the first attempt.
-// A broker that is cut off cannot know whether its client still waits. The client may have asked another broker, and changed the
-// same thing again since: checkLate covers that.
+// After NOT_CONTROLLER, the broker fetches another ticket if its client is still waiting, but keeps the topic ids of the first
+// attempt. A broker that is disconnected cannot know whether its client is still waiting. The client may have retried through
+// another broker, and may have changed the same resource again since. checkLate detects that case.
 type Ticket struct {
 	Epoch    int32
-	IssuedMs int64 // since the controller was made
+	IssuedMs int64 // when the ticket was issued, in milliseconds since the Controller was created
 	Topics   []TopicPin
-	// EndOffset is where the metadata ended when the request arrived at its broker, or 0 if that is not known. WaitedMs is the
+	// EndOffset is the end offset of the metadata when the request arrived at its broker, or 0 if that is unknown. WaitedMs is the
 	// time from then until the broker got the ticket.
 	EndOffset, WaitedMs int64
 }
 
-// LateAfter is the age from which on a request may have been given up and repeated. A younger one is concurrent with other changes.
+// LateAfter is the age from which a request counts as late, because its client may have given up and retried. A younger request is
+// treated as concurrent with other changes.
 const LateAfter = 500 * time.Millisecond
 
-// TopicPin is the topic that a name in a request meant when the request arrived. The zero id says that there was none.
+// TopicPin records which topic id a name in a request referred to when the request arrived. A zero ID means that no
+// such topic existed.
 type TopicPin struct {
 	Name string
 	ID   kafka.TopicID
 }
 
-// Replaced reports whether the name belongs to another topic in an image.
+// Replaced reports whether the pinned name belongs to a different topic in the image.
 func (p TopicPin) Replaced(image *metadata.Image) bool {
 	t := image.Topic(p.Name)
 	return t != nil && t.ID != p.ID
 }
 
-// Pins resolves the names of the existing topics that a request would change, in an image.
+// Pins returns a TopicPin, resolved in the image, for each topic that a request would change or delete by name.
 func Pins(request wire.Message, image *metadata.Image) []TopicPin {
 	var pins []TopicPin
 	pin := func(name string) { pins = append(pins, TopicPin{name, topicID(image, name)}) }
@@ -94,7 +97,7 @@ func topicID(image *metadata.Image, name string) kafka.TopicID {
 	return kafka.TopicID{}
 }
 
-// issueTicket answers a TicketRequest. The lock is held.
+// issueTicket handles a TicketRequest. The caller holds c.mu.
 func (c *Controller) issueTicket(request *wire.TicketRequest, now time.Time) *wire.TicketResponse {
 	response := &wire.TicketResponse{ControllerEpoch: c.active.epoch, IssuedMs: now.Sub(c.createdAt).Milliseconds()}
 	for _, name := range request.Topics {
@@ -103,8 +106,9 @@ func (c *Controller) issueTicket(request *wire.TicketRequest, now time.Time) *wi
 	return response
 }
 
-// checkTicket refuses a request that comes too late. One without a ticket passes: it is a node's own, its client is connected to this
-// controller, or its broker is of a release without tickets. The lock is held.
+// checkTicket rejects a request whose ticket has expired, or that names a topic which was created after the request arrived. A
+// request without a ticket passes: it comes from a node itself, from a client that is connected directly to this controller, or
+// from a broker whose release has no tickets. The caller holds c.mu.
 func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 	if t == nil {
 		return nil
@@ -120,8 +124,8 @@ func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 	return nil
 }
 
-// checkLate refuses the records of a late request if they change something that was changed after the request arrived. They would
-// bring back a deleted topic or ACL, or an old setting or password. The lock is held.
+// checkLate rejects the records of a late request (LateAfter) if they affect something that was changed after the request arrived.
+// They could otherwise bring back a deleted topic or ACL, or an old config or password. The caller holds c.mu.
 func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error {
 	if t == nil || t.EndOffset <= 0 || t.WaitedMs+now.Sub(c.createdAt).Milliseconds()-t.IssuedMs < LateAfter.Milliseconds() {
 		return nil

@@ -8,10 +8,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// countTierPeriod completes the wanted settings of a topic with metadata.TierPeriodKey, and returns the records that must come first.
-// Turning tiered storage off stores nothing among them, so the cluster can still be rolled back then.
+// Tiered storage can be disabled for a topic and enabled again. Each time that it is enabled begins a new period, whose objects
+// have their own directory, so a former leader that is still deleting the objects of one period cannot delete those of the next.
+
+// countTierPeriod maintains the period counter metadata.TierPeriodKey in the wanted configs of a topic, and returns the records
+// that must precede the topic's ConfigRecords. Disabling tiered storage adds no key to the topic's configs, so the cluster can
+// still be rolled back to an earlier release afterwards.
 //
-// The key sorts before those of tiered storage, so its record comes first too if the change is cut short between batches.
+// The counter's key sorts before the keys of tiered storage, so it is written first even if the change is interrupted
+// between batches.
 func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]record, error) {
 	if period, counted := old[metadata.TierPeriodKey]; counted {
 		wanted[metadata.TierPeriodKey] = period
@@ -29,7 +34,8 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 	return nil, nil
 }
 
-// tieredAgain returns the name of a topic whose period needs metadata.SafeguardsLevel, or "".
+// tieredAgain returns the name of a tiered topic that is past its first period, and so needs
+// metadata.SafeguardsLevel. It returns "" if there is none.
 func (v *view) tieredAgain() string {
 	for t := range v.image.Topics() {
 		if settings := v.image.Config(kafka.ResourceTopic, t.Name); isTiered(settings) && metadata.TierPeriod(settings) > 0 {
@@ -39,10 +45,11 @@ func (v *view) tieredAgain() string {
 	return ""
 }
 
-// maxLocationBytes is more than the longest path, and less than a record can hold.
+// maxLocationBytes limits the length of an object storage location. It exceeds the longest valid path, and still fits into a record.
 const maxLocationBytes = 8 << 10
 
-// noteObjectStorage stores the location that a heartbeat reports, for brokers that start on new disks.
+// noteObjectStorage returns the record that stores the object storage location from a heartbeat, if it has changed. Brokers that
+// start on new disks use it to learn where the cluster's tiered segments were.
 func (v *view) noteObjectStorage(location string) []record {
 	if location == "" || len(location) > maxLocationBytes || location == v.image.ObjectStorage() {
 		return nil

@@ -13,17 +13,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// policyAdmission applies the topic policies to the topics of one request. The copies of a link are exempt: they follow their source.
+// policyAdmission checks the topics of one request against the topic policies, which operators store as cluster-wide configs (package
+// topicpolicy). Topics that a link creates are exempt, because they follow their source.
 type policyAdmission struct {
 	v        *view
 	policies []topicpolicy.Policy
-	stored   map[string]float64 // by policy, the sum of the shares of the image's topics; computed when needed
-	// added is what the request has added to that so far. Without it, each topic of one request would get the whole remainder.
+	// stored caches, by policy name, how much of the policy's total size limit the existing topics use. It is computed on demand.
+	stored map[string]float64
+	// added is how much this request has added to stored so far. Without it, each topic in the request could use the whole remainder.
 	added map[string]float64
 }
 
 func (v *view) newAdmission() *policyAdmission {
-	policies, _ := topicpolicy.In(v.image.Config(kafka.ResourceBroker, "")) // doctor reports those that cannot be read
+	policies, _ := topicpolicy.In(v.image.Config(kafka.ResourceBroker, "")) // `millrace doctor` reports invalid policies
 	return &policyAdmission{v, policies, map[string]float64{}, map[string]float64{}}
 }
 
@@ -59,7 +61,7 @@ func (a *policyAdmission) total(p topicpolicy.Policy) float64 {
 	return sum + a.added[p.Name]
 }
 
-// admit judges the records that a request has for a topic, and returns them if they satisfy all policies.
+// admit checks the records that a request has for one topic, and returns them if the resulting topic satisfies all policies.
 func (a *policyAdmission) admit(name string, records []record) ([]record, error) {
 	if err := a.checkProtection(name, records); err != nil {
 		return nil, err
@@ -80,7 +82,7 @@ func (a *policyAdmission) admit(name string, records []record) ([]record, error)
 	return records, nil
 }
 
-// effectOf returns a topic without and with some records. The former is nil for a new topic.
+// effectOf returns the state of a topic before and after the records are applied. before is nil for a new topic.
 func (a *policyAdmission) effectOf(name string, records []record) (before, after *topicpolicy.Topic) {
 	own := map[string]string{}
 	after = a.topic(name, 0, 0, own)
@@ -107,7 +109,7 @@ func (a *policyAdmission) effectOf(name string, records []record) (before, after
 	return before, after
 }
 
-// checkPolicies judges the policies that a request sets for a broker, or for the cluster with the empty name.
+// checkPolicies validates the topic policies that a request sets. They are allowed only as cluster-wide configs, where broker is "".
 func (v *view) checkPolicies(broker string, wanted map[string]string, named []string) error {
 	for _, key := range named {
 		name, isPolicy := strings.CutPrefix(key, topicpolicy.KeyPrefix)

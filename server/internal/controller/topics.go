@@ -11,8 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// createTopics decides CreateTopics. Topics fail one by one, except that a request over the limits fails as a whole. A topic that is named
-// twice fails once, at the end of the response.
+// createTopics handles CreateTopics. Each topic succeeds or fails independently, except that a request over the size limits fails
+// as a whole. A topic that is named twice gets one error, at the end of the response.
 func (v *view) createTopics(r *wire.CreateTopicsRequest) (decision, error) {
 	response := &wire.CreateTopicsResponse{}
 	fail := func(name string, err error) {
@@ -96,7 +96,8 @@ func (v *view) createTopic(t *wire.CreateTopicsRequestTopics) ([]record, wire.Cr
 	return v.newTopic(t, kafka.TopicID{}, make(map[string]string, len(t.Configs)))
 }
 
-// newTopic makes the records of a new topic; it draws an id for the zero one. It adds the settings of the request to overrides.
+// newTopic validates a new topic, and returns its records and its result for the response. If id is zero, it generates one. It adds
+// the configs of the request to overrides.
 func (v *view) newTopic(t *wire.CreateTopicsRequestTopics, id kafka.TopicID, overrides map[string]string) ([]record, wire.CreateTopicsResponseTopics, error) {
 	result := wire.NewCreateTopicsResponseTopics()
 	if err := kafka.CheckTopicName(t.Name); err != nil {
@@ -193,8 +194,8 @@ func (v *view) assign(t *wire.CreateTopicsRequestTopics) (partitions [][]int32, 
 	return partitions, factor, nil
 }
 
-// checkAssignment judges the replicas that a client chose for one partition. factor is how many the topic's
-// other partitions have, -1 when there is no other.
+// checkAssignment validates the replicas that a client chose for one partition. factor is the replication factor of the topic's other
+// partitions, or -1 to allow any.
 func (v *view) checkAssignment(replicas []int32, factor int) error {
 	if len(replicas) == 0 {
 		return kafka.InvalidReplicaAssignment.Errorf("a partition is assigned no replica")
@@ -213,7 +214,8 @@ func (v *view) checkAssignment(replicas []int32, factor int) error {
 	return nil
 }
 
-// newPartition makes the record of a new partition. Brokers that are not there are not in sync.
+// newPartition returns the record of a new partition. Only active brokers are in its ISR. manual says that the client
+// chose the replicas.
 func (v *view) newPartition(topic kafka.TopicID, partition int32, replicas []int32, manual bool) (record, error) {
 	r := &wire.PartitionRecord{}
 	r.SetDefaults()
@@ -235,8 +237,8 @@ func (v *view) newPartition(topic kafka.TopicID, partition int32, replicas []int
 	return record{r, v.partitionVersion()}, nil
 }
 
-// collision returns an existing topic that metric systems could not tell from the name, "" for none. It looks only at names with the same
-// prefix before the first '.' or '_'.
+// collision returns an existing topic whose name differs from name only in '.' and '_', or "" if there is none. Metric names could
+// not distinguish the two. It scans only the topics that share the prefix before the first '.' or '_'.
 func (v *view) collision(name string) string {
 	first := strings.IndexAny(name, "._")
 	if first < 0 {
@@ -257,7 +259,7 @@ func (v *view) collision(name string) string {
 	return ""
 }
 
-// newTopicID draws a random id that no topic has.
+// newTopicID generates a random id that no topic has.
 func (v *view) newTopicID() kafka.TopicID {
 	for {
 		var id kafka.TopicID
@@ -275,8 +277,8 @@ func (v *view) newTopicID() kafka.TopicID {
 	}
 }
 
-// createdConfigs lists the settings of a new topic and where they come from (KIP-525). As in Kafka, values are
-// as they were written, and each of the broker's layers is searched for all synonyms before the next layer.
+// createdConfigs lists the configs of a new topic and their sources, for the CreateTopics response (KIP-525). As in Kafka, values are
+// returned as they were written, and each layer of broker configs is searched for all synonyms before the next layer.
 func (v *view) createdConfigs(overrides map[string]string) []wire.CreateTopicsResponseConfigs {
 	layers := append([]config.Layer{{Source: config.SourceDynamicBroker, Values: v.image.Config(kafka.ResourceBroker, nodeName(v.nodeID))}}, v.brokerLayers()...)
 	var list []wire.CreateTopicsResponseConfigs
@@ -310,7 +312,7 @@ func (v *view) createdConfigs(overrides map[string]string) []wire.CreateTopicsRe
 	return list
 }
 
-// layerSets reports whether a broker layer gives the key a value.
+// layerSets reports whether a layer of broker configs sets a default for the topic config k, under its own name or a synonym.
 func layerSets(k *config.Key, l config.Layer) bool {
 	if len(k.Synonyms) == 0 {
 		_, ok := l.Values[k.Name]
@@ -319,7 +321,7 @@ func layerSets(k *config.Key, l config.Layer) bool {
 	return slices.ContainsFunc(k.Synonyms, func(s config.Synonym) bool { _, ok := l.Values[s.Name]; return ok })
 }
 
-// deleteTopics decides DeleteTopics. A topic is named by name or, from version 6 on, by id.
+// deleteTopics handles DeleteTopics. A topic is identified by its name or, from version 6 on, by its id.
 func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (decision, error) {
 	response := &wire.DeleteTopicsResponse{}
 	addResult := func(name *string, id kafka.TopicID, err error) {
@@ -335,7 +337,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (decisio
 	}
 	if v.topicDeletionOff() {
 		code := kafka.TopicDeletionDisabled
-		if version < 3 { // which have no such code
+		if version < 3 { // these versions do not have TOPIC_DELETION_DISABLED
 			code = kafka.InvalidRequest
 		}
 		for _, t := range wanted {
@@ -394,7 +396,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (decisio
 			case topic == nil:
 				addResult(nil, t.TopicID, kafka.UnknownTopicID.Errorf("there is no topic with the id %s", t.TopicID))
 			case names[topic.Name] > 0:
-				// said where it is named by its name
+				// The request also names this topic by name, and the error is reported for that entry.
 			default:
 				remove(topic)
 			}
@@ -406,7 +408,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (decisio
 
 func (v *view) topicDeletionOff() bool { return !v.staticBool("delete.topic.enable", true) }
 
-// deleteTopic makes the records of a user's deletion.
+// deleteTopic returns the records that delete a topic at a user's request, including the updates to the configs of links.
 func (v *view) deleteTopic(t *metadata.Topic) []record {
 	return append(v.unlinkDeleted(t.Name), removeTopic(t))
 }

@@ -9,15 +9,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// noteConfigChanges notes which topics got other settings. A partition without a leader may get one then, because its topic now allows
-// an unclean election. Kafka looks for such partitions every five minutes. The lock is held.
+// noteConfigChanges records which topics have new configs, so that the next Tick calls electUnclean for them. A
+// leaderless partition may now be allowed an unclean election. Kafka instead scans for such partitions every five
+// minutes. The caller holds c.mu.
 func (c *Controller) noteConfigChanges(l *activeState, delta *metadata.Delta) {
 	for changed := range delta.ChangedConfigs() {
 		name := changed.Name
 		switch changed.Type {
 		case kafka.ResourceTopic:
 		case kafka.ResourceBroker:
-			name = "" // the default of all topics
+			name = "" // a broker config may be the default of all topics
 		default:
 			continue
 		}
@@ -29,7 +30,8 @@ func (c *Controller) noteConfigChanges(l *activeState, delta *metadata.Delta) {
 	}
 }
 
-// electUnclean gives leaders to the partitions of reconfigured topics that have none and may have one. The lock is held.
+// electUnclean runs unclean elections for the leaderless partitions of topics whose configs have changed and allow
+// it. The caller holds c.mu.
 func (c *Controller) electUnclean(l *activeState, now time.Time) {
 	if len(l.reconfigured) == 0 {
 		return
@@ -56,7 +58,7 @@ func (c *Controller) electUnclean(l *activeState, now time.Time) {
 	l.reconfigured = nil
 }
 
-// uncleanLeaders makes the records for the partitions of a topic that have no leader, if the topic allows an unclean election.
+// uncleanLeaders returns the records that elect leaders for a topic's leaderless partitions, if the topic allows unclean elections.
 func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 	if t == nil || !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == kafka.NoNode }) {
 		return nil

@@ -11,29 +11,32 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// view is what a decider sees of the cluster.
+// view is the state of the cluster on which one request is decided. Its methods, the deciders, return the records and the response
+// for a request, and run.go proposes the records.
 type view struct {
 	*settings
-	// image is the committed state plus the controller's own records that are on their way.
+	// image is the committed metadata plus the controller's own records that are not committed yet.
 	image *metadata.Image
 	// index knows which partitions of that image have a replica on a broker.
 	index *replicaIndex
-	// sessions records when each broker was last heard.
+	// sessions are the heartbeat sessions of the brokers.
 	sessions sessions
 	now      time.Time
 	rand     *rand.Rand
 	// nextOffset is the offset that the next proposed record will get.
 	nextOffset int64
-	// checkFreeSpace is asked before something is made that takes room for good.
+	// checkFreeSpace is Proposer.CheckFreeSpace. It is called before a change that permanently uses more disk space,
+	// such as a new topic.
 	checkFreeSpace func() error
-	// kraft is the level of kraft.version, the one that is not in the image.
+	// kraft is the level of kraft.version, the only feature that is not stored in the image.
 	kraft int16
-	// balancer is the state of the balancer. drained is its model with the drains that this request has begun, or nil.
+	// balancer is the state of the balancer. drainModel is nil until checkDrain needs the balancer's model of the cluster. It then
+	// includes the drains that this request has started.
 	balancer   *balancerState
 	drainModel *balance.Cluster
 }
 
-// decide calls the decider of a request. An error is answered in the form that the response has for it.
+// decide dispatches a request to its decider. Errors for which the response has a field are returned in the response.
 func (v *view) decide(caller Caller, request wire.Message, version int16) (decision, error) {
 	switch r := request.(type) {
 	case *wire.CreateTopicsRequest:
@@ -86,7 +89,8 @@ func (v *view) decide(caller Caller, request wire.Message, version int16) (decis
 	return decision{}, kafka.InvalidRequest.Errorf("%s is not answered by the controller", request.Info().Name)
 }
 
-// brokerLayers are the layers that give a topic its values beside its own, as the controller sees them.
+// brokerLayers returns the config layers that supply the defaults of topics on this controller: the dynamic cluster-wide configs,
+// and then this node's configuration file.
 func (v *view) brokerLayers() []config.Layer {
 	return []config.Layer{
 		{Source: config.SourceDynamicDefaultBroker, Values: v.image.Config(kafka.ResourceBroker, "")},
@@ -105,7 +109,7 @@ func (v *view) topicValue(topic, key string) string {
 type topicRules struct {
 	minISR  int
 	unclean bool
-	// cache is true of topics of class cache: a replica whose broker died may have lost its tail.
+	// cache is true for topics with durability=cache. They acknowledge before the fsync, so a crash may lose the tail of a replica.
 	cache bool
 }
 
@@ -118,7 +122,7 @@ func (v *view) rules(topic string) topicRules {
 	return rules
 }
 
-// checkEpoch holds a broker's request against its registration.
+// checkEpoch returns STALE_BROKER_EPOCH unless the broker is registered with the given epoch.
 func (v *view) checkEpoch(id int32, epoch int64) error {
 	b := v.image.Broker(id)
 	switch {
