@@ -10,25 +10,29 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// isrChange is what the leader of a partition asks for.
+// This file sends AlterPartition requests, with which a leader asks the controller to change the ISR (KIP-497). The changes of all
+// partitions are batched. Leadership handovers (handover.go) and the leaders of linked partitions use the same request.
+
+// isrChange is the entry of one partition in an AlterPartition request.
 type isrChange struct {
 	partition *Partition
 	role      *role
 	isr       []replication.ISRMember
-	// link is what a linked leader asks for instead.
+	// link is set if the leader of a linked partition asks for a change of the link's state. isr is then the unchanged ISR.
 	link linklead.Request
-	// handover is set if the leader gives the partition away.
+	// handover is set if the leader asks the controller to move the leadership to another replica.
 	handover *handover
-	// resigns is true if the controller is to accept the handover only as a resignation, which needs the current epochs.
+	// resigns is true if the controller must treat the handover as a resignation (resign.go), which needs the current epochs.
 	resigns bool
-	// memberChanges are the followers that join and leave, for the log.
+	// memberChanges lists the followers that join or leave the ISR. It is used only for logging.
 	memberChanges []isrMemberChange
 }
 
-// alterPartitionTimeout is the timeout of one request. After it, the outcome is unknown.
+// alterPartitionTimeout is the timeout of one AlterPartition request. After a timeout, the outcome is unknown.
 const alterPartitionTimeout = 5 * time.Second
 
-// proposeISRChange asks for a change of the ISR if one is due. The caller holds the partition's mu.
+// proposeISRChange queues an AlterPartition request if the ISR must shrink or expand, or if a handover or a resignation is due.
+// The caller holds the partition's mu, and leaderState is not nil.
 func (p *Partition) proposeISRChange(now time.Duration) {
 	m := p.dir.manager
 	p.queueLagCheck()
@@ -47,7 +51,7 @@ func (p *Partition) proposeISRChange(now time.Duration) {
 	m.isrChanges.add(isrChange{partition: p, role: p.role.Load(), isr: isr, memberChanges: p.isrMemberChanges(isr, now)})
 }
 
-// changeISRs asks the controller for changes of ISRs, and hands each partition its answer.
+// changeISRs sends a batch of ISR changes to the controller, and passes each result to its partition.
 func (m *Manager) changeISRs(changes []isrChange) {
 	wake := newWakeList()
 	errs := m.alterPartitions(changes)
@@ -66,7 +70,7 @@ func (m *Manager) changeISRs(changes []isrChange) {
 	m.logISRChanges(changes, errs)
 }
 
-// alterPartitions sends one request, and returns the outcome of each change.
+// alterPartitions sends one AlterPartition request, and returns an error or nil for each change.
 func (m *Manager) alterPartitions(changes []isrChange) []error {
 	ctx, cancel := context.WithTimeout(m.ctx, alterPartitionTimeout)
 	defer cancel()
@@ -96,7 +100,7 @@ func (m *Manager) alterPartitions(changes []isrChange) []error {
 	return errs
 }
 
-// isrMembers returns the ISR as it is, for a request that changes something else.
+// isrMembers returns the current ISR, for an AlterPartition request whose purpose is not to change the ISR.
 func (r *role) isrMembers() []replication.ISRMember {
 	members := make([]replication.ISRMember, len(r.isr))
 	for i, node := range r.isr {
@@ -139,7 +143,8 @@ func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest 
 	return r
 }
 
-// handleAlterResponse takes the controller's answer.
+// handleAlterResponse passes the controller's result for an ISR change to leaderState, unless the leader epoch has changed since the
+// request. If the high watermark advances as a result, the requests that can now complete are added to wake.
 func (p *Partition) handleAlterResponse(proposedIn *role, err error, wake *wakeList) {
 	p.mu.Lock()
 	moved := false

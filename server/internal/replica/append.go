@@ -9,8 +9,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Append appends to the partitions this node leads. It runs on the caller's goroutine, touches the records once,
-// and parks the request when its acknowledgement has to wait for the disk or for other replicas.
+// This file is the leader's side of a Produce request: it checks that the replica may accept the records, appends them, and decides
+// what the acknowledgement waits for. An entry that has to wait is "parked" on its partition, like a delayed produce in Kafka's
+// purgatory.
+
+// Append appends to partitions that this node leads. It runs on the caller's goroutine and makes one pass over the records. If the
+// acknowledgement has to wait for an fsync or for other replicas, Append returns, and req.Done is called later.
 func (m *Manager) Append(req *AppendRequest) {
 	req.pending.Store(1)
 	req.others = false
@@ -36,7 +40,7 @@ func (m *Manager) Append(req *AppendRequest) {
 	} else {
 		m.commitDelay.bypass()
 	}
-	if req.pending.Load() > 1 { // something is parked
+	if req.pending.Load() > 1 { // at least one entry is parked
 		req.arm(m.broker.SyncStallTimeout)
 	}
 	if req.release() {
@@ -52,7 +56,8 @@ func (m *Manager) startSyncs() {
 	}
 }
 
-// mayBeDelayed reports whether the request is a client's, and all of it waits for an fsync.
+// mayBeDelayed reports whether the request may join a group commit (commitDelay): it is a client's, and all its entries wait for an
+// fsync.
 func (req *AppendRequest) mayBeDelayed() bool {
 	for i := range req.Entries {
 		if p := req.Entries[i].waiter.partition; p == nil || !p.Durable() {
@@ -62,7 +67,7 @@ func (req *AppendRequest) mayBeDelayed() bool {
 	return req.Origin == commitlog.Client
 }
 
-// finish answers the request.
+// finish completes the request by calling Done.
 func (req *AppendRequest) finish() {
 	if req.delay != nil {
 		req.delay.leave(req.group, req.arrived)
@@ -116,8 +121,8 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOr
 	return nil
 }
 
-// refuse answers an entry with an error. An error in the records themselves takes precedence: Kafka checks them before it looks at the
-// partition, and then reports nothing about the partition.
+// refuse fails an entry with an error. An error in the records themselves takes precedence, because Kafka validates them before it
+// looks up the partition, and then reports nothing about the partition.
 func (m *Manager) refuse(req *AppendRequest, e *AppendEntry, err error) {
 	e.Err, e.Leader = err, m.leaderHint(e.Topic, e.Partition, consumerReplica, err)
 	if req.Origin != commitlog.Client {
@@ -133,8 +138,9 @@ func (m *Manager) refuse(req *AppendRequest, e *AppendEntry, err error) {
 	}
 }
 
-// append checks that this replica may take the records, and appends them. Depending on the class, it then queues the log for the next sync
-// or moves the high watermark.
+// append checks that this replica may accept the records, and appends them. With durability=disk it then queues the log for the next
+// fsync, and with durability=cache it advances the high watermark. It retries if the role changes or a move to another log directory
+// blocks appends.
 func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time) (commitlog.AppendInfo, error) {
 	for {
 		r := p.role.Load()
@@ -142,7 +148,7 @@ func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder
 		if err != commitlog.ErrWriter {
 			return info, err
 		}
-		p.mu.Lock() // the role has just changed: see all of the change
+		p.mu.Lock() // the role may be changing; mu makes this wait until the change is complete
 		same := p.role.Load() == r
 		p.mu.Unlock()
 		if same {
@@ -155,6 +161,7 @@ func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder
 	}
 }
 
+// appendAs makes one attempt to append an entry in the role r. It returns commitlog.ErrWriter if the log no longer accepts that role.
 func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time) (commitlog.AppendInfo, error) {
 	s := p.topic.settings.Load()
 	switch {
@@ -166,7 +173,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 		return commitlog.AppendInfo{}, p.disk.OfflineError()
 	case !r.leading || req.led != nil && req.led.epoch != r.epoch:
 		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
-	case r.link == metadata.LinkCopying && req.marker: // its transaction has no records here, or the partition would still be closing
+	case r.link == metadata.LinkCopying && req.marker: // its transaction has no records here, or the link would still be closing
 		e.waiter.epoch = r.epoch
 		return commitlog.AppendInfo{Duplicate: true}, nil
 	case r.copiesSource(), r.linked() && !req.marker:
@@ -217,13 +224,15 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	return info, nil
 }
 
-// awaitAck parks the entry when its acknowledgement has to wait. e.waiter.epoch is the leader epoch of the append.
+// awaitAck parks the entry until the records before position may be acknowledged, unless they already may. e.waiter.epoch must be the
+// leader epoch of the append.
 func (p *Partition) awaitAck(req *AppendRequest, e *AppendEntry, position int64) {
 	if req.Acks == 0 {
 		p.noteAckedAlone(position)
 		return
 	}
-	// The role is loaded after the watermark: while this replica has led without a break, the watermark is that of its records.
+	// The role is loaded after the high watermark. If this replica has led without interruption since the append, the high watermark
+	// refers to the appended records, and not to other records that have replaced them.
 	if p.highWatermark.Load() >= position && p.currentRole().leaderSince <= e.waiter.epoch {
 		return
 	}
@@ -233,7 +242,7 @@ func (p *Partition) awaitAck(req *AppendRequest, e *AppendEntry, position int64)
 	if err := p.park(e); err != nil {
 		e.Err = err
 		p.topic.failedProduce.Add(1)
-		req.pending.Add(-1) // never reaches 0: Append holds a count too
+		req.pending.Add(-1) // the count cannot reach 0 here, because Append holds a reference too
 	}
 }
 

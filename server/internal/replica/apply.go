@@ -11,14 +11,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// Apply brings the replicas in line with an image. Call it in order, from one goroutine. The first call takes the whole image, and sets
-// aside as strays the loaded logs that it does not place here. Later calls take only locks that guard memory. They wait while logs are
-// created or deleted, but not for a hung disk or for the deletion of a large topic.
+// Apply makes the replicas on this node match a metadata image: it creates and deletes them, and updates their roles and settings.
+// Call it in order, from one goroutine. The first call applies the whole image, and renames the loaded logs that the image does not
+// assign to this node to stray directories. Later calls take only locks that guard memory. They wait while logs are created or
+// deleted, but not for a hung disk or for the deletion of a large topic.
 func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
 	logdir.Await(context.Background(), m.withReplicaSetLock(func(wake *wakeList) { m.apply(image, delta, wake) }))
 }
 
-// withReplicaSetLock runs a change under shape, and returns the jobs that it has queued.
+// withReplicaSetLock runs change while it holds replicaSetMu, and returns the disk jobs that change has queued. The requests that
+// change has unblocked are completed after the lock is released.
 func (m *Manager) withReplicaSetLock(change func(*wakeList)) []*logdir.Job {
 	wake, release := newWakeList(), m.holdJobs()
 	m.replicaSetMu.Lock()
@@ -31,7 +33,7 @@ func (m *Manager) withReplicaSetLock(change func(*wakeList)) []*logdir.Job {
 	return jobs
 }
 
-// completeAsync answers requests on another goroutine, because answering a fetch reads from the disk.
+// completeAsync completes the requests in wake on another goroutine, because completing a fetch reads from the disk.
 func (m *Manager) completeAsync(wake *wakeList) {
 	if wake.empty() {
 		wake.run()
@@ -72,7 +74,8 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 		m.resizePools(image)
 		m.defaults = m.settingsOf(image, "")
 	}
-	// One delta can change both the role of a partition and the settings of its topic, which cannot be applied at the same instant.
+	// One delta can change both the role of a partition and the settings of its topic. The two cannot be applied atomically, so the
+	// topic gets interim settings that are safe with both roles, then the new roles, and then the new settings.
 	changes := m.changedSettings(image, delta, brokerChanged)
 	for _, c := range changes {
 		c.topic.applyInterimSettings(c.settings)
@@ -94,13 +97,14 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	m.repairAll(image, wake)
 }
 
-// settingsChange is a topic with the settings that it will get.
+// settingsChange is a topic with the settings that it is about to get.
 type settingsChange struct {
 	topic    *topic
 	settings *settings
 }
 
-// changedSettings returns the topics on this node whose settings a delta changes, or all of them.
+// changedSettings returns the topics on this node whose configuration a delta changes, each with its new settings. If all is true,
+// it returns every topic on this node that still exists.
 func (m *Manager) changedSettings(image *metadata.Image, delta *metadata.Delta, all bool) (changes []settingsChange) {
 	add := func(t *topic) {
 		if t != nil && image.TopicByID(t.id) != nil {
@@ -121,25 +125,27 @@ func (m *Manager) changedSettings(image *metadata.Image, delta *metadata.Delta, 
 	return changes
 }
 
-// settingsOf returns the effective settings of a topic. Topics whose settings are the defaults share one
-// value.
+// settingsOf returns the effective settings of a topic, or the broker's defaults for the name "". To save memory, all topics whose
+// settings equal the defaults share one value.
 func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 	if name != "" && len(image.Config(kafka.ResourceTopic, name)) == 0 {
 		return m.defaults
 	}
 	s := new(settings)
 	s.log, s.TopicConfig = m.config(image, name)
-	if kafka.IsInternalTopic(name) { // as in Kafka: coordinators read all that they need from the disk
+	if kafka.IsInternalTopic(name) { // as in Kafka, internal topics are not tiered: coordinators load them from the local disk
 		s.Tier = tiering.Config{}
 	}
-	if s.link = parseLinkSettings(image.Config(kafka.ResourceTopic, name)); s.link.name != "" { // the log start follows the source's
+	// A linked topic has no retention of its own, because its log start offset follows that of the source cluster.
+	if s.link = parseLinkSettings(image.Config(kafka.ResourceTopic, name)); s.link.name != "" {
 		s.log.RetentionMs, s.log.RetentionBytes, s.Tier = -1, -1, s.Tier.OfCopy()
 	}
 	if m.tiers == nil && s.Tier.Enabled {
 		m.log.Error("this broker has no object storage configured, but leads a tiered topic, so fetches of its remote records fail; set "+
 			"remote.log.storage.system.enable=true, as on the other brokers", "topic", name)
 	}
-	if m.tiers != nil && s.Tier.Enabled { // retention.* are for the whole partition
+	// In a tiered topic, retention.ms and retention.bytes apply to the whole partition, and local.retention.* to the local log.
+	if m.tiers != nil && s.Tier.Enabled {
 		s.log.Tiered, s.log.RetentionMs, s.log.RetentionBytes = true, s.Tier.LocalMs, s.Tier.LocalBytes
 	}
 	s.Tier.Period = metadata.TierPeriod(image.Config(kafka.ResourceTopic, name))
@@ -149,8 +155,8 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 	return s
 }
 
-// configure applies a topic's settings. When the class becomes disk, or flush.messages is reached by being lowered, what was acknowledged
-// from the cache is flushed now.
+// configure applies new settings to a topic and its replicas. If durability changes to disk, or flush.messages is lowered to the
+// number of unflushed records or below, the records that were acknowledged from the page cache are flushed now.
 func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 	old := t.settings.Swap(s)
 	if old == s {
@@ -161,7 +167,9 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 			continue
 		}
 		p.log.SetConfig(s.log)
-		p.log.DropUntieredPast() // in the next period of tiering, a past would say that object storage has the records before the start
+		// A log that is not tiered must not keep leader epochs from before its log start offset. If tiering is enabled later, they
+		// would claim that object storage has the records before that offset.
+		p.log.DropUntieredPast()
 		if !s.log.Compact {
 			p.cleaning.Reset()
 		}
@@ -177,9 +185,9 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 		}
 		p.updateTiering(p.role.Load(), true)
 		p.mu.Unlock()
-		p.changed() // the log start moves when tiered storage is turned off
+		p.changed() // the log start offset that clients see moves when tiered storage is turned off
 		p.updateLinkLeader(p.currentRole())
-		p.advance(wake) // a change of min.insync.replicas or of the class may let the watermark rise
+		p.advance(wake) // a change of min.insync.replicas or of durability may let the high watermark advance
 	}
 	if requested := s.log.CompactionRequested; requested != 0 && requested != old.log.CompactionRequested {
 		for _, d := range m.dirs {
@@ -188,12 +196,14 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 	}
 }
 
-// applyTopic brings the replicas of one topic in line with the image.
+// applyTopic makes this node's replicas of one topic match the image: it removes and adds replicas, replaces outdated logs, and
+// updates roles. The caller holds replicaSetMu.
 func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *wakeList) {
 	t := m.topics.byID(meta.ID)
 	if t != nil {
 		for p := range t.all() {
-			if meta.Partition(p.index) == nil { // a snapshot has replaced the topic with a copy that has its id and fewer partitions
+			// A metadata snapshot can replace the topic with a linked topic that has the same id and fewer partitions.
+			if meta.Partition(p.index) == nil {
 				m.remove(p, wake)
 			}
 		}
@@ -220,7 +230,7 @@ func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {
 				p.setRole(m.roleOf(part), wake)
 				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.isCorrupt() && !p.recopying.Load() && m.cluster != nil {
-					m.cluster.AssignDirectory(p.key(), p.dir.ID) // "lost" was reported for the previous log
+					m.cluster.AssignDirectory(p.key(), p.dir.ID) // the "lost" directory was reported for the replica's previous log
 				}
 			}
 		default:

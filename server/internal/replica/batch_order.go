@@ -8,15 +8,20 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 )
 
-// gapWindow is how long after its election a leader assumes that the previous leader has refused a missing batch. It is the default
-// request timeout of producers.
+// An idempotent producer can have several batches for a partition in flight. If the broker refuses one with a retriable error and
+// then appends the next, the producer may infer that the first was stored too. Sequence numbers do not prevent that while the log has
+// no state for the producer, because an unknown producer may begin at any sequence. This file tells the log when to refuse a sequence
+// gap anyway, based on the refused batches that package refused remembers for each connection.
+
+// gapWindow is for how long after its election a leader assumes that a sequence gap stands for a batch that the previous leader has
+// refused. It is the default request timeout of producers.
 const gapWindow = 30 * time.Second
 
-// batchOrder keeps one batch from overtaking a refused one (package refused). The zero value lets the batch pass.
+// batchOrder keeps a batch from being appended before an earlier, refused batch of the same producer. The zero value checks nothing.
 type batchOrder struct {
 	refusals *refused.Batches
 	batch    refused.Batch
-	// ledSince is the first leader epoch of the leadership that has checked the batch.
+	// ledSince is role.leaderSince at the time of check. It identifies the leadership that has checked the batch.
 	ledSince int32
 }
 
@@ -31,9 +36,11 @@ func (m *Manager) orderOf(req *AppendRequest, e *AppendEntry) batchOrder {
 	return batchOrder{refusals: req.Refused, batch: batch, ledSince: kafka.NoEpoch}
 }
 
-// check says whether the log must refuse a sequence gap. It must for a batch that follows a refused one of its connection; without a gap,
-// another leader has stored that one meanwhile. A new leader also refuses a gap once: librdkafka may send it a batch before the previous
-// leader's refusal of an earlier one has taken effect.
+// check reports whether the log must refuse this batch if its sequence number leaves a gap. It must if an earlier batch on the same
+// connection was refused. If there is no gap, another leader has stored that earlier batch in the meantime.
+//
+// A new leader also refuses a gap once, because librdkafka may send it a batch before the previous leader's refusal of an earlier
+// batch has taken effect.
 func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 	if o.refusals == nil {
 		return false, nil
@@ -49,7 +56,7 @@ func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 	return newLeader && !o.refusals.WasHeldBack(&o.batch, r.leaderSince) && !m.hasPlantedBug(AcceptsAnyGap), nil
 }
 
-// record takes the reason why the batch was not appended, or nil.
+// record remembers the outcome of the append for the connection's later batches. refusal is nil if the batch was appended.
 func (o *batchOrder) record(refusal error) {
 	switch {
 	case o.refusals == nil:

@@ -2,13 +2,13 @@ package replica
 
 import "sync"
 
-// batcher calls a function for the items that were added: one call at a time, with all that have come meanwhile. It has no goroutine while
-// it has no items.
+// batcher passes queued items to a function in batches. Only one call runs at a time, and the next call gets all items that were
+// added in the meantime. A batcher has no goroutine while its queue is empty.
 type batcher[T any] struct {
 	manager *Manager
 	do      func([]T)
 
-	mu      sync.Mutex // guards memory only, and is taken last, except for Manager.workMu
+	mu      sync.Mutex // guards pending and running; only Manager.workMu may be taken while it is held
 	pending []T
 	running bool
 }

@@ -7,40 +7,46 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// The last batch of a copy is its seam. A follower compares it with the leader's once in each leader epoch (replication.VerifyingBoundary).
-// So does a follower whose log may be of another history (restored_history.go).
+// Leader epochs do not always reveal that a follower's log diverges. Records from the source of a link carry that cluster's epochs,
+// and a broker that has lost its metadata may have records of another history with the same epochs (restored_history.go). Such a
+// follower fetches its own last batch, the "boundary batch", from the leader and compares the two. It does so once in each leader
+// epoch (replication.VerifyingBoundary).
 
-// needsBoundaryCheck reports whether the last record of the log may have come from the source of a link, or from another history.
+// needsBoundaryCheck reports whether the log's last record may have come from the source of a link or from another history, so that
+// the last batch must be compared with the leader's.
 func (p follower) needsBoundaryCheck(r *role) bool {
-	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch // the last promotion has no lower epoch
+	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch // the last promotion happened in this epoch or a later one
 	copied := r.copiesSource() || promoted > 0 && p.log.LastEpoch() < promoted
 	return (copied || p.mayHaveOtherHistory()) && p.log.StartOffset() < p.log.EndOffset()
 }
 
-// boundaryBatchSize returns the size of the batch that a follower asks for as its seam, or 0.
+// boundaryBatchSize returns the size of the batch that a follower requests in order to compare it with its own last batch. It returns
+// 0 if the fetch is not such a request, or if this log has no such batch.
 func (p *Partition) boundaryBatchSize(req *FetchRequest, it *FetchPartition) int {
 	if req.ReplicaID < 0 || fetchRequestOf(it).State() != replication.VerifyingBoundary || it.FetchOffset <= p.log.StartOffset() {
 		return 0
 	}
-	h, ok, _ := p.log.BatchAt(it.FetchOffset - 1) // damage here must not keep a follower from the later records
+	h, ok, _ := p.log.BatchAt(it.FetchOffset - 1) // corruption here must not keep a follower from the later records
 	if !ok || h.BaseOffset >= it.FetchOffset {
 		return 0
 	}
 	return int(h.Length)
 }
 
-// compareBoundary compares the first batch of an answer with the seam, and returns where that begins.
+// compareBoundary compares the first batch of a fetch response with this follower's last batch. It also returns the base offset of
+// the follower's batch.
 func (p follower) compareBoundary(fetched *fetcher.Answer) (verdict replication.BoundaryResult, at int64, err error) {
 	records := fetched.Response.Records
 	if len(records) == 0 || !p.needsBoundaryCheck(p.currentRole()) {
 		return replication.NoBoundary, 0, nil
 	}
 	theirs, _, err := record.Split(records)
-	if err != nil { // the append reports it
+	if err != nil { // the append reports the invalid batch
 		return replication.BoundaryAbsent, 0, nil
 	}
 	exact := p.needsExactBoundary(fetched)
-	// A leader that sends no seam has counted the position. From its watermark on, it may be taking this replica into the ISR.
+	// A leader that sends no boundary batch has already counted the follower's position. If that position has reached the high
+	// watermark, the leader may be adding this replica to the ISR.
 	if theirs.BaseOffset >= fetched.FetchOffset && (!exact || fetched.FetchOffset >= fetched.Response.HighWatermark) {
 		return replication.BoundaryAbsent, 0, nil
 	}
@@ -59,8 +65,10 @@ func (p follower) compareBoundary(fetched *fetcher.Answer) (verdict replication.
 	return replication.BoundaryMatches, ours.BaseOffset, nil
 }
 
-// needsExactBoundary reports whether only the very same batch shows that the logs agree. Compaction may have removed or thinned the batch
-// that would show another history, so the log is copied anew then. Records below the leader's start are deleted in any case.
+// needsExactBoundary reports whether only an identical last batch proves that the logs agree. In a compacted topic, the leader may
+// have removed or shrunk the batch that would reveal another history, so the log is re-replicated unless the batches are identical.
+// That is unnecessary if the follower's log ends at or below the leader's log start offset, because those records are deleted in any
+// case.
 func (p follower) needsExactBoundary(fetched *fetcher.Answer) bool {
 	return p.mayHaveOtherHistory() && p.LogConfig().Compact && !p.electable() && fetched.FetchOffset > fetched.Response.LogStartOffset
 }

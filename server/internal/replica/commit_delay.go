@@ -18,9 +18,10 @@ type commitDelay struct {
 	// now is the clock. after takes the place of timer in the simulator, and is nil in production.
 	now   func() time.Time
 	after func(time.Duration, func())
-	// open is true while followers is not nil. Fetches check it without the lock.
+	// open is true while a group is being delayed, which is while followers is not nil. Fetches check it without the lock.
 	open atomic.Bool
 
+	// mu guards the fields below.
 	mu sync.Mutex
 	// limit is log.group.commit.max.delay.ms.
 	limit time.Duration
@@ -28,13 +29,15 @@ type commitDelay struct {
 	inFlight    int
 	concurrency recentPeak
 	trial       delayTrial
-	// interval is the average time between requests, and commitTime that from the release of a group to its acknowledgements.
+	// interval is the average time between requests. commitTime is the average time from the release of a group to its
+	// acknowledgements.
 	interval, commitTime     time.Duration
 	lastArrival, lastRelease time.Time
-	// unmeasured counts the answers since commitTime was updated.
+	// unmeasured counts the requests that have completed since commitTime was last updated.
 	unmeasured int
 
-	// The group that the next request joins. Its number starts at 1.
+	// These fields describe the group that the next request joins: its number, which starts at 1, its size, the follower fetches
+	// that wait for its release, and the timer that releases it.
 	group           uint64
 	requests, bytes int
 	followers       *wakeList
@@ -42,14 +45,14 @@ type commitDelay struct {
 }
 
 const (
-	// A group with groupRequests or groupBytes gains little from growing.
+	// A group is released when it reaches groupRequests requests or groupBytes bytes, because it would gain little from growing.
 	groupRequests = 16
 	groupBytes    = 64 << 10
-	// commitSiblings is the concurrency from which on requests are delayed.
+	// commitSiblings is the minimum number of concurrent requests for a delay, like PostgreSQL's commit_siblings.
 	commitSiblings = 3
-	// delayCommits is the delay as a multiple of the commit time.
+	// delayCommits is the length of the delay, as a multiple of the average commit time.
 	delayCommits = 4
-	// minCommitDelay is the resolution of Go's timers in an idle process.
+	// minCommitDelay is the shortest delay that is worthwhile. It is the resolution of Go's timers in an idle process.
 	minCommitDelay = time.Millisecond
 )
 
@@ -60,7 +63,8 @@ func (c *commitDelay) init(limit time.Duration, start func()) {
 	c.group = 1
 }
 
-// join adds a request that waits for an fsync. The caller passes the results to leave when the request is answered.
+// join adds a produce request that waits for an fsync to the current group. It releases the group at once if the group is complete
+// or a delay is not worthwhile. The caller passes the results to leave when the request completes.
 func (c *commitDelay) join(bytes int) (group uint64, arrived time.Time) {
 	c.mu.Lock()
 	now := c.now()
@@ -104,8 +108,9 @@ func (c *commitDelay) openGroup(delay time.Duration) {
 	}
 }
 
-// leave records the answer to a request. The last released group measures the commit time. If later groups keep overtaking, the latency
-// of a request stands in for it.
+// leave records that a request has completed, and updates the average commit time. The sample is normally the time since the release
+// of the request's group, which is known only for the group that was released last. If groupRequests requests in a row belong to
+// earlier groups, the latency of the next such request is used instead.
 func (c *commitDelay) leave(group uint64, arrived time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +132,7 @@ func (c *commitDelay) average(old, sample time.Duration) time.Duration {
 	return old + (min(sample, 4*c.limit)-old)/16
 }
 
-// bypass starts the fsyncs for a request that must not be delayed. An open group goes with it.
+// bypass starts the fsyncs for a request that must not be delayed. If a group is being delayed, it is released too.
 func (c *commitDelay) bypass() {
 	if c.open.Load() {
 		c.release()
@@ -136,6 +141,7 @@ func (c *commitDelay) bypass() {
 	}
 }
 
+// release ends the current group: it starts the fsyncs, and wakes the follower fetches that have waited for the group.
 func (c *commitDelay) release() {
 	c.mu.Lock()
 	c.releaseAndUnlock()
@@ -160,9 +166,11 @@ func (c *commitDelay) releaseAndUnlock() {
 	}
 }
 
-// shouldPark reports whether a fetch that has found some bytes should wait for the rest of the open group. A parked fetch reads its records
-// again, so those that a throttle has counted are sent at once. It would count them twice, or withhold them because of the first count.
-// A seam is sent at once too: it lies below the fetch offset, so the release of the group would find nothing to answer with.
+// shouldPark reports whether a follower's fetch that has already found records should wait for the rest of the delayed group.
+//
+// Responses marked as urgent are sent at once, for two reasons. A parked fetch reads its records again, so a throttle that has
+// already counted them would count them twice, or withhold them because of the first count. And a boundary batch (boundary_batch.go)
+// lies below the fetch offset, so the release of the group would find no new records and would not complete the fetch.
 func (c *commitDelay) shouldPark(req *FetchRequest, bytes int64) bool {
 	if !c.open.Load() || req.ReplicaID < 0 || req.MaxWait <= 0 || bytes >= groupBytes {
 		return false
@@ -175,7 +183,7 @@ func (c *commitDelay) shouldPark(req *FetchRequest, bytes int64) bool {
 	return true
 }
 
-// postpones reports whether the wake-up of a fetch is left to the release of the open group.
+// postpones reports whether the wake-up of a follower's fetch is postponed until the delayed group is released.
 func (c *commitDelay) postpones(f *parkedFetch) bool {
 	if !f.follower || !c.open.Load() {
 		return false
@@ -192,7 +200,7 @@ func (c *commitDelay) postpones(f *parkedFetch) bool {
 	return true
 }
 
-// disable releases the open group, and delays no further request.
+// disable releases the group that is being delayed, and turns the delay off for all further requests.
 func (c *commitDelay) disable() {
 	c.mu.Lock()
 	c.limit = 0

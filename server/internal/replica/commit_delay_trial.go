@@ -2,14 +2,15 @@ package replica
 
 import "time"
 
-// delayTrial turns the commit delay off while it costs throughput. That happens with synchronous producers that write to several brokers,
-// and a broker cannot tell them from independent ones by their requests. So each period begins with a short trial of the other mode, and
-// the two rates are compared. Periods follow the wall clock, so that all brokers run their trials together.
+// delayTrial turns the commit delay off while it costs throughput. That happens with synchronous producers that write to several
+// brokers, and a broker cannot tell them from independent producers by their requests. So each period begins with a short trial of
+// the opposite mode (no delay while the delay is on, and vice versa), and the two byte rates are compared. Periods are aligned to the
+// wall clock, so that all brokers run their trials at the same time.
 type delayTrial struct {
 	period int64
-	// The bytes of the current period, during its trial and afterwards.
+	// trialBytes counts the bytes produced during the trial of the current period, and otherBytes those produced after it.
 	trialBytes, otherBytes int
-	// loss is the moving average of (undelayed - delayed) / (undelayed + delayed).
+	// loss is the moving average of (undelayed - delayed) / (undelayed + delayed), where both are bytes per second.
 	loss float64
 }
 
@@ -17,7 +18,8 @@ const (
 	// trialPeriod is no multiple of a second, so that trials do not coincide with scheduled jobs.
 	trialPeriod = 1370 * time.Millisecond
 	trialLength = 100 * time.Millisecond
-	// maxLoss corresponds to 18 % less throughput. A lower one would react to noise.
+	// maxLoss is the loss above which the delay is turned off. It corresponds to 18 % less throughput; a lower limit would react
+	// to noise.
 	maxLoss = 0.1
 )
 

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// cachedCleanerConfig returns a function for the cleaner's settings in the newest image. It calls of once for each image.
+// cachedCleanerConfig returns a function that gives the log cleaner's settings in the newest metadata image. The function caches
+// its result until the image changes. If of is nil, the defaults apply.
 func (m *Manager) cachedCleanerConfig(of func(*metadata.Image) cleaner.Config) func() *cleaner.Config {
 	if of == nil {
 		of = func(*metadata.Image) cleaner.Config { return cleaner.DefaultConfig() }
@@ -43,7 +44,7 @@ func (m *Manager) compactedLogs(yield func(*logdir.Log, *cleaner.Slot) bool) {
 // Cleaner returns the metrics of compaction.
 func (m *Manager) Cleaner() cleaner.Stats { return m.cleaner.Stats(m.disks) }
 
-// compaction says how far the log is compacted. It returns nil if the topic is not compacted.
+// compaction returns the progress of log compaction for this replica, or nil if the topic is not compacted.
 func (p *Partition) compaction() *Compaction {
 	if !p.LogConfig().Compact {
 		return nil

@@ -12,30 +12,34 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A replica of a compacted topic knows what its log lacks (replication.CompactionBasis). The cleaner raises the basis before it removes records, a
-// leader sends it with the records that it concerns, and a follower joins it with its own before it appends them.
+// Each replica of a compacted topic compacts its log independently, so a follower may fetch from a leader that has already removed
+// tombstones which the follower needs. To detect that, every log has a compaction basis (replication.CompactionBasis): the offsets
+// that record what compaction has removed from it. The cleaner raises the basis before it removes records. A leader sends its basis
+// with records from the compacted part of its log, and a follower merges that basis into its own before it appends them.
 
-// electable reports whether the controller may elect a replica as one that has all committed records. It must keep them.
+// electable reports whether a node is in the ISR or the ELR. The controller may elect such a replica on the assumption that it has
+// all committed records, so the replica must keep them.
 func (r *role) electable(node int32) bool { return r.membership(node) != replication.Unelectable }
 
 func (p follower) electable() bool { return p.currentRole().electable(p.dir.manager.nodeID) }
 
-// endsInGap reports whether a follower's log ends in a gap of this one that reaches the start of the next epoch. A copy of a
-// compacted log has its epochs from the batches, so that epoch may have begun anywhere in the gap, and the follower's last records
-// may have diverged. Only the start of this leader's own epoch is certain.
+// endsInGap reports whether a follower's log ends in a compaction gap of this log, and the gap reaches nextEpoch, the offset at which
+// the next leader epoch starts. A replica that has fetched a compacted log derives its epochs from the batches that are left, so that
+// epoch may really have begun anywhere in the gap, and the follower's last records may have diverged. Only the start of this leader's
+// own epoch is certain.
 func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	start, end := p.log.Bounds()
 	if followerEnd <= start || followerEnd > nextEpoch || nextEpoch >= end {
 		return false
 	}
-	if !p.LogConfig().Compact && p.disk.Basis().Offset == 0 { // copied gaps outlast a change of cleanup.policy
+	if !p.LogConfig().Compact && p.disk.Basis().Offset == 0 { // replicated gaps remain after a change of cleanup.policy
 		return false
 	}
 	if r := p.currentRole(); !r.copiesSource() && p.log.EpochAt(nextEpoch) == r.epoch {
 		return false
 	}
 	s, err := p.log.Read(followerEnd-1, 1, end, true)
-	if err != nil || s.Range == nil { // the fetch reports an error
+	if err != nil || s.Range == nil { // the read for the fetch itself reports the error
 		return false
 	}
 	defer s.Range.Release()
@@ -44,7 +48,7 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) >= nextEpoch
 }
 
-// basis returns what compaction has removed from the log.
+// basis returns the log's compaction basis, which records what compaction has removed from the log.
 func (p *Partition) basis() replication.CompactionBasis {
 	return replication.CompactionBasis(p.disk.Basis())
 }
@@ -55,15 +59,17 @@ func (p *Partition) changeBasis(change func(replication.CompactionBasis) replica
 	})
 }
 
-// clampBasis lowers the basis of a replica that is complete by definition.
+// clampBasis lowers the compaction basis to the log end offset. It is for a replica that counts as complete whatever its basis says,
+// because it leads or is electable.
 func (p *Partition) clampBasis() {
 	if p.basis().Offset > p.log.EndOffset() {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
 	}
 }
 
-// addBasis puts the basis into an answer to a follower, if the batches come from the compacted part. A pass may have ended during the
-// read, so Clean is that from before it. It returns false if the next pass has got further too, so that no basis fits the batches.
+// addBasis adds the compaction basis to the response for a follower, if the batches come from the compacted part of the log. before
+// is the basis from before the read. A cleaner pass may have finished during the read, so Clean is taken from before. addBasis
+// returns false if a further pass has also purged beyond that offset: no basis describes the batches then, and they must not be sent.
 func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 	b := x.basis()
 	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
@@ -74,8 +80,9 @@ func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 	return b.Purged <= b.Clean
 }
 
-// leadersBasis returns the basis of the records in an answer. A leader of an earlier release tells none, and that of a linked partition
-// does not know the source's. Their gaps rely on records below the watermark.
+// leadersBasis returns the compaction basis of the records in a fetch response. A leader of an earlier release sends no basis, and
+// the leader of a linked partition does not know the basis of its source. If their batches have gaps, an out-of-sync follower assumes
+// that the removed records were superseded by records below the leader's high watermark.
 func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	told := a.Response.Basis
 	b := replication.CompactionBasis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
@@ -102,7 +109,8 @@ func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	return b
 }
 
-// mergeBasis precedes the append of records with a basis.
+// mergeBasis merges the leader's compaction basis into the follower's. Call it before appending the records that came with that
+// basis.
 func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
 	if own := p.basis(); own.MergedWith(p.log, leader) != own {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
@@ -111,16 +119,19 @@ func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
 }
 
 const (
-	// unlimitedHold is a hold without an end.
+	// unlimitedHold is the result of tombstoneHold when tombstones must be kept until further notice.
 	unlimitedHold = time.Duration(math.MaxInt64)
-	// catchUpTimeout is how long a replica counts as copying after its log has last grown. A throttle may hold it back for minutes.
+	// catchUpTimeout is how long a follower still counts as catching up after its log last grew. A replication throttle may
+	// stall it for minutes.
 	catchUpTimeout = 10 * time.Minute
 )
 
-// tombstoneHold returns for how long tombstones and markers stay beyond delete.retention.ms. A replica that misses one must copy the log anew, so
-// they wait for those that are out of sync. Only a copy that advances holds them without a limit: it would otherwise never end.
+// tombstoneHold returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
+// misses one has to re-replicate the whole log, so they are kept for up to limit while a replica is out of sync and the disk has free
+// space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise that
+// follower might never finish.
 func (p *Partition) tombstoneHold(limit time.Duration) time.Duration {
-	if p.dir.manager.moves.of(p) != nil { // to another directory
+	if p.dir.manager.moves.of(p) != nil { // the log is being copied to another log directory
 		return unlimitedHold
 	}
 	r := p.currentRole()

@@ -7,9 +7,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// DeleteRecords moves a log's start to the offset, or to the high watermark for -1. Earlier records become unreadable, and segments that
-// have only such records are deleted. done gets the new start once every electable replica has saved it, so that neither a crash nor
-// an election brings the records back. The timeout bounds the wait for followers. done may be called before DeleteRecords returns.
+// DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1. Earlier records become unreadable,
+// and segments that have only such records are deleted. done gets the new log start offset once every electable replica (ISR and ELR)
+// has saved it, so that neither a crash nor an election brings the records back. The timeout bounds the wait for followers. done may
+// be called before DeleteRecords returns.
 func (o OffsetHandler) DeleteRecords(
 	topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error),
 ) {
@@ -22,7 +23,7 @@ func (o OffsetHandler) DeleteRecords(
 		done(-1, err)
 		return
 	}
-	knew := p.highWatermarkKnown() // before the watermark is read, which may only rise
+	knew := p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
 	if (offset == -1 || offset > p.highWatermark.Load()) && !(knew && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
 		if err = p.checkDelete(&offset); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange {
 			err = errMayBeBehind
@@ -42,7 +43,7 @@ func (o OffsetHandler) DeleteRecords(
 	p.awaitLogStartSaved(start, timeout, done)
 }
 
-// checkDelete reports why the records before an offset cannot be deleted. It replaces -1 by the high watermark.
+// checkDelete returns an error if the records before an offset cannot be deleted. It replaces the offset -1 by the high watermark.
 func (p *Partition) checkDelete(offset *int64) error {
 	switch r := p.currentRole(); {
 	case r.removed:
@@ -73,7 +74,7 @@ func (p *Partition) checkDelete(offset *int64) error {
 	return nil
 }
 
-// deleteRecords moves the start of the log in memory.
+// deleteRecords advances the log start offset in memory. It does not wait until the new offset is saved.
 func (p *Partition) deleteRecords(offset int64) (start int64, err error) {
 	if err := p.checkDelete(&offset); err != nil {
 		return -1, p.readFailed(err)
@@ -88,16 +89,19 @@ func (p *Partition) deleteRecords(offset int64) (start int64, err error) {
 	return p.log.StartOffset(), nil
 }
 
-// pendingDeletion is a DeleteRecords that waits for followers.
+// pendingDeletion is a DeleteRecords request that waits for the followers to save the new log start offset.
 type pendingDeletion struct {
-	// start is that of the local log, which the followers must reach. In a tiered partition it lies above the one that clients see.
+	// start is the start offset of the local log, which the followers must reach. In a tiered partition it can lie above the log
+	// start offset that clients see.
 	start int64
-	// leaderSince is role.leaderSince at the deletion. A leadership that ends may lose the new start.
+	// leaderSince is role.leaderSince at the time of the deletion. The request fails if that leadership ends, because the new log
+	// start offset may then be lost.
 	leaderSince int32
 	done        func(error)
 }
 
-// awaitLogStartSaved calls done with the start that clients see, once every electable replica has saved the start of the local log.
+// awaitLogStartSaved calls done with lowWatermark, the log start offset that clients see, once this leader and every electable
+// replica have saved the start offset of the local log.
 func (p *Partition) awaitLogStartSaved(lowWatermark int64, timeout time.Duration, done func(int64, error)) {
 	x := &pendingDeletion{start: p.log.StartOffset(), leaderSince: p.currentRole().leaderSince, done: func(err error) {
 		if err != nil {
@@ -114,7 +118,8 @@ func (p *Partition) awaitLogStartSaved(lowWatermark int64, timeout time.Duration
 	})
 }
 
-// awaitFollowers ends a deletion, or lets it wait.
+// awaitFollowers completes a deletion if the followers have already saved the log start offset. Otherwise it adds the deletion to the
+// pending ones until the timeout, and wakes the followers' fetches so that they learn the new offset.
 func (p *Partition) awaitFollowers(x *pendingDeletion, timeout time.Duration) {
 	p.mu.Lock()
 	if p.leaderState != nil {
@@ -133,7 +138,7 @@ func (p *Partition) awaitFollowers(x *pendingDeletion, timeout time.Duration) {
 	p.dir.manager.runAfter(timeout, func() { p.expireDeletion(x) })
 }
 
-// evaluateDeletion reports whether a deletion is over, and its result. The caller holds mu.
+// evaluateDeletion reports whether a pending deletion is finished, and with which result. The caller holds mu.
 func (p *Partition) evaluateDeletion(x *pendingDeletion) (over bool, err error) {
 	switch r := p.currentRole(); {
 	case r.removed && !r.moved:
@@ -147,7 +152,7 @@ func (p *Partition) evaluateDeletion(x *pendingDeletion) (over bool, err error) 
 	}
 }
 
-// completeDeletions answers the deletions that a new role or a follower's fetch has ended. The caller holds mu.
+// completeDeletions completes the pending deletions that a new role or a follower's fetch has finished. The caller holds mu.
 func (p *Partition) completeDeletions() {
 	if p.deletions.Load() == nil {
 		return
@@ -174,7 +179,7 @@ func (p *Partition) expireDeletion(x *pendingDeletion) {
 	}
 }
 
-// waitingDeletions and setDeletions read and replace the list. The caller holds mu.
+// waitingDeletions returns the pending deletions, and setDeletions replaces them. The caller of either holds mu.
 func (p *Partition) waitingDeletions() []*pendingDeletion {
 	if all := p.deletions.Load(); all != nil {
 		return *all
@@ -190,7 +195,8 @@ func (p *Partition) setDeletions(all []*pendingDeletion) {
 	p.deletions.Store(&all)
 }
 
-// deletionAwaits reports whether a deletion waits, and a follower that has reported a log start has yet to hear of it.
+// deletionAwaits reports whether a DeleteRecords request is pending, and a follower that has reported the given log start offset
+// has not reached this leader's yet.
 func (p *Partition) deletionAwaits(reported int64) bool {
 	return p.deletions.Load() != nil && reported < p.log.StartOffset()
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// DescribeLogDirs describes every directory, in the order of the configuration. wanted, if not nil, selects the replicas.
-// Their traffic is that of the last call of MeasureTraffic.
+// DescribeLogDirs describes every log directory, in the order of the configuration. wanted, if not nil, selects the replicas.
+// The traffic figures of the replicas are those of the last call of MeasureTraffic.
 func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) bool) []DirInfo {
 	traffic := m.meter.last()
 	infos := make([]DirInfo, len(m.dirs))
@@ -49,11 +49,11 @@ func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) boo
 	return infos
 }
 
-// lag is how far the end of this replica lies behind the high watermark.
+// lag returns how far this replica's log end offset is behind the high watermark.
 func (p *Partition) lag() int64 { return max(0, p.highWatermark.Load()-p.log.EndOffset()) }
 
-// DescribeProducers lists the producers known to this node's replica of a partition. Tools ask the leader, or a replica that they name in
-// order to compare.
+// DescribeProducers lists the producers known to this node's replica of a partition. Followers respond too, because tools can name a
+// specific replica in order to compare it with the leader.
 func (m *Manager) DescribeProducers(topic string, partition int32) ([]commitlog.ProducerInfo, error) {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -97,8 +97,8 @@ func (p *Partition) stats() PartitionStats {
 	return s
 }
 
-// OfflinePartitions returns the partitions that are offline although their directory is not, by topic and number: their logs are damaged, or could not
-// be created. It reads a few flags of every partition.
+// OfflinePartitions returns the replicas that are offline although their log directory is online, sorted by topic and partition.
+// Their logs are corrupt or could not be created. The call reads a few flags of every partition.
 func (m *Manager) OfflinePartitions() (broken []kafka.TopicPartition) {
 	for p := range m.topics.replicas() {
 		if !p.disk.Usable() && !p.dir.Offline() {
@@ -135,7 +135,8 @@ type DirStats struct {
 	Scrubbed int64
 	// ScrubPassSeconds is how long the scrubber needs for all logs at its rate, or 0 before its first pass.
 	ScrubPassSeconds float64
-	// CommittedTruncations counts how often a follower has given up records below its own watermark, or for a leader in doubt.
+	// CommittedTruncations counts how often a follower has truncated records below its own high watermark, or has truncated
+	// records for a leader that may be running on an older copy of its disk.
 	CommittedTruncations int64
 }
 

@@ -14,35 +14,36 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A replica moves to another log directory of its broker (KIP-113) as a copy that takes the original's place:
+// A replica moves to another log directory of its broker (KIP-113) as a copy, Kafka's "future log", that then replaces the original:
 //
-//  1. The copy grows in a directory of its own, <topic>-<partition>.<id>-future, while the original serves.
-//  2. When it has nearly caught up, appends are paused. The copy gets the rest, and is flushed and closed.
-//  3. Its directory gets the partition's name. From here on a crash finds two whole logs. Load takes the one that has more, which is
-//     the copy as soon as something is appended to it.
+//  1. The copy grows in a directory of its own, <topic>-<partition>.<id>-future, while the original serves requests.
+//  2. When the copy has nearly caught up, appends are paused. The copy gets the remaining records, and is flushed and closed.
+//  3. Its directory is renamed to the partition's name. From here on, a restart after a crash finds two complete logs. Load takes the
+//     longer one, which is the copy as soon as something is appended to it.
 //  4. The copy becomes the partition, with the original's role, and the original's directory is deleted.
 //
-// A crash before step 3 leaves a partial copy, which a start deletes; then the move begins anew.
+// Steps 2 to 4 are called the swap. A crash before step 3 leaves a partial copy. The next start deletes it, and begins the move
+// again.
 
-// dirMoves are the replicas on their way to other directories.
+// dirMoves tracks the replicas that are moving to another log directory of this broker. mu guards both maps.
 type dirMoves struct {
 	mu  sync.Mutex
 	all map[kafka.TopicIDPartition]*dirMove
-	// requested are the directories for replicas that are not here yet.
+	// requested has the directories that MoveReplica has named for replicas that are not on this broker yet.
 	requested map[kafka.TopicPartition]*logDir
 }
 
-// dirMove is one of them.
+// dirMove is the move of one replica to another log directory.
 type dirMove struct {
 	partition *Partition
 	to        *logDir
 	copy      atomic.Pointer[logdir.FutureLog]
-	stale     atomic.Bool // the original was cut: what was copied may be wrong
+	stale     atomic.Bool // the original was truncated, so what was copied may be wrong
 	cancel    context.CancelFunc
 	done      chan struct{}
-	// swapped is closed when the waiting appends may continue. It is nil while none has to wait. Guarded by dirMoves.mu.
+	// swapped is closed when the appends that the swap has paused may continue. It is nil outside a swap. Guarded by dirMoves.mu.
 	swapped chan struct{}
-	// slowSwaps counts the swaps that took longer than swapTimeout. Only run touches it.
+	// slowSwaps counts the swaps that took longer than swapTimeout. Only the goroutine of run uses it.
 	slowSwaps int
 }
 
@@ -52,12 +53,12 @@ var errMoved = kafka.NotLeaderOrFollower.Errorf("the partition has moved to anot
 const (
 	// maxSwapLag is the lag of a copy, in bytes, below which appends are paused to finish it.
 	maxSwapLag = 128 << 10
-	// drainTimeout is how long a move pauses appends while earlier ones are answered. If that is not enough, appends continue for swapPause
-	// before the next attempt.
+	// drainTimeout is how long a swap pauses appends while it waits for earlier ones to be acknowledged. If that is not enough,
+	// appends continue for swapPause before the next attempt.
 	drainTimeout = time.Second
 	swapPause    = 500 * time.Millisecond
-	// swapTimeout is the longest that appends wait for a swap. If the target disk takes longer, the copy is made again, and after
-	// maxSlowSwaps such attempts the move fails.
+	// swapTimeout is the longest time for which a swap pauses appends. If the target disk takes longer, the copy is made again, and
+	// after maxSlowSwaps such attempts the move fails.
 	swapTimeout  = 5 * time.Second
 	maxSlowSwaps = 3
 )
@@ -99,7 +100,7 @@ func (m *Manager) MoveReplica(topic string, partition int32, dir string) error {
 	return m.moveTo(p, to)
 }
 
-// moveTo begins a move, or ends one that goes elsewhere.
+// moveTo begins to move a replica to a log directory. It first cancels a move of that replica to any other directory.
 func (m *Manager) moveTo(p *Partition, to *logDir) error {
 	m.moves.mu.Lock()
 	old := m.moves.all[p.key()]
@@ -135,7 +136,7 @@ func (m *Manager) moveTo(p *Partition, to *logDir) error {
 	return nil
 }
 
-// of returns the move of a partition, nil for none.
+// of returns the move of a replica to another log directory, or nil if it is not moving.
 func (m *dirMoves) of(p *Partition) *dirMove {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -155,14 +156,15 @@ func (m *dirMoves) swapping(p *Partition) chan struct{} {
 	return nil
 }
 
-// awaitSwap waits until the copy of a partition that has moved can be looked up.
+// awaitSwap waits for the end of a partition's swap, after which a lookup finds the replica in its new log directory.
 func (m *dirMoves) awaitSwap(p *Partition) {
 	if over := m.swapping(p); over != nil {
 		<-over
 	}
 }
 
-// takeRequested returns the directory that MoveReplica chose for a replica before it existed, or nil.
+// takeRequested returns and forgets the directory that MoveReplica chose for a replica before it existed. It returns nil if there is
+// none, or if that directory is offline.
 func (m *dirMoves) takeRequested(tp kafka.TopicPartition) *logDir {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -199,7 +201,7 @@ func (x *dirMove) run(ctx context.Context) {
 	switch {
 	case err == nil:
 		m.log.Info("a replica has moved to another log directory", "partition", p.tp(), "from", p.dir.Path, "to", x.to.Path, "took", time.Since(begun).Round(time.Millisecond))
-	case m.ctx.Err() != nil: // the broker stops; the next start sees the partial copy
+	case m.ctx.Err() != nil: // the broker is stopping; the next start finds the partial copy and resumes the move
 		if c := x.copy.Load(); c != nil {
 			c.Abandon()
 		}
@@ -213,7 +215,8 @@ func (x *dirMove) run(ctx context.Context) {
 	}
 }
 
-// discard ends the copy. If the original has gone offline, the copy may be all that is left, and is kept.
+// discard deletes the copy. If the original log has gone offline, the copy may be all that is left, so it is kept as a stray log
+// instead.
 func (x *dirMove) discard() {
 	original := x.partition.disk
 	switch c := x.copy.Swap(nil); {
@@ -225,7 +228,8 @@ func (x *dirMove) discard() {
 	}
 }
 
-// errRestartCopy says that the copy is of no use, and errBusy that the partition cannot be swapped now.
+// errRestartCopy means that the copy must be discarded and made again. errBusy means that the swap is not possible now, and is
+// retried.
 var (
 	errRestartCopy = errors.New("the current log was truncated while it was copied")
 	errBusy        = errors.New("some produce requests are still pending")
@@ -262,7 +266,7 @@ func (x *dirMove) copyAll(ctx context.Context) error {
 			continue
 		}
 		throttle.Count(n, time.Now())
-		if err = c.Flush(); err == nil { // so that appends wait for little
+		if err = c.Flush(); err == nil { // flush before the swap, so that appends are paused only briefly
 			err = x.swap(c)
 		}
 		if !errors.Is(err, errBusy) {
@@ -276,7 +280,7 @@ func (x *dirMove) copyAll(ctx context.Context) error {
 	}
 }
 
-// step is FutureLog.Step, as long as the original is still the log that the copy began with.
+// step copies the next records and returns their size. It fails if the original log was removed or truncated since the copy began.
 func (x *dirMove) step(c *logdir.FutureLog) (int, error) {
 	switch {
 	case x.partition.currentRole().removed:
@@ -287,7 +291,7 @@ func (x *dirMove) step(c *logdir.FutureLog) (int, error) {
 	return c.Step()
 }
 
-// swap puts the copy in the place of the original.
+// swap pauses appends, finishes the copy, and replaces the original log by it.
 func (x *dirMove) swap(c *logdir.FutureLog) error {
 	p, m := x.partition, x.partition.dir.manager
 	role, resume := x.blockAppends()
@@ -333,8 +337,8 @@ func (x *dirMove) swap(c *logdir.FutureLog) error {
 	return nil
 }
 
-// blockAppends pauses appends. resume lets them continue, on the copy if it has taken over and otherwise on the original. Only its first call
-// counts.
+// blockAppends pauses appends to the replica, and returns its role at that moment. resume lets the appends continue: on the copy if
+// it has replaced the original, and otherwise on the original. Only the first call of resume has an effect.
 func (x *dirMove) blockAppends() (held *role, resume func(swapped bool)) {
 	p, m := x.partition, x.partition.dir.manager
 	over := make(chan struct{})
@@ -348,7 +352,7 @@ func (x *dirMove) blockAppends() (held *role, resume func(swapped bool)) {
 	held = p.role.Load()
 	p.log.SetWriter(kafka.NoEpoch, false)
 	p.mu.Unlock()
-	p.log.BeginEpoch(held.epoch) // fails, but only after an append in progress has ended
+	p.log.BeginEpoch(held.epoch) // this call fails, but first waits for an append in progress to finish
 	var once sync.Once
 	return held, func(swapped bool) {
 		once.Do(func() {
@@ -363,7 +367,8 @@ func (x *dirMove) blockAppends() (held *role, resume func(swapped bool)) {
 	}
 }
 
-// drainAcks waits briefly until everything in the log is committed and acknowledged. A follower has no appends to wait for.
+// drainAcks waits for up to drainTimeout until all records in the log are committed and acknowledged, and reports whether they are.
+// Below min.insync.replicas it only waits for the acknowledgements. A follower has no appends to wait for.
 func (p *Partition) drainAcks(r *role) bool {
 	p.disk.QueueSync()
 	p.dir.StartSync()
@@ -381,8 +386,8 @@ func (p *Partition) drainAcks(r *role) bool {
 	return true
 }
 
-// replaceBy makes a new replica with the copied log take this one's place, role and Lead. It does nothing and returns false if the role has
-// changed, or if a change of the ISR is pending, whose answer would be lost. The caller holds shape.
+// replaceBy replaces this replica by a new one that has the copied log, and the same role and leaderState. It does nothing and
+// returns false if the role has changed, or if an ISR change is pending, whose response would be lost. The caller holds replicaSetMu.
 func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wakeList) bool {
 	m := p.dir.manager
 	p.mu.Lock()
@@ -397,7 +402,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	p.role.Store(&gone)
 	p.updateTiering(&gone, true)
 	p.mu.Unlock()
-	p.changed() // the Lead moves on without idle followers
+	p.changed() // activate the partition in all sessions, so that the transferred leaderState has no idle followers
 	if lead != nil {
 		m.trackLeader(p, false)
 	}
@@ -410,7 +415,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.mu.Lock()
 	next.role.Store(r)
 	next.leaderState = lead
-	next.ackedAlone.Store(next.log.EndOffset()) // an acknowledgement may still be under way
+	next.ackedAlone.Store(next.log.EndOffset()) // an acknowledgement of the old replica may still be in flight
 	next.unverified.Store(p.unverified.Load())
 	next.uncompared.Store(p.uncompared.Load())
 	next.unverifiedLeader.Store(p.unverifiedLeader.Load())

@@ -16,10 +16,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
-// logDir is a log directory together with what the manager runs on it. It is the directory's logdir.Host.
+// logDir is a log directory together with the background work that the manager runs on it. It implements logdir.Host.
 type logDir struct {
 	*logdir.Dir
-	logdir.Trash // the janitor
+	logdir.Trash // implemented by janitor
 	ID           kafka.DirectoryID
 	manager      *Manager
 	log          *slog.Logger
@@ -28,20 +28,21 @@ type logDir struct {
 	scrubber *scrub.Scrubber
 	strays   strayList
 	space    diskSpace
-	// differing and omitted are what comparisons of replicas have found, and what the scrubber has left out.
+	// differing has the replicas that comparisons have found to differ. omitted has the partitions that the scrubber could not
+	// have compared.
 	differing differences
 	omitted   omissions
-	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the scrubber last
-	// began a pass.
+	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the
+	// scrubber last began a pass.
 	startedAt  int32
 	scrubBytes atomic.Int64
-	// routineLog summarizes the deletions and truncations of logs. watchStrays flushes it every minute.
+	// routineLog summarizes the log messages about deletions and truncations. watchStrays flushes it every minute.
 	routineLog streak.Digest
-	// linkSteps has the linked leaders whose next step is due.
+	// linkSteps queues the leaders of linked partitions in this directory whose next step is due.
 	linkSteps batcher[*linkAction]
 
 	cordoned atomic.Bool
-	// replicas counts the partitions placed here.
+	// replicas counts the replicas that are placed in this log directory.
 	replicas atomic.Int32
 }
 
@@ -59,10 +60,10 @@ func newLogDir(o *Options, m *Manager, dir Dir, handles int) *logDir {
 
 func (d *logDir) identity() Dir { return Dir{Path: d.Path, ID: d.ID} }
 
-// partitionOf returns the owner of an attached log.
+// partitionOf returns the replica that owns a log. The log must have been attached (Partition.attach).
 func partitionOf(l *logdir.Log) *Partition { return l.Owner().(*Partition) }
 
-// start begins the periodic work.
+// start begins the directory's periodic work: retention, scrubbing, compaction, and several checks.
 func (d *logDir) start() {
 	if d.Offline() {
 		return
@@ -99,7 +100,7 @@ func (d *logDir) expireProducers() {
 	d.After(m.broker.ProducerExpirationCheck, d.expireProducers)
 }
 
-// close flushes the logs, answers the requests that still wait, and closes the directory.
+// close flushes the logs, completes the requests that still wait, and closes the directory.
 func (d *logDir) close() error {
 	d.Stop()
 	d.routineLog.Flush(d.log)
@@ -111,7 +112,7 @@ func (d *logDir) close() error {
 	return d.Close()
 }
 
-// each calls do for every replica in the directory, and then answers what that has released.
+// each calls do for every replica in the directory, and then completes the requests that these calls have unblocked.
 func (d *logDir) each(do func(*Partition, *wakeList)) {
 	wake := newWakeList()
 	for p := range d.manager.topics.replicas() {
@@ -178,10 +179,15 @@ func (d *logDir) Retainable(l *logdir.Log, now time.Time) (int64, error) {
 
 func (d *logDir) Trimmed(l *logdir.Log) { partitionOf(l).wakeFetchesNow() }
 
-// chooseDirectory chooses the directory of a new replica: the one that MoveReplica asked for, or else the one that the image names, or else the
-// online, uncordoned directory with the fewest replicas among those that have about the most room, the first of them by path. If all are
-// cordoned it takes the emptiest, since the controller knew that when it placed the replica here. If all are offline it takes any, and the
-// replica is offline too.
+// chooseDirectory picks the log directory of a new replica. In order of preference, that is:
+//
+//  1. the directory that MoveReplica has requested for it,
+//  2. the directory that the metadata assigns to it,
+//  3. the online, uncordoned directory with the fewest replicas, among those whose disk usage is within usageTolerance of the lowest.
+//     The first by path wins a tie.
+//
+// If all directories are cordoned, the one with the fewest replicas is used anyway, because the controller knew about the cordons
+// when it placed the replica here. If all are offline, any is used, and the replica is offline too.
 func (m *Manager) chooseDirectory(p *Partition, part *metadata.Partition) {
 	best := m.moves.takeRequested(p.tp())
 	assigned, _ := part.Directory(m.nodeID)
@@ -200,10 +206,11 @@ func (m *Manager) chooseDirectory(p *Partition, part *metadata.Partition) {
 	p.assignLog(best, best.NewLog(p.tp(), p.topic.id))
 }
 
-// usageTolerance is by what part of its disk a directory may be fuller than the emptiest, and still get its share of new replicas.
+// usageTolerance is by what fraction of its disk a directory may be fuller than the emptiest one, and still get its share of new
+// replicas.
 const usageTolerance = 0.2
 
-// leastUsed returns the used part of the emptiest disk that takes new replicas.
+// leastUsed returns the lowest disk usage, as a fraction, among the directories that accept new replicas.
 func (m *Manager) leastUsed() float64 {
 	least := 1.0
 	for _, d := range m.dirs {
@@ -214,7 +221,8 @@ func (m *Manager) leastUsed() float64 {
 	return least
 }
 
-// isBetterThan compares two directories for a new replica. A disk has room enough if at most the part roomy of it is used.
+// isBetterThan reports whether d is a better place for a new replica than other. A disk has enough free space if its usage, as a
+// fraction, is at most maxUsed.
 func (d *logDir) isBetterThan(other *logDir, maxUsed float64) bool {
 	switch {
 	case d.Offline() || other.Offline():
@@ -227,7 +235,7 @@ func (d *logDir) isBetterThan(other *logDir, maxUsed float64) bool {
 	return d.replicas.Load() < other.replicas.Load()
 }
 
-// updateCordons reads from the image which directories take no new replicas (KIP-1066).
+// updateCordons reads from the image which log directories are cordoned, and so accept no new replicas (KIP-1066).
 func (m *Manager) updateCordons(image *metadata.Image) {
 	if self := image.Broker(m.nodeID); self != nil {
 		for _, d := range m.dirs {

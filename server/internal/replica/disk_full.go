@@ -5,12 +5,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// What replicas do while their disk is full. replication/disk_full.go has the rules.
+// This file has what replicas do while their disk is full. The rules are in replication/disk_full.go.
 //
-// A follower keeps fetching, and says that it has no space. It gets no records, but still learns the high watermark and the log start
-// offset, so retention and DeleteRecords free its disk. A leader hands over (handover.go), and is then such a follower.
+// A follower keeps fetching, and reports that it has no space. It gets no records, but still learns the high watermark and the log
+// start offset, so retention and DeleteRecords can free its disk. A leader hands its leadership over (handover.go), and is then such
+// a follower.
 
-// SpaceChanged implements logdir.Host. It also reaches the idle partitions, which no request would look at.
+// SpaceChanged implements logdir.Host. It tells every replica in the directory that the disk has become full or has free space again.
+// That includes the idle partitions, which no request would visit.
 func (d *logDir) SpaceChanged() {
 	d.Go(func() {
 		m := d.manager
@@ -34,8 +36,9 @@ func hasNoSpace(req *FetchRequest, it *FetchPartition) bool {
 	return it.MaxBytes == fetcher.NoSpace && req.ReplicaID >= 0 && it.FlushedOffset >= 0
 }
 
-// withholdIfNoSpace keeps the records from such a follower, as a throttle does, and reports whether it has. The follower still gets the
-// batch that it asks for to verify its seam, and the error for an offset that is out of range.
+// withholdIfNoSpace withholds the records from a follower whose disk is full, as a throttle does, and reports whether it did. The
+// follower still gets the boundary batch that it compares with its own last batch (boundary_batch.go), and the error for an offset
+// that is out of range.
 func (x *partitionRead) withholdIfNoSpace(limit int64) bool {
 	if !hasNoSpace(x.req, x.it) {
 		return false

@@ -15,18 +15,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// How a broker finds its standing (replication/fencing.go). Nothing here takes a partition's lock or touches a disk, which may hang.
+// A broker that gets no new metadata keeps naming itself as the leader, so its clients never find the brokers that have replaced it.
+// Losing its lease from the controller (lease.go) does not prove that it was replaced, because all brokers lose theirs when the
+// controller quorum is down. So a broker without a lease polls the other brokers, and disconnects its clients if they report it as
+// fenced, or if none responds. replication/fencing.go has the rules. Nothing here takes a partition's lock or touches a disk, because
+// the disk may hang.
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// maxPolled is how many leaderships a poll asks about. A fenced broker loses all of them at once.
+	// maxPolled is how many leaderships a poll asks about. A sample is enough, because a fenced broker loses all of them at once.
 	maxPolled = 64
 )
 
 // DescribeCluster asks another broker for the unfenced brokers in its metadata.
 type DescribeCluster func(ctx context.Context, node int32) (*wire.DescribeClusterResponse, error)
 
-// FencingState returns whether this broker serves applications.
+// FencingState returns whether this broker serves clients, or turns them away because it was replaced or is isolated. A broker that
+// has a lease from the controller always serves.
 func (m *Manager) FencingState() replication.FencingState {
 	if s := replication.FencingState(m.fencingState.Load()); s != replication.Serving && !m.hasLease() {
 		return s
@@ -34,7 +39,8 @@ func (m *Manager) FencingState() replication.FencingState {
 	return replication.Serving
 }
 
-// WatchFencing keeps FencingState current until ctx ends. disconnect closes the connections of applications, whose requests may be blocked.
+// WatchFencing keeps FencingState up to date until ctx ends. disconnect must close all client connections, whose requests may be
+// blocked, and return their number.
 func (m *Manager) WatchFencing(ctx context.Context, describe DescribeCluster, disconnect func() (connections int)) {
 	detector := replication.FencingDetector{SessionTimeout: m.broker.BrokerSession}
 	ticker := time.NewTicker(pollInterval)
@@ -85,7 +91,8 @@ func (m *Manager) setFencingState(s replication.FencingState, disconnect func() 
 	}
 }
 
-// hungAndReplaced counts the hung log directories whose leaderships the controller has moved, while the broker serves from others.
+// hungAndReplaced counts the hung log directories that the broker's registration no longer lists. The controller has moved their
+// leaderships away, while the broker keeps serving from its other directories.
 func (m *Manager) hungAndReplaced() (n int) {
 	self := m.image.Load().Broker(m.nodeID)
 	for _, d := range m.dirs {
@@ -96,10 +103,11 @@ func (m *Manager) hungAndReplaced() (n int) {
 	return n
 }
 
-// leaderships is what a broker leads in an image.
+// leaderships describes the partitions that this broker leads in one metadata image.
 type leaderships struct {
 	image *metadata.Image
-	// epochs has a sample of the partitions that have other replicas. alone is true if some partition has none.
+	// epochs has the leader epochs of up to maxPolled partitions that have other replicas. alone is true if the broker leads a
+	// partition that has no other replica.
 	epochs map[kafka.TopicIDPartition]int32
 	alone  bool
 }
@@ -122,7 +130,8 @@ func (l *leaderships) update(image *metadata.Image, self int32) {
 	}
 }
 
-// pollPeers asks the unfenced brokers whether this one is fenced and, if one says so, who leads its partitions.
+// pollPeers asks the other unfenced brokers whether this one is fenced. If one says so, it also asks them who leads this broker's
+// partitions.
 func (m *Manager) pollPeers(ctx context.Context, describe DescribeCluster, led *leaderships) replication.PeerPoll {
 	poll := replication.PeerPoll{Begun: m.now(), LeadsAlone: led.alone}
 	bounded, cancel := context.WithTimeout(ctx, max(ConfirmationTimeout, m.broker.BrokerSession))
@@ -162,7 +171,8 @@ func (m *Manager) pollPeers(ctx context.Context, describe DescribeCluster, led *
 	return poll
 }
 
-// pollLeaders probes some brokers about leader epochs of this one.
+// pollLeaders asks some brokers about partitions that this one leads in the given epochs. It counts the partitions for which a broker
+// names a later leader, and the remaining ones for which a broker confirms this leader.
 func (m *Manager) pollLeaders(ctx context.Context, nodes []int32, epochs map[kafka.TopicIDPartition]int32) (superseded, confirmed int) {
 	var probes []*probe
 	for _, node := range nodes {

@@ -11,20 +11,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
 
-// fetchState is what a FetchRequest keeps between its parts.
+// This file handles Fetch requests as a whole; read.go reads a single partition. A fetch that finds fewer than MinBytes is "parked":
+// like a delayed fetch in Kafka's purgatory, it waits on its partitions without a goroutine, and is read again when it completes.
+
+// fetchState is the internal state of a FetchRequest while the manager handles it.
 type fetchState struct {
 	session fetchsession.Fetch
-	// items are the partitions to read: the request's, or the active ones of its session.
+	// items are the partitions to read: those of the request, or the ones in its fetch session that are not idle.
 	items []FetchPartition
-	// parked is the wait of the fetch while there is one, or cancelled.
+	// parked is set while the fetch waits for records. It holds the sentinel cancelled if CancelFetch came before the wait.
 	parked atomic.Pointer[parkedFetch]
-	// awaitsRemote says that records are on their way from object storage.
+	// awaitsRemote is true if some of the requested records are being loaded from object storage.
 	awaitsRemote bool
-	// confirmed is what a consumer's fetch may rely on (lease.go).
+	// confirmed says for which partitions a consumer's fetch may rely on this broker still being the leader (lease.go).
 	confirmed Confirmation
 }
 
-// view says how far the reader sees.
+// view returns how far the sender of the fetch may read: to the log end offset, the last stable offset or the high watermark.
 func (req *FetchRequest) view() visibility {
 	switch {
 	case req.ReplicaID != consumerReplica:
@@ -35,20 +38,21 @@ func (req *FetchRequest) view() visibility {
 	return viewCommitted
 }
 
-// Replica ids that are not nodes.
+// Special values of the replica id in a request, which do not name a broker.
 const (
 	consumerReplica  = int32(-1)
-	debuggingReplica = int32(-2) // a consumer for debugging: any replica answers it, and it sees all
+	debuggingReplica = int32(-2) // Kafka's debugging consumer: it may read from any replica, up to the log end offset
 )
 
-// leaderOnly reports whether only the leader may answer: consumers that say where they are (version 11) may read
-// from any replica (KIP-392).
+// leaderOnly reports whether only the leader may serve the fetch. From version 11 on, in which they can state their rack, consumers
+// may read from any replica (KIP-392).
 func (req *FetchRequest) leaderOnly() bool {
 	return req.ReplicaID >= 0 || req.ReplicaID == consumerReplica && req.Version < 11
 }
 
-// Fetch reads from the partitions of the request and of its session. It answers at once if there is enough or nothing to wait for, and
-// otherwise when enough has arrived or MaxWait is over. A waiting fetch costs one timer and a place on the list of each of its partitions.
+// Fetch reads from the partitions of the request and of its fetch session. It responds at once if it finds MinBytes or there is
+// nothing to wait for, and otherwise when enough records have arrived or MaxWait has passed. A waiting fetch costs one timer and an
+// entry in the wait list of each of its partitions.
 func (m *Manager) Fetch(req *FetchRequest) {
 	now := time.Now()
 	m.noteFetch(req.ReplicaID)
@@ -70,7 +74,8 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	}
 }
 
-// readFirst is readAll for a fetch that has not been parked.
+// readFirst is readAll for a fetch that has not been parked, so it also records a follower's positions. It completes the requests
+// that these positions unblock.
 func (m *Manager) readFirst(req *FetchRequest) (bytes int64, respondNow bool) {
 	wake := newWakeList()
 	bytes, respondNow = m.readAll(req, false, wake)
@@ -78,7 +83,7 @@ func (m *Manager) readFirst(req *FetchRequest) (bytes int64, respondNow bool) {
 	return bytes, respondNow
 }
 
-// respondOrPark continues with the result of readFirst.
+// respondOrPark takes the results of readFirst, and either sends the response or parks the fetch to wait for more records.
 func (m *Manager) respondOrPark(req *FetchRequest, bytes int64, respondNow bool) {
 	enough := req.MaxWait <= 0 || bytes >= int64(m.minBytes(req))
 	if respondNow || enough && (bytes > 0 || !req.awaitsRemote) && !m.commitDelay.shouldPark(req, bytes) {
@@ -90,10 +95,11 @@ func (m *Manager) respondOrPark(req *FetchRequest, bytes int64, respondNow bool)
 
 func (m *Manager) minBytes(req *FetchRequest) int32 { return min(req.MinBytes, m.maxBytes(req)) }
 
-// maxResponseRecordBytes limits the records of a response, so that they fit into a frame with the other fields.
+// maxResponseRecordBytes limits the records of a response, so that they fit into one frame together with the other fields.
 const maxResponseRecordBytes = wire.MaxFrame - 64<<20
 
-// maxBytes bounds the response: followers are trusted to ask for what they can take.
+// maxBytes returns the limit for the records in the response. fetch.max.bytes applies only to consumers: followers are trusted to
+// request no more than they can handle.
 func (m *Manager) maxBytes(req *FetchRequest) int32 {
 	requested := min(req.MaxBytes, maxResponseRecordBytes)
 	if req.ReplicaID >= 0 {
@@ -102,12 +108,12 @@ func (m *Manager) maxBytes(req *FetchRequest) int32 {
 	return min(requested, m.broker.FetchMaxBytes)
 }
 
-// parkFetch gives up what was read so far and waits for more.
+// parkFetch releases the records that were read so far, and makes the fetch wait for more.
 func (m *Manager) parkFetch(req *FetchRequest) {
 	f := &parkedFetch{manager: m, req: req, minBytes: m.minBytes(req), follower: req.ReplicaID >= 0}
 	watchers := make([]watcher, 0, len(req.Responses))
 	f.watchers = make([]*watcher, 0, len(req.Responses))
-	var held time.Duration // the shortest
+	var held time.Duration // the shortest time for which a throttle withholds one of the partitions
 	for i := range req.Responses {
 		r := &req.Responses[i]
 		it := &req.items[r.item]
@@ -115,7 +121,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			continue
 		}
 		p, err := m.find(r.Topic, r.TopicID, r.Partition)
-		if err != nil { // went away this moment
+		if err != nil { // the replica was removed just now
 			m.endFetch(req)
 			return
 		}
@@ -126,7 +132,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	}
 	req.releaseResponses()
 	if !req.parked.CompareAndSwap(nil, f) {
-		req.session.Cancel() // cancelled while it read
+		req.session.Cancel() // CancelFetch was called during the read
 		req.Done(req)
 		return
 	}
@@ -134,7 +140,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	if req.awaitsRemote {
 		wait = m.broker.Tier.FetchWait
 	}
-	if held > 0 { // answered when there is room again
+	if held > 0 { // respond when the throttle allows records again
 		wait = min(wait, held)
 	}
 	if !req.session.Wait(f) {
@@ -147,14 +153,15 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	}
 	f.timer.Store(time.AfterFunc(wait, f.expire))
 	if f.ended.Load() {
-		f.end() // it ended while the lists were still being made
+		f.end() // the fetch ended while its watchers were still being added
 		return
 	}
-	f.wake() // for what came between the reading and the watching
+	f.wake() // check for records that arrived between the read and the registration of the watchers
 }
 
-// bytesTowardsMin returns how much a slice counts towards MinBytes. As in Kafka, it counts as maxBytes if there is more, although whole batches add up
-// to less. A slice of an older segment is always enough: it ends with the segment, however long the fetch waits.
+// bytesTowardsMin returns how many bytes a slice counts towards MinBytes. As in Kafka, a slice that was limited by maxBytes counts as
+// maxBytes, although its whole batches add up to less. enough is true for a slice of a segment that is not the last: such a slice
+// ends with its segment, however long the fetch waits.
 func bytesTowardsMin(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 	if s.Range != nil {
 		bytes = int64(s.Range.Len())
@@ -165,8 +172,8 @@ func bytesTowardsMin(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bo
 	return bytes, s.MoreSegments && bytes > 0
 }
 
-// canComplete reports whether a parked fetch has enough to be answered with, or finds a partition that has changed
-// so that it must be.
+// canComplete reports whether a parked fetch should get its response now. That is so if its partitions have MinBytes together, or if
+// the reader must learn of a change in one of them, such as a new leader epoch or log start offset.
 func (m *Manager) canComplete(f *parkedFetch) bool {
 	var bytes int64
 	for _, w := range f.watched() {
@@ -190,7 +197,7 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 		if f.minBytes <= 1 {
 			return true
 		}
-		if limit != w.seen { // most have not moved since the last check
+		if limit != w.seen { // read only the partitions that have advanced since the last check
 			s, err := p.log.Read(w.offset, int(w.maxBytes), limit, true)
 			if err != nil {
 				return true
@@ -211,11 +218,11 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 	return false
 }
 
-// cancelled is the value of parked for a fetch that must not wait.
+// cancelled is the sentinel in fetchState.parked for a fetch that must not wait.
 var cancelled = new(parkedFetch)
 
-// CancelFetch ends a waiting fetch whose connection has closed. Done is called, once as always, with no partitions. A fetch that is still
-// reading is answered instead of waiting, and one that was answered is not affected. The request cannot be reused.
+// CancelFetch ends a waiting fetch whose connection has closed. Done is called with no partitions, and exactly once as always. A
+// fetch that is still reading completes instead of waiting, and one that has completed is not affected. The request cannot be reused.
 func (m *Manager) CancelFetch(req *FetchRequest) {
 	if req.parked.CompareAndSwap(nil, cancelled) {
 		return
@@ -230,14 +237,14 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 	req.Done(req)
 }
 
-// finishFetch answers a fetch that waited with what there is now.
+// finishFetch reads the partitions of a fetch that has waited, and responds with the records that exist now.
 func (m *Manager) finishFetch(req *FetchRequest) {
 	req.items = req.session.Resume(m.sessionTerms(req, req.confirmed.leased && m.hasLease()))
 	m.readAll(req, true, nil)
 	m.endFetch(req)
 }
 
-// endFetch sends the answer and counts its bytes. Earlier reads that found too little are not counted.
+// endFetch sends the response and adds its bytes to the metrics. Earlier reads, which found too little, are not counted.
 func (m *Manager) endFetch(req *FetchRequest) {
 	if m.checksSkipped() {
 		m.checkIdlePartitions(req)
@@ -273,7 +280,7 @@ func sessionResult(r *FetchedPartition) fetchsession.Result {
 	}
 }
 
-// releaseResponses gives up what was read.
+// releaseResponses releases the file ranges that were read, and empties req.Responses.
 func (req *FetchRequest) releaseResponses() {
 	for i := range req.Responses {
 		if r := &req.Responses[i]; r.Slice.Range != nil {
@@ -290,11 +297,15 @@ func (req *FetchRequest) releaseResponses() {
 // cold logs, because even one without records would confirm that the logs agree. They stay active in the session for the next fetch.
 const maxOpeningTime = 50 * time.Millisecond
 
-// readAll reads every partition in order into req.Responses. It returns the size, and whether to answer regardless of it, because of an
-// error or a diverging epoch. Partitions that cannot be read at all go to the end, those with unknown ids first, as in Kafka. They do not
-// force an answer while others can be read, or a consumer of a deleted topic would poll without pause. A partition that the fetch has waited
-// for counts as read, even if it is gone by now. wake collects the requests that a follower's position releases. It is nil for a fetch that
-// has waited, whose positions are already recorded.
+// readAll reads every partition in order into req.Responses. It returns the bytes that count towards MinBytes, and whether to respond
+// regardless of them, for example because of an error or a diverging epoch.
+//
+// Partitions that cannot be read at all (see resolvePartition) go to the end of the response, those with unknown ids first, as in
+// Kafka. They do not force a response while other partitions can be read; otherwise a consumer of a deleted topic would poll without
+// pause. A partition that the fetch has waited on counts as readable, even if it has been deleted since.
+//
+// wake collects the requests that a follower's new position unblocks. It is nil for a fetch that has waited, because its positions
+// were recorded by the first read.
 func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes int64, respondNow bool) {
 	left := int64(m.maxBytes(req))
 	first := true // the first batch of the response is returned however large it is
@@ -340,7 +351,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 			r.counts, r.before = p, p.snapshot()
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
-			if r.Err == errMoved { // it has moved to another log directory
+			if r.Err == errMoved { // the replica has moved to another log directory
 				if again, err := m.resolvePartition(req, r); err == nil && again != nil {
 					p, r.before = again, changeSnapshot{}
 					r.Err = p.read(req, it, r, int(maxBytes), first, wake)
@@ -351,14 +362,14 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 			}
 		}
 		if r.Err != nil {
-			if p != nil && (req.ReplicaID < 0 || it.FetchOffset != probeOffset) { // a probe is meant to be refused
+			if p != nil && (req.ReplicaID < 0 || it.FetchOffset != probeOffset) { // a leadership probe is expected to fail
 				p.topic.failedFetch.Add(1)
 			}
 			r.HighWatermark, r.LastStableOffset, r.LogStartOffset = -1, -1, -1
 			if p != nil && req.ReplicaID >= 0 && kafka.CodeOf(r.Err) == kafka.OffsetOutOfRange {
-				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follower)
+				r.LogStartOffset = p.log.StartOffset() // the offset at which the follower restarts its log (replication.Follower)
 			}
-			if r.Err != errMayBeBehind { // else this broker's metadata may be the stale one
+			if r.Err != errMayBeBehind { // after errMayBeBehind, this broker's metadata may be stale, so it names no leader
 				r.Leader = m.leaderHint(r.Topic, r.Partition, req.ReplicaID, r.Err)
 			}
 			respondNow = true
@@ -381,8 +392,8 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 	return bytes, respondNow
 }
 
-// resolvePartition looks up a partition. An error is one that Kafka finds before reading: the topic is unknown, or the client may not read it. A nil
-// partition without an error is on another broker.
+// resolvePartition looks up a partition of a fetch. It returns the errors that Kafka detects before reading: the topic is unknown, or
+// the client may not read it. It returns nil without an error if the partition exists but has no replica on this broker.
 func (m *Manager) resolvePartition(req *FetchRequest, r *FetchedPartition) (*Partition, error) {
 	if r.Topic == "" && req.Version >= 13 {
 		r.Topic = m.TopicNameByID(r.TopicID)

@@ -14,17 +14,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// What a follower does with the answers that package fetcher brings.
+// This file is the follower's side of replication. Package fetcher sends the fetch requests, replication.Follower decides what each
+// response means, and the code here applies that decision to the log: it appends, truncates, and adopts the leader's offsets.
 
-// follower is a partition as a fetcher.Replica.
+// follower adapts a Partition to fetcher.Replica.
 type follower struct{ *Partition }
 
 func (p follower) Throttled() bool { return p.fetchesThrottled() }
 func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr, p.dir.manager.nodeID) }
 func (p follower) Arriving() bool  { return p.currentRole().isArriving(p.dir.manager.nodeID) }
 
-// MustOpen implements fetcher.Replica. It lists the responses for which Store uses the log's files. A leader repeats its log start until
-// the follower reports it.
+// MustOpen implements fetcher.Replica. It returns true if Store would need the log's files for this response and they are slow to
+// open. Such a response may be dropped, because the leader repeats it; that includes its log start offset, until the follower reports
+// it.
 func (p follower) MustOpen(a *wire.FetchResponsePartitions) bool {
 	changes := len(a.Records) > 0 || a.DivergingEpoch.Epoch >= 0 || a.LogStartOffset > p.log.StartOffset()
 	return (a.ErrorCode == kafka.None && changes || a.ErrorCode == kafka.OffsetOutOfRange) && p.slowToOpen()
@@ -32,12 +34,13 @@ func (p follower) MustOpen(a *wire.FetchResponsePartitions) bool {
 
 func (p follower) Open() { p.log.Wake() }
 
-// slowToOpen reports whether the log is cold and has files to read. The first write to a new log must not cost an extra round trip.
+// slowToOpen reports whether the log is cold (its files are closed because it was idle) and has files to read. A new, empty log does
+// not count, because its first write must not cost an extra round trip.
 func (p *Partition) slowToOpen() bool {
 	return !p.log.Hot() && p.log.EndOffset() > 0 && p.disk.Online()
 }
 
-// membership returns what the controller may do with a replica.
+// membership returns whether a replica is in the ISR, in the ELR, or in neither.
 func (r *role) membership(node int32) replication.Membership {
 	switch {
 	case slices.Contains(r.isr, node):
@@ -48,7 +51,7 @@ func (r *role) membership(node int32) replication.Membership {
 	return replication.Unelectable
 }
 
-// followerState describes the replica for the rules, in a leader epoch.
+// followerState describes this replica in a leader epoch, as the input for the follower rules of package replication.
 func (p follower) followerState(epoch int32) replication.Follower {
 	r := p.currentRole()
 	f := replication.Follower{
@@ -69,7 +72,7 @@ func (p follower) Position() fetcher.Position {
 		at.Flushed = p.log.Flushed()
 	}
 	at.MustFlush = !p.meetsDurability(at.End, at.Flushed) && !p.dir.manager.hasPlantedBug(CountsAppended)
-	if q.State() == replication.Fetching { // DeleteRecords waits for this start (delete_records.go)
+	if q.State() == replication.Fetching { // report the saved log start offset: DeleteRecords waits for it (delete_records.go)
 		at.Start = p.log.SavedStart()
 	}
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited() || at.Start < q.Start) && p.disk.Online()
@@ -82,7 +85,7 @@ func (p follower) Position() fetcher.Position {
 // follow starts or stops fetching a partition, according to its role. It takes only locks that guard memory.
 func (m *Manager) follow(p *Partition, r *role) {
 	if r.leading {
-		p.leaderAwaitsFlush.Store(false) // so that the next leader's answer starts a flush of what is appended until then
+		p.leaderAwaitsFlush.Store(false) // so that the next leader's first response starts a flush of what was appended until then
 	}
 	leader := r.leader
 	if m.peers == nil || r.leading || r.removed || leader == m.nodeID || p.log == nil {
@@ -91,17 +94,18 @@ func (m *Manager) follow(p *Partition, r *role) {
 	m.fetchers.Follow(&p.following, fetcher.Partition{Replica: follower{p}, Key: p.key(), Topic: p.topic.name, Directory: p.dir, DirectoryID: p.dir.ID}, leader, r.epoch)
 }
 
-// Unreachable reports whether a leader did not answer this broker's last fetch. Its leaderships are then about to move.
+// Unreachable reports whether a leader did not respond to this broker's last fetch. Its partitions are then about to get new leaders.
 func (m *Manager) Unreachable(node int32) bool { return m.fetchers.Unreachable(node) }
 
-// decision is an answer with what the rules make of it.
+// decision is the action that replication.Follower has chosen for one partition of a fetch response.
 type decision struct {
 	replication.FollowerAction
-	// due is false for an answer that is stale, or that has failed already.
+	// due is true if the action must be performed. It is false if the response is stale, or if handling it has already failed.
 	due bool
 }
 
-// Store implements fetcher.Directory. It decides about all answers first, so that one write saves the bases that the appends need.
+// Store implements fetcher.Directory. It first decides the action for every partition, and only then performs the actions. That way
+// one write saves all the compaction bases (compaction_basis.go) that must be on disk before the appends.
 func (d *logDir) Store(fetched []fetcher.Answer) {
 	var few [16]decision
 	decided := few[:0]
@@ -132,9 +136,10 @@ func (d *logDir) Store(fetched []fetcher.Answer) {
 	d.StartSync()
 }
 
-// storeFailed handles an error of the log. err may be nil.
+// storeFailed handles an error of the log while a fetch response is applied, and makes the fetcher retry the partition later. err may
+// be nil.
 func (p follower) storeFailed(a *fetcher.Answer, err error) {
-	if err == nil || errors.Is(err, commitlog.ErrWriter) { // the role has changed, and follow was called for that
+	if err == nil || errors.Is(err, commitlog.ErrWriter) { // the role has changed, and follow has told the fetcher already
 		return
 	}
 	a.Later = true
@@ -142,13 +147,14 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 	case p.disk.WriteFailed(err) != nil:
 	case errors.Is(err, commitlog.ErrDamaged):
 		p.disk.ReportDamage(err)
-	case !p.dir.Full(): // the directory has logged that once
+	case !p.dir.Full(): // the log directory has already logged that it is full
 		p.dir.log.Warn("a follower cannot append the records fetched from its leader; will retry. Check this broker's disk",
 			"partition", p.tp(), "leader", p.currentRole().leader, "err", err)
 	}
 }
 
-// decide gives an answer to the rules, and notes what they have found.
+// decide passes a fetch response to replication.Follower, and returns the action to perform. It records which checks of the log the
+// response has completed, and merges the leader's compaction basis if records are to be appended.
 func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction, err error) {
 	a, epoch := fetched.Response, fetched.Epoch
 	if r := p.currentRole(); r.epoch != epoch || r.leading || r.removed {
@@ -165,7 +171,7 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 		return do, err
 	}
 	f := p.followerState(epoch)
-	if got.HasRecords && got.Basis.Purged > 0 { // an answer without records must not open the log
+	if got.HasRecords && got.Basis.Purged > 0 { // a response without records must not open the log
 		_, f.OpenTransaction = p.log.FirstUnstable()
 	}
 	do = f.HandleResponse(&got)
@@ -182,7 +188,7 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 	return do, nil
 }
 
-// perform applies an answer to the log.
+// perform applies the action that decide has chosen for a fetch response to the log.
 func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction, wake *wakeList) (err error) {
 	a, epoch := fetched.Response, fetched.Epoch
 	if do.Agrees {
@@ -210,7 +216,7 @@ func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction
 	return err
 }
 
-// setFlushAwaited notes whether the leader waits for this replica's flushes, and starts one when it begins to.
+// setFlushAwaited records whether the leader waits for this replica's fsyncs. When the leader begins to wait, it queues an fsync.
 func (p follower) setFlushAwaited(awaited bool) {
 	was := p.leaderAwaitsFlush.Swap(awaited)
 	if awaited && !was && p.log.Flushed() < p.log.EndOffset() {
@@ -218,10 +224,11 @@ func (p follower) setFlushAwaited(awaited bool) {
 	}
 }
 
-// appendFetched appends the leader's records, and schedules the flush that the topic's class asks for.
+// appendFetched appends the leader's records, and schedules the flush that the topic's durability setting requires.
 func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 	if err = p.beforeReplicatedAppend(len(records)); err == nil {
-		// A leader that does not await the flush counts the append, which must then survive a kill.
+		// Buffer the append in memory only if the leader waits for the fsync. Otherwise the leader counts the append itself, which
+		// must then survive a kill of the process.
 		hold := p.leaderAwaitsFlush.Load() && p.dir.UnderLoad()
 		_, err = p.log.Follow(epoch).Holding(hold).Append(records, time.Now())
 	}
@@ -232,14 +239,15 @@ func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 		return err
 	}
 	p.topic.bytesIn.Add(int64(len(records)))
-	if p.InSync() { // else these are old records
+	if p.InSync() { // an out-of-sync follower fetches old records, which are not current producer traffic
 		p.written.Add(int64(len(records)))
 	}
 	p.syncReplicatedAppend()
 	return nil
 }
 
-// beforeReplicatedAppend precedes an append of that many bytes of another log.
+// beforeReplicatedAppend must precede an append of records that were fetched from a leader or from the source of a link. It returns
+// an error if the disk is full or the log cannot be written.
 func (p *Partition) beforeReplicatedAppend(bytes int) error {
 	if err := p.dir.Admit(bytes); err != nil {
 		return err
@@ -247,9 +255,10 @@ func (p *Partition) beforeReplicatedAppend(bytes int) error {
 	return p.disk.BeforeWrite(p.Durable())
 }
 
-// syncReplicatedAppend follows it, and schedules the flush that the topic's class asks for.
+// syncReplicatedAppend must follow an append of fetched records. It queues an fsync if one is required now, and otherwise leaves the
+// log to the background flush.
 func (p *Partition) syncReplicatedAppend() {
-	// The class is read again: a change of it flushes only what was appended before.
+	// The durability setting is read again after the append, because a change of it flushes only what was appended before the change.
 	if p.flushAwaited() || !p.meetsDurability(p.log.EndOffset(), p.log.Flushed()) {
 		p.disk.QueueSync()
 	} else {
@@ -257,14 +266,14 @@ func (p *Partition) syncReplicatedAppend() {
 	}
 }
 
-// flushAwaited reports whether a leader waits for the flushes of this replica: if either of them is in class disk, and if the replica
-// takes another one's place.
+// flushAwaited reports whether a leader waits for the fsyncs of this replica. That is so if durability is disk on this broker or on
+// the leader, and while a reassignment is adding this replica.
 func (p *Partition) flushAwaited() bool {
 	r := p.currentRole()
 	return p.Durable() || !r.leading && p.leaderAwaitsFlush.Load() || r.reassignment != nil && slices.Contains(r.reassignment.Adding, p.dir.manager.nodeID)
 }
 
-// adoptLeaderOffsets adopts the leader's watermark and the start of its log.
+// adoptLeaderOffsets advances this follower's high watermark and log start offset to the leader's, as far as its own log reaches.
 func (p *Partition) adoptLeaderOffsets(epoch int32, high, start int64, wake *wakeList) {
 	p.mu.Lock()
 	if r := p.role.Load(); r.leading || r.epoch != epoch {
@@ -282,12 +291,15 @@ func (p *Partition) adoptLeaderOffsets(epoch int32, high, start int64, wake *wak
 		p.collectReady(wake)
 	}
 	p.advanceLogStart(start)
-	if p.log.StartUnsaved() { // also in a log from Apache Kafka, whose checkpoint lacks a start that retention has moved
+	// Save the log start offset. It can also be unsaved in a log from Apache Kafka, whose checkpoint does not record a log start
+	// offset that retention has advanced.
+	if p.log.StartUnsaved() {
 		p.dir.SaveStartsAsync(func(error) { p.following.Flushed() })
 	}
 }
 
-// advanceLogStart moves the log's start to that of the log which it copies, or to the watermark if that is lower. It reports whether it has moved.
+// advanceLogStart advances the log start offset to start, or to the high watermark if that is lower. It reports whether the log start
+// offset has changed.
 func (p *Partition) advanceLogStart(start int64) bool {
 	if start = min(start, p.highWatermark.Load()); start <= p.log.StartOffset() {
 		return false
@@ -302,10 +314,10 @@ func (p *Partition) advanceLogStart(start int64) bool {
 	return true
 }
 
-// truncate cuts the log of a follower where it diverges from its leader's.
+// truncate truncates a follower's log to the offset at which it diverges from the leader's.
 func (p *Partition) truncate(epoch int32, to int64) error {
 	was := p.log.EndOffset()
-	if to >= was { // no record goes, but the log forgets the epochs that began there
+	if to >= was { // no record is removed, but the log forgets the leader epochs that start at its end
 		defer p.changed()
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
@@ -319,8 +331,9 @@ func (p *Partition) truncate(epoch int32, to int64) error {
 	})
 }
 
-// truncateLog cuts the log, and then calls cut. It first settles the journal and the durable floor, so that a crash neither brings the old
-// records back nor makes the cut look like damage.
+// truncateLog truncates the log, and then calls afterTruncation. It first updates the journal (the log directory's write-ahead log)
+// and the durable floor (the offset up to which the log is known to be fsynced). Otherwise a crash could bring the truncated records
+// back, or make the truncation look like corruption.
 func (p *Partition) truncateLog(log commitlog.Follower, to int64, afterTruncation func()) error {
 	release, err := p.prepareTruncation(to)
 	if err != nil {
@@ -335,7 +348,7 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, afterTruncatio
 	return nil
 }
 
-// restart empties the log of a follower, which continues where its leader's log begins.
+// restart empties a follower's log and makes it continue at an offset, like Kafka's truncateFullyAndStartAt.
 func (p *Partition) restart(epoch int32, at int64) error {
 	return p.restartLog(p.log.Follow(epoch), at, func() {
 		p.afterFollowerTruncation(epoch)
@@ -344,8 +357,8 @@ func (p *Partition) restart(epoch int32, at int64) error {
 	})
 }
 
-// restartLog is truncateLog for a log that loses all records and continues at an offset. It saves the new start at once: after a crash, a log
-// that begins above its saved start counts as damaged.
+// restartLog is like truncateLog, but removes all records and makes the log continue at an offset. It saves the new log start offset
+// at once, because after a crash, a log that begins above its saved start offset counts as corrupt.
 func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation func()) error {
 	release, err := p.prepareTruncation(-1)
 	if err != nil {
@@ -365,14 +378,15 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation
 	return p.dir.SaveBases()
 }
 
-// restartMove has a move to another directory begin again, after the log has become shorter.
+// restartMove makes a move to another log directory start over, if one is in progress. Call it after the log was truncated.
 func (p *Partition) restartMove() {
 	if x := p.dir.manager.moves.of(p); x != nil {
 		x.stale.Store(true)
 	}
 }
 
-// afterFollowerTruncation lowers the watermark to the end of a log that has become shorter.
+// afterFollowerTruncation lowers a follower's high watermark to the new log end offset, and restarts any move to another log
+// directory.
 func (p *Partition) afterFollowerTruncation(epoch int32) {
 	p.restartMove()
 	p.mu.Lock()
@@ -382,14 +396,15 @@ func (p *Partition) afterFollowerTruncation(epoch int32) {
 	}
 }
 
-// restartAtBatch starts an empty log with a batch that begins before the log's start. That happens when DeleteRecords has put the leader's
-// start inside a batch. adoptLeaderOffsets then moves the start here too.
+// restartAtBatch restarts an empty log at the first of the batches, which begins before the log start offset, and appends them. That
+// is needed when DeleteRecords has put the leader's log start offset inside a batch. adoptLeaderOffsets then advances the follower's
+// log start offset again.
 func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	first, _, err := record.Next(batches)
 	if err != nil {
 		return err
 	}
-	basis := p.basis() // of these batches
+	basis := p.basis() // the compaction basis of these batches, which restart would reset
 	if err := p.restart(epoch, first.BaseOffset()); err != nil {
 		return err
 	}
@@ -401,7 +416,7 @@ func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	return err
 }
 
-// prepareTruncation is logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping it.
+// prepareTruncation calls logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping that call.
 func (p *Partition) prepareTruncation(keep int64) (release func(), err error) {
 	if p.dir.manager.hasPlantedBug(KeepsJournal) {
 		return func() {}, nil

@@ -7,22 +7,25 @@ import (
 	"time"
 )
 
-// followerBrokers is what this broker knows of the brokers that fetch from it, over all partitions.
+// followerBrokers tracks each broker that fetches from this one, across all partitions: when it last fetched, and its replication
+// delay.
 type followerBrokers struct {
-	mu     sync.Mutex // is taken after a partition's mu
+	mu     sync.Mutex // guards byNode and its values; it may be taken while a partition's mu is held
 	byNode map[int32]*followerBroker
 }
 
+// followerBroker is the state of one broker in followerBrokers.
 type followerBroker struct {
 	lastFetch time.Duration
-	// unreachable is true from a resignation for this broker's silence until its next fetch or probe.
+	// unreachable is set when this broker resigns a leadership because that follower has stopped fetching (resign.go). The
+	// follower's next fetch or probe clears it.
 	unreachable bool
 	delays      ReplicationDelays
 	// nextWarning is the earliest time at which warnStarved logs again.
 	nextWarning time.Duration
 }
 
-// ReplicationDelays sums up the samples of how long after the leader a follower has confirmed records.
+// ReplicationDelays sums up samples of a follower's replication delay: how long after the leader it has confirmed records.
 type ReplicationDelays struct {
 	Samples int64
 	Total   time.Duration
@@ -37,7 +40,7 @@ func (f *followerBrokers) update(node int32, change func(*followerBroker)) {
 	change(f.byNode[node])
 }
 
-// noteFetch records that another broker has reached this one.
+// noteFetch records that a fetch or a probe from another broker has arrived.
 func (m *Manager) noteFetch(node int32) {
 	if node < 0 || m.image.Load().Broker(node) == nil {
 		return
@@ -53,8 +56,8 @@ func (m *Manager) isActive(node int32) bool {
 	return b != nil && !b.Fenced && !b.InControlledShutdown
 }
 
-// isSilentSince reports whether an active broker has sent no fetch since a time. One that is only busy, as with the logs of a large new topic,
-// still fetches other partitions.
+// isSilentSince reports whether a broker has sent no fetch for any partition since a time, although it is neither fenced nor shutting
+// down. A broker that is merely busy, for example with the logs of a large new topic, still fetches its other partitions.
 func (m *Manager) isSilentSince(node int32, since time.Duration) bool {
 	m.followers.mu.Lock()
 	defer m.followers.mu.Unlock()
@@ -62,7 +65,8 @@ func (m *Manager) isSilentSince(node int32, since time.Duration) bool {
 	return (b == nil || b.lastFetch < since) && m.isActive(node)
 }
 
-// UnreachableFrom returns the active brokers that have not reached this one since it resigned for their silence.
+// UnreachableFrom returns the active brokers that cannot reach this one: it has resigned a leadership because their fetches stopped,
+// and no fetch or probe has arrived from them since.
 func (m *Manager) UnreachableFrom() []int32 {
 	m.followers.mu.Lock()
 	defer m.followers.mu.Unlock()
@@ -71,7 +75,7 @@ func (m *Manager) UnreachableFrom() []int32 {
 	})
 }
 
-// FollowerDelays returns the delays of each follower since this broker started.
+// FollowerDelays returns the replication delays of each follower since this broker started.
 func (m *Manager) FollowerDelays() map[int32]ReplicationDelays {
 	m.followers.mu.Lock()
 	defer m.followers.mu.Unlock()
@@ -89,7 +93,7 @@ func (m *Manager) noteDelay(node int32, delay time.Duration) {
 	})
 }
 
-// warnStarved logs, once a minute for each broker, the followers whose requests arrive but whose logs do not grow.
+// warnStarved logs a warning about followers whose fetches arrive but whose logs do not grow, at most once a minute for each broker.
 func (p *Partition) warnStarved(nodes []int32, now time.Duration) {
 	m := p.dir.manager
 	for _, node := range nodes {

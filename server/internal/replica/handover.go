@@ -11,8 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// With acks=1 a leader acknowledges records that no other replica has yet. A new leader would lack them, so a planned change of
-// the leader has three steps:
+// With acks=1, a leader acknowledges records that no other replica has yet, and a new leader would lack them. To avoid that loss, a
+// planned change of the leader is a "handover" in three steps:
 //
 //  1. acks=1 begins to wait for the high watermark, as acks=all does. The leader notes where its log ends.
 //  2. The followers in the ISR reach that offset.
@@ -22,41 +22,47 @@ import (
 // removal of the leader, when the leader's disk is full, or when no follower reaches the leader (resign.go).
 // It belongs to one partition epoch: the controller refuses step 3 in any other.
 
-// handover is the state of these steps. The partition's mu guards the fields that change, except for the atomic ones.
+// handover is the state of one leadership handover; its steps are listed above. The partition's mu guards the fields that change,
+// except for the atomic ones.
 type handover struct {
 	partitionEpoch int32
-	successor      int32 // NoNode: any replica that stays
-	// end is where the log ended in step 1, and flushed how much of it was on the disk.
+	successor      int32 // the next leader; with kafka.NoNode, any replica that the reassignment keeps
+	// end is the log end offset at step 1, and flushed is the offset up to which the log was fsynced then.
 	end, flushed int64
-	// delaysAcks is true while acks=1 waits for the high watermark.
+	// delaysAcks is true while acks=1 waits for the high watermark. It becomes false when the handover is aborted.
 	delaysAcks atomic.Bool
-	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose
-	// response was lost, so only a response or a new partition epoch ends an offered handover.
+	// offered is true once the AlterPartition request of step 3 has been queued, and inFlight is true until its result arrives. The
+	// controller may accept a request whose response is lost, so only a response or a new partition epoch ends an offered handover.
 	offered, inFlight bool
-	// mayBeAccepted is true from each request of step 3 until a response shows that this replica still leads.
+	// mayBeAccepted is true from each AlterPartition request of step 3 until a response shows that this replica is still the leader.
 	mayBeAccepted atomic.Bool
-	// stale is true once the controller has refused step 3 for its epochs. A leader on a full disk then asks to leave the ISR too, which
-	// holds in any epoch. Without it: 1. another program keeps the disk full, and takes the reserves, 2. the partition changes, 3. the
-	// broker cannot store that metadata, and repeats the old epoch for ever.
+	// stale is true once the controller has refused step 3 because the request's epochs are outdated. A leader on a full disk then
+	// also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program keeps
+	// the disk full and uses up the reserved space, 2. the partition changes, 3. the broker cannot store the new metadata, and
+	// repeats its request with the old epoch forever.
 	stale bool
-	// unreachable is true for a resignation.
+	// unreachable is true if the leader resigns because no follower reaches it (resign.go).
 	unreachable bool
-	// until is when the leader stops waiting in step 2, repeats step 3, or may begin again after it has given up.
+	// until is the next deadline. In step 2, the leader aborts the handover then. In step 3, it repeats the request then. After an
+	// abort, it may begin a new handover then.
 	until time.Duration
 }
 
 const (
-	// handoverTimeout is how long step 2 may take, and how long acks=1 is left alone after it took longer.
+	// handoverTimeout is how long the followers may take to catch up in step 2. After an aborted handover, it is also how long
+	// acks=1 works normally before the next attempt.
 	handoverTimeout = 5 * time.Second
-	// handoverRetryBackoff is the pause before step 3 is repeated.
+	// handoverRetryBackoff is the pause before the AlterPartition request of step 3 is repeated.
 	handoverRetryBackoff = 500 * time.Millisecond
 )
 
-// acksEarly reports whether acks=1 may be answered before the high watermark has passed the records. A partition with one replica
-// never does that, also while it moves: its records must be readable when they are acknowledged, and outlast a crash of the
-// leader. The caller holds waitMu, so every waiting entry was appended before the end that a later handover notes.
+// acksEarly reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed during a
+// handover or a shutdown. A partition with replication factor 1 never does it, even during a reassignment: its records must be
+// readable when they are acknowledged, and must survive a crash of the leader.
+//
+// The caller holds waitMu, so every waiting entry was appended before the log end offset that a later handover records.
 func (p *Partition) acksEarly() bool {
-	h := p.handover.Load() // before the role, which is then at least as new
+	h := p.handover.Load() // load this before the role, so that the role is at least as new
 	r := p.role.Load()
 	m := p.dir.manager
 	single := r.soleReplica() || r.replicationFactor() == 1 && !m.hasPlantedBug(AcksEarlyWhileMoving)
@@ -64,7 +70,7 @@ func (p *Partition) acksEarly() bool {
 	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load())
 }
 
-// awaitsLeaderRemoval reports whether a reassignment removes the leader, and every replica that stays is in sync.
+// awaitsLeaderRemoval reports whether a reassignment only has to remove the leader: every replica that it keeps is in sync.
 func (r *role) awaitsLeaderRemoval() bool {
 	if r.reassignment == nil || !slices.Contains(r.reassignment.Removing, r.leader) {
 		return false
@@ -74,7 +80,8 @@ func (r *role) awaitsLeaderRemoval() bool {
 	})
 }
 
-// currentHandover returns the handover of a role's partition epoch, or nil. One that was given up counts until its pause is over.
+// currentHandover returns the handover of a role's partition epoch, or nil. It still returns an aborted handover until the pause
+// after the abort is over, so that no new one begins.
 func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 	h := p.handover.Load()
 	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load() && now >= h.until) {
@@ -84,7 +91,8 @@ func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 	return h
 }
 
-// beginHandover is step 1. The caller holds mu.
+// beginHandover is step 1 of a handover: it makes acks=1 wait for the high watermark, and records the log end offset. The caller
+// holds mu.
 func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Duration) *handover {
 	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverTimeout}
 	h.delaysAcks.Store(true)
@@ -93,8 +101,9 @@ func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Dura
 	return h
 }
 
-// followersReached reports whether step 2 is done. A replica that takes the leader's place must also have on its disk what the
-// leader has on its own, which is not implied in class cache. The caller holds mu.
+// followersReached reports whether the followers have caught up, which is step 2 of a handover. If a reassignment removes the leader,
+// the replicas that it adds must also have fsynced what the leader has fsynced, which catching up does not imply with
+// durability=cache. The caller holds mu.
 func (p *Partition) followersReached(h *handover, r *role) bool {
 	if r.awaitsLeaderRemoval() && !p.leaderState.FlushedBy(r.reassignment.Adding, min(h.flushed, p.log.EndOffset())) {
 		return false
@@ -102,14 +111,16 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 	return p.isrHas(h.end)
 }
 
-// isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small.
-// A linked leader may have cut its log since it noted the offset. The caller holds mu.
+// isrHas reports whether all in-sync replicas have the records before an offset. The high watermark alone cannot tell, because it
+// does not advance while the ISR is below min.insync.replicas. The offset is limited to the log end offset, because the leader of a
+// linked partition may have truncated its log since. The caller holds mu.
 func (p *Partition) isrHas(offset int64) bool {
 	return p.highWatermark.Load() >= offset || p.leaderState.ISRReached(min(offset, p.log.EndOffset()))
 }
 
-// stepHandover takes the next step of a handover, and begins one if a reassignment or a full disk calls for it. It returns true while
-// the request of step 3 is under way, which no other change of the ISR may accompany. The caller holds mu, and the partition has a Lead.
+// stepHandover takes the next step of a handover, and begins one if a reassignment or a full disk requires it. It returns true while
+// the handover's AlterPartition request is in flight, during which no other ISR change may be sent. The caller holds mu, and
+// leaderState is not nil.
 func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 	m, r := p.dir.manager, p.role.Load()
 	h := p.currentHandover(r, now)
@@ -128,7 +139,7 @@ func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 		h.mayBeAccepted.Store(true)
 		p.changed()
 		isr := r.isrMembers()
-		leavesAsFull := h.stale && p.dir.Full() // this also applies to a resignation, which would repeat its old epochs for ever
+		leavesAsFull := h.stale && p.dir.Full() // also for a resignation, which would otherwise repeat its old epochs forever
 		if h.unreachable || leavesAsFull {
 			isr = slices.DeleteFunc(isr, func(x replication.ISRMember) bool { return x.Node == m.nodeID })
 		}
@@ -139,14 +150,14 @@ func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 	return h.inFlight
 }
 
-// abortHandover lets acks=1 be answered early again. The caller holds mu.
+// abortHandover ends the delay of acks=1, and keeps a new handover from beginning for handoverTimeout. The caller holds mu.
 func (p *Partition) abortHandover(h *handover, now time.Duration) {
 	h.delaysAcks.Store(false)
 	h.until = now + handoverTimeout
 	p.releaseDelayedAcks()
 }
 
-// releaseDelayedAcks answers the appends with acks=1 that need not wait any more.
+// releaseDelayedAcks completes, on another goroutine, the appends with acks=1 that no longer have to wait for the high watermark.
 func (p *Partition) releaseDelayedAcks() {
 	p.dir.manager.spawn(func() {
 		wake := newWakeList()
@@ -155,8 +166,9 @@ func (p *Partition) releaseDelayedAcks() {
 	})
 }
 
-// handleHandoverResponse takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No
-// error means that the leader stays: a controller of an earlier release does not know the request.
+// handleHandoverResponse handles the controller's result for the AlterPartition request of a handover. The election of the successor
+// is reported as the error NEW_LEADER_ELECTED. No error means that the leader stays, because a controller of an earlier release does
+// not know handovers.
 func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,7 +180,9 @@ func (p *Partition) handleHandoverResponse(h *handover, err error) {
 		p.abortHandover(h, now)
 	case kafka.IneligibleReplica, kafka.InvalidRequest:
 		h.mayBeAccepted.Store(false)
-		if h.unreachable { // the ISR shrinks instead, and does not wait for the end of resignInterval if that fails at first
+		// The resignation was refused, so the ISR shrinks instead. If that fails at first, the next attempt must not have to wait
+		// for the end of resignInterval.
+		if h.unreachable {
 			p.abortHandover(h, now)
 			p.nextResignation = 0
 		}
@@ -177,8 +191,8 @@ func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	}
 }
 
-// HandOver begins the handovers that the controller asks for. It does not wait. The controller repeats its request until the
-// leader changes.
+// HandOver begins the leadership handovers that the controller requests in a heartbeat response. It does not wait. The controller
+// repeats its request until the leader changes.
 func (m *Manager) HandOver(requests []wire.BrokerHeartbeatResponseHandOvers) {
 	for _, a := range requests {
 		p, err := m.find("", a.TopicID, a.PartitionIndex)
@@ -195,8 +209,9 @@ func (m *Manager) HandOver(requests []wire.BrokerHeartbeatResponseHandOvers) {
 	}
 }
 
-// HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The
-// function that it returns reports whether step 2 is done, and the log directories have their last stamps.
+// HandOverAll prepares the controlled shutdown of this broker, which takes the place of step 3. From now on, acks=1 waits for the
+// high watermark in all partitions. The returned function reports whether the followers have caught up, and the log directories have
+// written their final stamps (raiseStamps).
 func (m *Manager) HandOverAll() (reached func() bool) {
 	m.shuttingDown.Store(true)
 	ends := make(map[*Partition]int64)

@@ -7,16 +7,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// visibility is how far a reader sees.
+// This file advances a leader's high watermark, and finds the waiting produce and fetch requests that can complete as a result.
+// wait.go has the wait lists.
+
+// visibility says up to which offset a reader may read.
 type visibility uint8
 
 const (
-	viewCommitted visibility = iota // to the high watermark
-	viewStable                      // to the last stable offset: read_committed
-	viewAll                         // to the end: followers, debugging consumers
+	viewCommitted visibility = iota // up to the high watermark
+	viewStable                      // up to the last stable offset, for read_committed
+	viewAll                         // up to the log end offset, for followers and debugging consumers
 )
 
-// visibleEnd is the offset behind the last record in view.
+// visibleEnd returns the offset after the last record that a reader with this visibility may read.
 func (p *Partition) visibleEnd(v visibility) int64 {
 	switch v {
 	case viewStable:
@@ -27,10 +30,11 @@ func (p *Partition) visibleEnd(v visibility) int64 {
 	return p.highWatermark.Load()
 }
 
-// lastStable is the offset before which every transaction is decided, as far as committed.
+// lastStable returns the last stable offset for a high watermark: every transaction before it has a committed marker.
 func (p *Partition) lastStable(high int64) int64 { return p.log.LastStable(high) }
 
-// countedEnd is how far this replica counts: to what it flushed in class disk, to what it wrote in class cache.
+// countedEnd returns the offset up to which this replica's own log counts towards the high watermark. That is the log end offset if
+// the records meet the topic's durability, as is usual with durability=cache, and otherwise the fsynced offset.
 func (p *Partition) countedEnd() int64 {
 	if end := p.log.EndOffset(); p.meetsDurability(end, p.log.Flushed()) {
 		return end
@@ -38,18 +42,19 @@ func (p *Partition) countedEnd() int64 {
 	return p.log.Flushed()
 }
 
-// meetsDurability reports whether the records before a position are as safe on this replica as the class promises, given how much is flushed. In class
-// cache, the append that reaches flush.messages waits for the disk, as in Kafka; with 1, every append does. So do appends
-// that class disk left in memory before a change of the class.
+// meetsDurability reports whether the records before position are as safe on this replica as the topic's durability setting promises,
+// given the fsynced offset flushed. With durability=disk they must be fsynced. With durability=cache they need not be, with two
+// exceptions. The append that reaches flush.messages waits for an fsync, as in Kafka; with flush.messages=1, every append does. And
+// appends wait if the log still has records that it buffered in memory before durability was changed from disk.
 func (p *Partition) meetsDurability(position, flushed int64) bool {
 	s := p.topic.settings.Load()
 	return flushed >= position ||
 		s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages && flushed >= p.log.HeldEnd()
 }
 
-// raiseHighWatermark moves the high watermark forward. With followers, replication.LeaderState says how far. A sole replica commits what it has, as long as
-// min.insync.replicas allows (strict min ISR, KIP-966). It does so under mu: with a stale role it could commit records that a newly added
-// replica lacks, although that one may be in the ISR by now.
+// raiseHighWatermark advances a leader's high watermark as far as possible. With followers, replication.LeaderState decides how far.
+// A sole replica commits what it has, provided that min.insync.replicas allows it (strict min ISR, KIP-966). It does so under mu,
+// because with a stale role it could commit records that a newly added replica lacks, although that replica may be in the ISR by now.
 func (p *Partition) raiseHighWatermark() {
 	if !p.role.Load().leading {
 		return
@@ -78,7 +83,8 @@ func (p *Partition) commit(high int64) {
 	p.dir.HighWatermarkMoved()
 }
 
-// advance moves the high watermark after a position has moved, and collects the requests that this releases.
+// advance is called after the log was appended to or fsynced. A leader raises its high watermark, and a follower reports its new
+// offsets with the next fetch. The requests that can now complete are added to w.
 func (p *Partition) advance(w *wakeList) {
 	if p.log == nil {
 		return
@@ -88,7 +94,8 @@ func (p *Partition) advance(w *wakeList) {
 	p.collectReady(w)
 }
 
-// collectReady moves the requests whose position is reached from the partition's lists to w.
+// collectReady finds the waiting requests that the partition's current offsets satisfy, and adds them to w. It removes such appends
+// from the wait list; fetches stay on it until they complete.
 func (p *Partition) collectReady(w *wakeList) {
 	if !p.dir.manager.hasPlantedBug(MissesRecords) {
 		p.changed()
@@ -97,7 +104,8 @@ func (p *Partition) collectReady(w *wakeList) {
 		return
 	}
 	r := p.currentRole()
-	underMinISR := r.underMinISR(p.topic.settings.Load()) // then the records are committed, but on fewer replicas than promised
+	// Below min.insync.replicas, committed records are on fewer replicas than acks=all promises.
+	underMinISR := r.underMinISR(p.topic.settings.Load())
 	p.waitMu.Lock()
 	defer p.waitMu.Unlock()
 	if p.waiting == nil {
@@ -128,13 +136,13 @@ func (p *Partition) collectReady(w *wakeList) {
 		switch x.view {
 		case viewStable:
 			if stable < 0 && !p.log.Hot() {
-				break // the fetch opens the log itself, outside waitMu, if the watermark has passed it
+				break // the log's files are closed; if the high watermark has passed the fetch, it opens them outside waitMu
 			}
 			if stable < 0 && known {
 				stable, known = p.log.LastStableNow(high)
 			}
 			if limit = stable; !known {
-				limit = math.MaxInt64 // the fetch looks for itself, and may wait for a descriptor
+				limit = math.MaxInt64 // the fetch finds the last stable offset itself, and may wait for a file descriptor
 			}
 		case viewAll:
 			limit = p.log.EndOffset()
@@ -146,7 +154,7 @@ func (p *Partition) collectReady(w *wakeList) {
 	p.dropEmptyLists()
 }
 
-// wakeFetches makes every fetch parked here look again.
+// wakeFetches adds every fetch that waits on this partition to w, so that each checks again whether it can complete.
 func (p *Partition) wakeFetches(w *wakeList) {
 	p.changed()
 	p.waitMu.Lock()
@@ -159,15 +167,15 @@ func (p *Partition) wakeFetches(w *wakeList) {
 	}
 }
 
-// wakeFetchesNow is wakeFetches for a caller that holds no lock.
+// wakeFetchesNow checks every fetch that waits on this partition at once. The caller must hold no lock.
 func (p *Partition) wakeFetchesNow() {
 	wake := newWakeList()
 	p.wakeFetches(wake)
 	wake.run()
 }
 
-// wakeFetchesBelow wakes the fetches that wait at an offset below a new log start. Waking the others would have each of them look
-// at all its partitions for nothing. The caller holds no lock.
+// wakeFetchesBelow wakes the fetches that wait at an offset below a new log start offset. Waking the others would make each of them
+// check all its partitions for nothing. The caller must hold no lock.
 func (p *Partition) wakeFetchesBelow(start int64) {
 	p.changed()
 	wake := newWakeList()
@@ -183,7 +191,8 @@ func (p *Partition) wakeFetchesBelow(start int64) {
 	wake.run()
 }
 
-// failWaiters answers every entry that waits here with an error, and makes the fetches look again.
+// failWaiters fails every append that waits on this partition with an error, and makes the waiting fetches check again. It adds both
+// to w.
 func (p *Partition) failWaiters(err error, w *wakeList) {
 	p.wakeFetches(w)
 	p.waitMu.Lock()
@@ -204,8 +213,8 @@ func (p *Partition) failWaiters(err error, w *wakeList) {
 	p.dropEmptyLists()
 }
 
-// park adds an entry to those that wait for their acknowledgement. It returns an error if the leadership of the append has ended or the log
-// is offline, because fail may have run already and would miss the entry.
+// park adds an entry to the list of those that wait for their acknowledgement. It returns an error if the leadership of the append
+// has ended or the log is offline, because failWaiters may have run already and would then miss the entry.
 func (p *Partition) park(e *AppendEntry) error {
 	p.waitMu.Lock()
 	defer p.waitMu.Unlock()
@@ -223,14 +232,14 @@ func (p *Partition) park(e *AppendEntry) error {
 	return nil
 }
 
-// watch puts a parked fetch on the list of those that wait for records.
+// watch adds a fetch to the partition's list of those that wait for records.
 func (p *Partition) watch(x *watcher) {
 	p.waitMu.Lock()
 	p.ensureWaitLists().fetches.push(x)
 	p.waitMu.Unlock()
 }
 
-// ensureWaitLists returns the partition's lists, and creates them if needed. The caller holds waitMu.
+// ensureWaitLists returns the partition's wait lists, and creates them if needed. The caller holds waitMu.
 func (p *Partition) ensureWaitLists() *waitLists {
 	if p.waiting == nil {
 		p.waiting = waitingPool.Get().(*waitLists)
@@ -239,7 +248,7 @@ func (p *Partition) ensureWaitLists() *waitLists {
 	return p.waiting
 }
 
-// dropEmptyLists returns the lists to their pool when no request waits. The caller holds waitMu.
+// dropEmptyLists returns the wait lists to their pool when no request waits. The caller holds waitMu.
 func (p *Partition) dropEmptyLists() {
 	if p.waiting != nil && p.waiting.empty() {
 		waitingPool.Put(p.waiting)

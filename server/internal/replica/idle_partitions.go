@@ -9,13 +9,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
 
-// Which partitions a fetch session stops reading, and how they return. doc.go has the rules, under "Idle partitions".
+// Kafka reads every partition of a fetch session for each request, which is expensive with many quiet partitions. Here a partition
+// that has nothing new for the reader becomes "idle" in that session, and is skipped until a change activates it again. This file
+// decides when that happens. doc.go has the rules, under "Idle partitions".
 
-// changeSnapshot is the state of a partition before a fetch reads it.
+// changeSnapshot is the state of a partition just before a fetch reads it. It shows whether the partition has changed during the
+// read.
 type changeSnapshot struct {
 	changes uint32
-	// committed is true if the watermark was at the end of the log. Only such a partition becomes idle, so an append has activated it
-	// by the time of its acknowledgement.
+	// committed is true if the high watermark was at the log end offset. Only such a partition may become idle, which guarantees
+	// that an append has activated it again by the time the append is acknowledged.
 	committed bool
 }
 
@@ -23,8 +26,8 @@ func (p *Partition) snapshot() changeSnapshot {
 	return changeSnapshot{changes: p.changes.Load(), committed: p.log != nil && p.highWatermark.Load() == p.log.EndOffset()}
 }
 
-// changed activates the partition in all sessions. Call it after any change that a fetch could see, and before waking the parked fetches.
-// The caller does not hold waitMu.
+// changed activates the partition in all fetch sessions in which it is idle. Call it after any change that a fetch could see, and
+// before waking the waiting fetches. The caller must not hold waitMu.
 func (p *Partition) changed() {
 	p.changes.Add(1)
 	for w := p.lastIdle(); w != nil; w = p.lastIdle() {
@@ -44,8 +47,12 @@ func (p *Partition) lastIdle() *idleWatch {
 	return p.waiting.idle[len(p.waiting.idle)-1]
 }
 
-// sessionTerms returns what the answers to a request depend on, and no partition announces. Before the first read, leased must be what mayIdle
-// goes by, or a partition would become idle under terms that the end of the lease does not change.
+// sessionTerms returns the inputs of a fetch response that can change without a call of Partition.changed: the reader's identity, its
+// authorization, and whether the broker has a lease from the controller. When they change, the session reads its idle partitions
+// again.
+//
+// Before the first read, leased must be the value that mayIdle uses. Otherwise a partition could become idle under terms that do not
+// change when the lease ends.
 func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Terms {
 	t := fetchsession.Terms{Reader: fetchsession.Reader{
 		ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, Version: req.Version, ReadCommitted: req.Isolation == kafka.ReadCommitted,
@@ -56,13 +63,13 @@ func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Term
 		return t
 	}
 	t.Leased = leased || m.hasPlantedBug(IdlesWithoutLease)
-	if req.Authorize != nil || m.broker.FromFollowers && req.Rack != "" { // the authorizer gets each image before the manager
+	if req.Authorize != nil || m.broker.FromFollowers && req.Rack != "" { // the authorizer gets each image before the manager does
 		t.Metadata = m.image.Load().Offset()
 	}
 	return t
 }
 
-// dropIdle follows the first read of a fetch. It makes the partitions without news idle, and takes them out of the responses.
+// dropIdle runs after the first read of a fetch. It makes the partitions with nothing new idle, and removes them from the responses.
 func (req *FetchRequest) dropIdle() {
 	kept := 0
 	for i := range req.Responses {
@@ -79,7 +86,8 @@ func (req *FetchRequest) dropIdle() {
 	req.Responses = slices.Delete(req.Responses, kept, len(req.Responses))
 }
 
-// mayIdle reports whether the reader has all that it may see, and gets the same answer until the partition or the terms change.
+// mayIdle reports whether the reader has all the records that it may see, and would get the same response until the partition or the
+// session's terms (sessionTerms) change.
 func (p *Partition) mayIdle(req *FetchRequest, it *FetchPartition, r *FetchedPartition) bool {
 	if r.Err != nil || r.Slice.Range != nil || r.HighWatermark < 0 || r.waitsAt(it) < p.visibleEnd(req.view()) {
 		return false
@@ -91,7 +99,7 @@ func (p *Partition) mayIdle(req *FetchRequest, it *FetchPartition, r *FetchedPar
 	return req.confirmed.leased && !p.mayRedirect(req, role, it.FetchOffset)
 }
 
-// makeIdle returns false if the response has news for the client.
+// makeIdle makes the partition idle in the request's session. It returns false if the response has something new for the client.
 func (p *Partition) makeIdle(req *FetchRequest, it *FetchPartition, r *FetchedPartition) bool {
 	w := &idleWatch{fetchInterest: p.interest(req, it, r)}
 	w.stoppedAt.Store(notStopped)
@@ -111,14 +119,16 @@ func (p *Partition) followerIdles(req *FetchRequest, it *FetchPartition, w *idle
 	return p.leaderState != nil && p.leaderState.MarkIdle(positionOf(req, it), p.log.EndOffset(), w)
 }
 
-// idleWatch is a fetchsession.Watch, and for a follower also a replication.IdleSession.
+// idleWatch represents a partition that is idle in one fetch session. It implements fetchsession.Watch. For a follower it also
+// implements replication.IdleSession, through which the leader counts the session's requests as fetches of this partition.
 type idleWatch struct {
 	fetchInterest
 	entry *fetchsession.Entry
-	// index is its place in waitLists.idle. Guarded by the partition's waitMu.
+	// index is the position of this watch in waitLists.idle. Guarded by the partition's waitMu.
 	index int
-	// stoppedAt is the time of the session's last request before Stop. Without it: 1. a follower's disk fails, 2. it takes the partition
-	// out of its session, 3. its fetches for other partitions keep it in this one's ISR.
+	// stoppedAt is the time of the session's last request before Stop, or notStopped. Later requests must not count for this
+	// partition. That prevents this sequence: 1. a follower's disk fails, 2. the follower removes the partition from its session,
+	// 3. its fetches for other partitions keep it in this partition's ISR.
 	stoppedAt atomic.Int64
 }
 
@@ -154,7 +164,7 @@ func (w *idleWatch) Join(to fetchsession.Waiter) {
 }
 
 func (w *idleWatch) LastFetch() (at time.Duration, idle bool) {
-	at = w.entry.LastFetch() // first, since it advances after Stop
+	at = w.entry.LastFetch() // read this before stoppedAt, because it keeps advancing after Stop
 	if stopped := w.stoppedAt.Load(); stopped != notStopped {
 		return time.Duration(stopped), false
 	}

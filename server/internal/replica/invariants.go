@@ -2,8 +2,8 @@ package replica
 
 import "fmt"
 
-// checkCommit returns an error unless this replica may raise its high watermark to an offset. It is for builds with the tag
-// "invariants". The caller holds mu.
+// checkCommit returns an error if raising the high watermark to high would violate an invariant of replication. It is called only in
+// builds with the tag "invariants". The caller holds mu.
 func (p *Partition) checkCommit(high int64) error {
 	r, problem := p.role.Load(), ""
 	switch {
@@ -11,7 +11,7 @@ func (p *Partition) checkCommit(high int64) error {
 		problem = "it is not the leader"
 	case high <= p.highWatermark.Load():
 		problem = "that is no increase"
-	case r.linked(): // the log has the epochs of its source, and is truncated under its leader
+	case r.linked(): // a linked log has its source's epochs and can be truncated while it leads, so the other checks do not apply
 	case high > p.log.EndOffset():
 		problem = fmt.Sprintf("its log ends at %d", p.log.EndOffset())
 	case p.log.LastEpoch() > r.epoch:

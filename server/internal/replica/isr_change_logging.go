@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
-// isrMemberChange is a follower that leaves an ISR or, without a departure, joins it.
+// isrMemberChange describes, for logging, a follower that leaves the ISR. With replication.NotRemoved, the follower joins the ISR.
 type isrMemberChange struct {
 	follower int32
 	removal  replication.RemovalReason
@@ -23,7 +23,7 @@ var removalReasons = [...]string{
 	replication.RemovedLagging:  "the follower has not caught up within replica.lag.time.max.ms",
 }
 
-// isrMemberChanges compares a proposed ISR with the committed one. The caller holds mu.
+// isrMemberChanges returns the followers in which a proposed ISR differs from the committed one. The caller holds mu.
 func (p *Partition) isrMemberChanges(isr []replication.ISRMember, now time.Duration) (moves []isrMemberChange) {
 	r := p.role.Load()
 	for _, member := range isr {
@@ -39,7 +39,8 @@ func (p *Partition) isrMemberChanges(isr []replication.ISRMember, now time.Durat
 	return moves
 }
 
-// logISRChanges logs what the controller has accepted of one request, with a line for each follower and reason.
+// logISRChanges logs the changes of one AlterPartition request that the controller has accepted. Partitions with the same follower
+// and the same reason share one line.
 func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 	var moves streak.Summary[isrMemberChange]
 	var resignations streak.Summary[int32]

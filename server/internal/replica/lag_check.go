@@ -7,16 +7,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// The periodic check for followers that must leave an ISR. It looks at a partition until that is settled.
+// This file periodically checks for followers that must leave an ISR, like Kafka's isr-expiration task. To make idle partitions cost
+// nothing, the check visits only a queue of partitions. A partition stays in the queue until it is quiescent, which means that time
+// alone cannot change its ISR, and is queued again by the next event.
 
 // lagCheckInterval is how often the members of ISRs are checked for lag.
 const lagCheckInterval = 500 * time.Millisecond
 
-// defaultMaxSilence is silentMax with the default settings.
+// defaultMaxSilence is the result of silentMax with the default settings.
 const defaultMaxSilence = 3 * time.Second
 
-// silentMax is how long a member of an ISR may go without fetching. It keeps its default proportion to a raised lag or broker session, so
-// the controller removes a follower whose node is gone before each leader asks for that.
+// silentMax returns how long a member of an ISR may go without fetching. It grows in proportion when replica.lag.time.max.ms or
+// broker.session.timeout.ms is raised. That way the controller removes a follower whose broker has failed before each leader requests
+// it.
 func (c *BrokerConfig) silentMax() time.Duration {
 	return min(c.ReplicaLagMax, max(defaultMaxSilence, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
 }
@@ -25,7 +28,8 @@ func (m *Manager) lagLimits() replication.LagLimits {
 	return replication.LagLimits{MaxLag: m.broker.ReplicaLagMax, MaxSilence: m.broker.silentMax()}
 }
 
-// trackLeader notes whether a partition leads others. The caller holds its mu.
+// trackLeader records whether this node leads a partition that has followers, and starts the periodic lag check if it is not running.
+// The caller holds the partition's mu.
 func (m *Manager) trackLeader(p *Partition, leads bool) {
 	m.workMu.Lock()
 	defer m.workMu.Unlock()
@@ -45,7 +49,7 @@ func (m *Manager) trackLeader(p *Partition, leads bool) {
 	}
 }
 
-// watchLags looks at the members of ISRs while this node leads any.
+// watchLags runs the lag check periodically, for as long as this node leads a partition that has followers.
 func (m *Manager) watchLags() {
 	ticker := time.NewTicker(lagCheckInterval)
 	defer ticker.Stop()
@@ -61,7 +65,7 @@ func (m *Manager) watchLags() {
 	}
 }
 
-// queueLagCheck has the next check look at the partition.
+// queueLagCheck queues the partition for the next lag check.
 func (p *Partition) queueLagCheck() {
 	if m := p.dir.manager; !p.lagQueued.Load() {
 		m.workMu.Lock()
@@ -70,19 +74,20 @@ func (p *Partition) queueLagCheck() {
 	}
 }
 
-// queueLagCheck is the same for a caller that holds workMu.
+// queueLagCheck queues a partition for the next lag check, if this node leads it. The caller holds workMu.
 func (m *Manager) queueLagCheck(p *Partition) {
 	if _, leads := m.leaderPartitions[p]; leads && !p.lagQueued.Swap(true) {
 		m.lagQueue = append(m.lagQueue, p)
 	}
 }
 
-// quiescent reports whether the partition needs no check until it is queued again. The caller holds mu.
+// quiescent reports whether the partition needs no lag check until an event queues it again. The caller holds mu.
 func (p *Partition) quiescent(now time.Duration) bool {
 	return p.leaderState == nil || p.handover.Load() == nil && p.leaderState.Quiescent(now, p.dir.manager.lagLimits())
 }
 
-// checkLags checks once. It returns false if this node leads nothing.
+// checkLags checks the queued partitions once, and proposes the ISR changes that are due. It returns false if this node leads no
+// partition that has followers.
 func (m *Manager) checkLags() bool {
 	now, wake := m.now(), newWakeList()
 	m.sessions.ActivateSilent(now - m.lagLimits().MaxSilence)
@@ -108,7 +113,8 @@ func (m *Manager) checkLags() bool {
 			moved = p.adoptHighWatermark()
 			p.proposeISRChange(now)
 		}
-		p.lagQueued.Store(false) // first: a watch may stop at any moment
+		// Clear the flag before the check below, because an idleWatch may stop and queue the partition at any moment.
+		p.lagQueued.Store(false)
 		if !p.quiescent(now) {
 			p.queueLagCheck()
 		}
@@ -122,7 +128,7 @@ func (m *Manager) checkLags() bool {
 	return leads
 }
 
-// watchLagsSimulated is watchLags for a crank.
+// watchLagsSimulated takes the place of watchLags in the simulator.
 func (m *Manager) watchLagsSimulated() {
 	if m.checkLags() {
 		m.simulation.After(lagCheckInterval, m.watchLagsSimulated)

@@ -11,23 +11,26 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetcher"
 )
 
-// A leader without a lease asks the other replicas whether it still leads. doc.go says why their answers are enough.
+// A leader that was paused or partitioned from the cluster may have been replaced without knowing it. Normally its lease rules that
+// out: the lease is the time after a heartbeat response during which a broker may rely on its roles. A leader without a lease instead
+// sends a probe to each other replica, which returns the leader and leader epoch in its own metadata. This file implements these
+// probes. doc.go explains why their responses are sufficient, under "A leader in doubt".
 
 const (
-	// ConfirmationTimeout is how long a request waits for a lease or for the answers of the other replicas.
+	// ConfirmationTimeout is how long a request waits for a lease or for the other replicas to confirm the leadership.
 	ConfirmationTimeout = 2 * time.Second
-	// confirmPollInterval is how often a held request looks at the lease, and the pause before a replica is asked again.
+	// confirmPollInterval is how often a waiting request checks for a lease. It is also the pause before a probe is repeated.
 	confirmPollInterval = 20 * time.Millisecond
-	// probeTimeout is how long a broker may take to answer a probe.
+	// probeTimeout is how long a broker may take to respond to a probe.
 	probeTimeout = time.Second
-	// probeOffset is the offset in a probe. No replica has it, so a probe never reads records or reports a position.
+	// probeOffset is the fetch offset in a probe. No replica has it, so a probe never reads records or reports a position.
 	probeOffset = -1
 )
 
-// Confirmation is what this broker has found out about its leaderships since a request arrived. It is valid for that request only.
-// The zero value confirms nothing.
+// Confirmation says for which partitions this broker has verified, since a request arrived, that it is still the leader. It is valid
+// only for that request. The zero value confirms nothing.
 type Confirmation struct {
-	// leased is true if the broker had a lease at some moment. That confirms all of its leaderships.
+	// leased is true if the broker had a lease at some moment since the request arrived. That confirms all of its leaderships.
 	leased  bool
 	results map[kafka.TopicIDPartition]probeResult
 }
@@ -35,17 +38,17 @@ type Confirmation struct {
 // probeResult is what the other replicas have said about one leader epoch of this broker.
 type probeResult struct {
 	epoch    int32
-	replaced bool // one of them knows a later leader; else they have confirmed this one
+	replaced bool // true if one of them knows a later leader, false if they have confirmed this one
 }
 
-// Leased returns what the lease confirms. ok is false without a lease: the request then needs Confirm.
+// Leased returns a Confirmation for all partitions if the broker has a lease. Otherwise ok is false, and the caller needs Confirm.
 func (m *Manager) Leased() (c Confirmation, ok bool) {
 	ok = m.hasLease()
 	return Confirmation{leased: ok}, ok
 }
 
-// Confirm finds out whether this broker still leads those of the partitions that it takes itself for the leader of. It returns
-// when that is known, after ConfirmationTimeout, or when ctx ends.
+// Confirm finds out whether this broker is still the leader of those partitions in the list that it leads according to its own
+// metadata. It returns when that is known, after ConfirmationTimeout, or when ctx ends.
 func (m *Manager) Confirm(ctx context.Context, partitions []kafka.TopicPartition) Confirmation {
 	if c, ok := m.Leased(); ok || !m.canProbe() {
 		return c
@@ -61,19 +64,21 @@ func (m *Manager) Confirm(ctx context.Context, partitions []kafka.TopicPartition
 	return q.Confirmation
 }
 
-// canProbe reports whether requests may wait here. The simulator needs every answer at once.
+// canProbe reports whether this broker can probe others and make requests wait for the result. A single node has no peers, and the
+// simulator needs every response at once.
 func (m *Manager) canProbe() bool { return m.peers != nil && m.simulation == nil }
 
-// leadershipCheck confirms the leaderships that one request needs. One goroutine uses it.
+// leadershipCheck probes the other replicas to confirm the leaderships that one client request depends on. Only one goroutine uses
+// it.
 type leadershipCheck struct {
 	Confirmation
 	m       *Manager
 	pending map[kafka.TopicIDPartition]*unconfirmedPartition
-	// probes has the probe that carries the open questions to each broker.
+	// probes has, for each other broker, the probe that asks it about the pending partitions.
 	probes map[int32]*probe
 }
 
-// unconfirmedPartition is one leadership in doubt.
+// unconfirmedPartition is a partition whose leadership by this broker, in the given leader epoch, still has to be confirmed.
 type unconfirmedPartition struct {
 	partition *Partition
 	epoch     int32
@@ -90,7 +95,7 @@ func (m *Manager) newLeadershipCheck() *leadershipCheck {
 
 func (q *leadershipCheck) add(p *Partition) { q.pending[p.key()] = &unconfirmedPartition{partition: p} }
 
-// sendProbes sends the open questions to the other replicas. It drops those about partitions that need no confirmation.
+// sendProbes asks the other replicas about the pending partitions. It drops the partitions that need no confirmation.
 func (q *leadershipCheck) sendProbes() {
 	epochsByNode := map[int32]map[kafka.TopicIDPartition]int32{}
 	for key, x := range q.pending {
@@ -111,17 +116,18 @@ func (q *leadershipCheck) sendProbes() {
 	}
 }
 
-// refresh reads the leader epoch and the replicas as they are now. It returns false if this broker does not lead other replicas.
+// refresh reads the partition's current leader epoch and replicas. It returns false if this broker is not the leader or has no
+// followers, in which case there is nothing to confirm.
 func (x *unconfirmedPartition) refresh() bool {
 	p, m := x.partition, x.partition.dir.manager
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.currentRole()
-	part := m.image.Load().Partition(p.topic.id, p.index) // as new as the role, or newer
+	part := m.image.Load().Partition(p.topic.id, p.index) // the image is as new as the role, or newer
 	if !r.leading || p.leaderState == nil || part == nil {
 		return false
 	}
-	all := p.topic.settings.Load().Unclean || part.LeaderEpoch != r.epoch // the ELR of another epoch says nothing
+	all := p.topic.settings.Load().Unclean || part.LeaderEpoch != r.epoch // the ELR of another epoch does not apply
 	x.epoch, x.others, x.electable = r.epoch, x.others[:0], x.electable[:0]
 	for _, node := range r.replicas {
 		if node == m.nodeID {
@@ -135,7 +141,7 @@ func (x *unconfirmedPartition) refresh() bool {
 	return true
 }
 
-// wait returns true when the broker has a lease or no question is open. It returns false after limit, or when ctx ends.
+// wait returns true when the broker has a lease or no partition is pending. It returns false after limit, or when ctx ends.
 func (q *leadershipCheck) wait(ctx context.Context, limit time.Duration) bool {
 	timeout, poll := time.NewTimer(limit), time.NewTicker(confirmPollInterval)
 	defer timeout.Stop()
@@ -169,8 +175,8 @@ func (q *leadershipCheck) wait(ctx context.Context, limit time.Duration) bool {
 	}
 }
 
-// progress returns the channel of a probe that is under way, or nil, and a number that changes when there is something new to
-// judge.
+// progress returns the done channel of a probe that is in flight, or nil if there is none. It also returns a number that changes when
+// a probe ends or a broker turns out to be unresponsive, so that wait calls evaluate only when the result can differ.
 func (q *leadershipCheck) progress() (pending <-chan struct{}, progress int) {
 	for _, p := range q.probes {
 		switch {
@@ -187,7 +193,8 @@ func (q *leadershipCheck) progress() (pending <-chan struct{}, progress int) {
 	return pending, progress
 }
 
-// evaluate closes the questions that the answers so far decide.
+// evaluate moves the partitions that the responses so far have decided from pending to results. A leadership is confirmed when all
+// electable replicas have confirmed it, no replica names a later epoch, and the other replicas have responded or are unreachable.
 func (q *leadershipCheck) evaluate() {
 	silent := map[int32]bool{}
 	for node, p := range q.probes {
@@ -223,8 +230,8 @@ func (h LeaderHint) replaces(leader, epoch int32) bool {
 	return h.Known && h.Epoch > epoch && h.Leader != leader
 }
 
-// stalled reports whether waiting is unlikely to decide any open question. Each needs a broker that has not confirmed it for
-// ConfirmationTimeout, and no broker has named a later leader.
+// stalled reports whether waiting is unlikely to decide any pending partition. That is so if each of them needs an electable replica
+// that has been unreachable or has disagreed for ConfirmationTimeout, and no broker has named a later leader.
 func (q *leadershipCheck) stalled() bool {
 	away := map[int32]bool{}
 	for node, p := range q.probes {
@@ -247,23 +254,23 @@ func (q *leadershipCheck) stalled() bool {
 	return len(q.pending) > 0
 }
 
-// prober is another broker that is asked who leads. It gets one probe at a time, which carries the questions of all requests
-// that have come since the last one was sent. It has a goroutine while there are questions.
+// prober sends leadership probes to one other broker. Only one probe is in flight at a time, and the next one covers the partitions
+// of all requests that have arrived in the meantime. A prober has a goroutine only while there are probes to send.
 type prober struct {
 	m    *Manager
 	node int32
 
 	mu      sync.Mutex
-	next    *probe // not sent yet
+	next    *probe // the probe that collects partitions and has not been sent yet, or nil
 	running bool
-	// The probes from silentFrom to silentUntil have all failed. Both are zero after an answer.
+	// All probes from silentFrom to silentUntil have failed. Both times are zero after a response.
 	silentFrom, silentUntil time.Time
-	// disagreements has the leaderships that the witness did not confirm when it was last asked. They decide whether a fetch is held,
-	// never what it is told.
+	// disagreements has the leaderships that the broker did not confirm when it was last asked. They affect only whether a fetch
+	// waits for a confirmation, never the content of its response.
 	disagreements map[kafka.TopicIDPartition]disagreement
 }
 
-// disagreement is a series of answers that have not confirmed a leader epoch.
+// disagreement records that a broker has not confirmed a leader epoch in any of its responses since a certain time.
 type disagreement struct {
 	probeResult
 	since time.Time
@@ -276,7 +283,7 @@ func (w *prober) disagreementOn(key kafka.TopicIDPartition, epoch int32) (disagr
 	return d, ok && d.epoch == epoch
 }
 
-// recordDisagreements records the answer to a probe. The caller holds mu.
+// recordDisagreements updates disagreements from the response to a probe. The caller holds mu.
 func (w *prober) recordDisagreements(p *probe, sent time.Time) {
 	for key, epoch := range p.epochs {
 		seen := p.leaders[key]
@@ -292,11 +299,11 @@ func (w *prober) recordDisagreements(p *probe, sent time.Time) {
 	}
 }
 
-// probe is one request to a witness.
+// probe is one request that asks another broker who leads some partitions. epochs has the leader epochs that are to be confirmed.
 type probe struct {
 	prober *prober
 	epochs map[kafka.TopicIDPartition]int32
-	// leaders are those in the metadata of the witness. They may be read when done is closed. A failed probe has none.
+	// leaders has the leaders in the other broker's metadata. It may be read once done is closed, and is nil if the probe failed.
 	leaders map[kafka.TopicIDPartition]LeaderHint
 	done    chan struct{}
 }
@@ -319,8 +326,8 @@ func (m *Manager) proberFor(node int32) *prober {
 	return m.probers[node]
 }
 
-// enqueue adds questions to the next probe, and returns it. A probe that is under way cannot serve: its answer may be older than the
-// request that asks.
+// enqueue adds partitions to the next probe, and returns that probe. A probe that is already in flight cannot be used, because its
+// response may describe a moment before the caller's request arrived.
 func (w *prober) enqueue(epochs map[kafka.TopicIDPartition]int32) *probe {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -339,7 +346,8 @@ func (w *prober) enqueue(epochs map[kafka.TopicIDPartition]int32) *probe {
 	return w.next
 }
 
-// silence returns for how long the probes have failed, or 0 if the last one was answered or is too old to matter.
+// silence returns for how long the probes have been failing. It returns 0 if the last probe succeeded, or if it failed more than
+// ConfirmationTimeout ago.
 func (w *prober) silence() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -349,7 +357,7 @@ func (w *prober) silence() time.Duration {
 	return max(1, time.Since(w.silentFrom))
 }
 
-// run sends probes until no question is left.
+// run sends probes until none is queued.
 func (w *prober) run() {
 	for {
 		w.mu.Lock()
@@ -382,8 +390,8 @@ func (w *prober) run() {
 	}
 }
 
-// send asks by a Fetch, as if the witness led. Brokers of every release refuse that, and name the leader and the leader epoch
-// that their metadata has (KIP-951).
+// send sends a probe as a Fetch request, as if the other broker were the leader. Brokers of every release refuse that request, and
+// return the leader and the leader epoch in their metadata (KIP-951).
 func (w *prober) send(p *probe) error {
 	m := w.m
 	request := wire.NewFetchRequest()
@@ -400,7 +408,8 @@ func (w *prober) send(p *probe) error {
 		topic.Partitions = append(topic.Partitions, entry)
 	}
 	timeout := probeTimeout
-	if len(p.epochs) == 0 { // no request waits for it, and a distant broker needs time for a new connection
+	// No client request waits for an empty probe (Manager.Probe), and a distant broker needs time for a new connection.
+	if len(p.epochs) == 0 {
 		timeout = ConfirmationTimeout
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)

@@ -8,14 +8,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// LeaderLog is a partition in one leadership of this node: the log of a coordinator.
+// LeaderLog is a handle on a partition that this node leads, tied to one leader epoch. Coordinators use it to read and write the log
+// in which they store their state, and share groups use it to read records (share_groups.go).
 type LeaderLog struct {
 	manager   *Manager
 	partition *Partition
 	epoch     int32
 }
 
-// LeaderLog returns a partition that this node leads in the given epoch. An error says that it does not.
+// LeaderLog returns a handle on a partition that this node leads in the given leader epoch. It returns an error if the node does not,
+// or if the log is offline.
 func (m *Manager) LeaderLog(topic string, partition, epoch int32) (*LeaderLog, error) {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -30,10 +32,11 @@ func (m *Manager) LeaderLog(topic string, partition, epoch int32) (*LeaderLog, e
 	return &LeaderLog{m, p, epoch}, nil
 }
 
-// replica is the partition, which may have got another log in the same leadership (dir_move.go).
+// replica returns the current Partition of this handle. A move to another log directory replaces the Partition without ending the
+// leadership (dir_move.go).
 func (l *LeaderLog) replica() *Partition {
 	p := l.partition
-	for p.currentRole().moved { // its successor is in the table, or will be in a moment
+	for p.currentRole().moved { // the replacement is in the topic's table, or will be in a moment
 		next := p.topic.partition(p.index)
 		if next == nil {
 			break
@@ -43,10 +46,10 @@ func (l *LeaderLog) replica() *Partition {
 	return p
 }
 
-// Bounds returns the offsets of the first record and of the next one, after any write of the previous role has ended.
+// Bounds returns the log start offset and the log end offset. It first waits for any write of the previous role to finish.
 func (l *LeaderLog) Bounds() (start, end int64) { return l.replica().log.Bounds() }
 
-// MaxBatchBytes is what the topic's max.message.bytes says now.
+// MaxBatchBytes returns the current value of the topic's max.message.bytes.
 func (l *LeaderLog) MaxBatchBytes() int {
 	if n := l.replica().log.Config().MaxMessageBytes; n > 0 {
 		return int(n)
@@ -54,18 +57,20 @@ func (l *LeaderLog) MaxBatchBytes() int {
 	return math.MaxInt32
 }
 
-// Read returns whole batches from the one that holds offset on: as many as fit into cap(buf), but at least one, and none
-// at the end of the log. It sees what is not committed, too.
+// Read returns whole batches, starting with the one that contains offset: as many as fit into cap(buf), but at least one, and none at
+// the end of the log. It also returns records that are not committed.
 func (l *LeaderLog) Read(offset int64, buf []byte) ([]byte, error) {
 	for {
 		b, err := l.replica().readAll(offset, buf)
-		if err != errMoved || l.ended() { // else the log was closed while it was read, and the records are in the one that took its place
+		// errMoved means that the log was closed during the read, and the records are in the log that has replaced it.
+		if err != errMoved || l.ended() {
 			return b, err
 		}
 	}
 }
 
-// ended reports whether the partition has moved to another log directory, and was then taken away from this node.
+// ended reports whether the replica has moved to another log directory and was then removed from this node, so that it has no
+// successor.
 func (l *LeaderLog) ended() bool { return l.replica().currentRole().moved }
 
 func (p *Partition) readAll(offset int64, buf []byte) ([]byte, error) {
@@ -86,12 +91,12 @@ func (p *Partition) readAll(offset int64, buf []byte) ([]byte, error) {
 	return buf[:n], err
 }
 
-// noTimeout is the timeout for coordinators, which have their own clocks.
+// noTimeout is the AppendRequest.Timeout of coordinators, which enforce their own timeouts.
 const noTimeout = time.Duration(math.MaxInt64)
 
-// Append appends a batch in this leadership and in no other. An error means that nothing was appended; otherwise done is
-// called exactly once, maybe before Append returns: with nil when the batch is committed, with an error when the
-// leadership ended before.
+// Append appends a batch, but only in the leader epoch of this handle. An error means that nothing was appended. Otherwise done is
+// called exactly once, possibly before Append returns: with nil when the batch is committed, or with an error if the leadership ends
+// first.
 func (l *LeaderLog) Append(batch []byte, done func(error)) (baseOffset int64, err error) {
 	if maxBytes := l.MaxBatchBytes(); len(batch) > maxBytes { // the log checks this only for clients
 		return -1, kafka.MessageTooLarge.Errorf("the record batch of a coordinator has %d bytes; max.message.bytes allows %d", len(batch), maxBytes)
@@ -99,14 +104,15 @@ func (l *LeaderLog) Append(batch []byte, done func(error)) (baseOffset int64, er
 	req := l.request(done)
 	req.Entries[0].Records = batch
 	l.manager.Append(req)
-	// Only Append sets the base offset. Once something was appended, the goroutine that calls Done owns the error.
+	// Only Append sets BaseOffset, so it is safe to read here. Err is not: once something was appended, the goroutine that calls Done
+	// owns it.
 	if base := req.Entries[0].BaseOffset; base >= 0 {
 		return base, nil
 	}
 	return -1, req.Entries[0].Err
 }
 
-// Await calls done as Append does, when everything before an offset is committed.
+// Await calls done when all records before an offset are committed, or with an error if the leadership ends first.
 func (l *LeaderLog) Await(offset int64, done func(error)) {
 	req := l.request(done)
 	req.pending.Store(1)
@@ -115,7 +121,7 @@ func (l *LeaderLog) Await(offset int64, done func(error)) {
 	p := l.replica()
 	p.awaitAck(req, e, offset)
 	wake := newWakeList()
-	p.collectReady(wake) // it may have been committed just before it was parked
+	p.collectReady(wake) // the offset may have been committed just before the entry was parked
 	if req.pending.Load() > 1 {
 		req.arm(l.manager.broker.SyncStallTimeout)
 	}
@@ -125,14 +131,15 @@ func (l *LeaderLog) Await(offset int64, done func(error)) {
 	wake.run()
 }
 
-// coordinatorAppend is one append of a coordinator, in one piece of memory.
+// coordinatorAppend bundles a coordinator's AppendRequest with its only entry and its callback, so that they need a single
+// allocation.
 type coordinatorAppend struct {
 	AppendRequest
 	entry [1]AppendEntry
 	done  func(error)
 }
 
-// request returns an append whose acknowledgement calls done.
+// request returns an AppendRequest with acks=all for this partition, which calls done when it completes.
 func (l *LeaderLog) request(done func(error)) *AppendRequest {
 	tp := l.replica().tp()
 	r := &coordinatorAppend{
@@ -144,21 +151,22 @@ func (l *LeaderLog) request(done func(error)) *AppendRequest {
 	return &r.AppendRequest
 }
 
-// coordinatorAppendDone is AppendRequest.Done of a coordinator's append.
+// coordinatorAppendDone is the AppendRequest.Done function of a coordinator's append.
 func coordinatorAppendDone(req *AppendRequest) {
 	done := req.Context.(*coordinatorAppend).done
 	switch e := &req.Entries[0]; {
-	case e.BaseOffset < 0: // nothing was appended, and Append says so
+	case e.BaseOffset < 0: // nothing was appended, and Append returns the error
 	case e.Err == errMoved && !req.led.ended(): // the leadership continues, and the records are in the new log
 		req.led.Await(e.waiter.position, done)
 	case kafka.CodeOf(e.Err) == kafka.NotEnoughReplicasAfterAppend:
-		done(nil) // it is committed, which is all that a coordinator needs
+		done(nil) // the batch is committed, which is all that a coordinator needs
 	default:
 		done(e.Err)
 	}
 }
 
-// Trim deletes what the log of a coordinator holds before an offset, which is committed. done is called when the new start is saved.
+// Trim deletes the records of a coordinator's log before an offset, which must be committed. done is called when this node has saved
+// the new log start offset.
 func (l *LeaderLog) Trim(before int64, done func(error)) {
 	p := l.replica()
 	if r := p.currentRole(); !r.leading || r.epoch != l.epoch {

@@ -9,9 +9,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// What a leader does with its Lead: the rules are in package replication, and here they meet the partition and its log.
+// This file connects a leader's replication.LeaderState to its partition and log. LeaderState is a pure state machine that tracks the
+// followers and computes the high watermark and the ISR. The code here gives it the events, and adopts its results.
 
-// now is a monotonic clock.
+// now returns the time on the manager's monotonic clock, which the simulator can replace.
 func (m *Manager) now() time.Duration {
 	if c := m.simulation; c != nil {
 		return c.Now()
@@ -19,7 +20,7 @@ func (m *Manager) now() time.Duration {
 	return time.Since(m.clockOrigin)
 }
 
-// wall is the wall clock.
+// wall returns the time on the wall clock, which the simulator can replace.
 func (m *Manager) wall() time.Time {
 	if c := m.simulation; c != nil {
 		return c.Begun.Add(c.Now())
@@ -27,13 +28,15 @@ func (m *Manager) wall() time.Time {
 	return time.Now()
 }
 
-// isEligibleBroker reports whether a broker may be in an ISR, as far as the newest image says.
+// isEligibleBroker reports whether a broker may join an ISR according to the newest image: it has the given broker epoch, and is
+// neither fenced nor in controlled shutdown (KIP-841).
 func (m *Manager) isEligibleBroker(x replication.ISRMember) bool {
 	b := m.image.Load().Broker(x.Node)
 	return b != nil && b.Epoch == x.BrokerEpoch && !b.Fenced && !b.InControlledShutdown
 }
 
-// mayJoinISR is current for one partition, whose replica must lie in a directory that works.
+// mayJoinISR reports whether a follower may join this partition's ISR: its broker is eligible, and its replica is not in a log
+// directory that has failed or was reported as lost.
 func (p *Partition) mayJoinISR(x replication.ISRMember) bool {
 	m := p.dir.manager
 	if !m.isEligibleBroker(x) {
@@ -51,7 +54,7 @@ func (p *Partition) mayJoinISR(x replication.ISRMember) bool {
 	return true
 }
 
-// resetLeaderState creates, keeps or drops the partition's Lead for a new role. The caller holds mu.
+// resetLeaderState creates, keeps or drops the partition's leaderState for a new role. The caller holds mu.
 func (p *Partition) resetLeaderState(old, r *role) {
 	m := p.dir.manager
 	if !r.leading || r.soleReplica() || p.log == nil {
@@ -68,18 +71,20 @@ func (p *Partition) resetLeaderState(old, r *role) {
 	now := m.now()
 	if p.leaderState == nil || old.epoch != r.epoch {
 		p.leaderState = replication.NewLeaderState(m.nodeID, r.epoch, r.replicas, p.highWatermark.Load(), now)
-		p.leaderState.RequireLogStart(p.log.StartOffset()) // an earlier leader may have acknowledged that deletion
+		p.leaderState.RequireLogStart(p.log.StartOffset()) // an earlier leader may have acknowledged a DeleteRecords up to here
 		if m.hasPlantedBug(CountsCommittedISR) {
 			p.leaderState.PlantCommittedOnly()
 		}
 		p.epochInLog.Store(-1)
 		m.trackLeader(p, true)
 		queue := p.dir.QueueUrgent
-		if old.replicas == nil { // the first role: a new topic may bring thousands
+		if old.replicas == nil { // this is the replica's first role, which is not urgent: a new topic may bring thousands
 			queue = func(do func()) { p.dir.Queue(do) }
 		}
-		queue(func() { // do not wait for an append: followers ask, and existing records may become committed
-			err := p.dir.RetryOnFDLimit(func() error { return p.beginEpoch(r) }) // an empty partition gets no other chance
+		// Record the start of the leader epoch without waiting for an append: followers ask about it, and existing records may become
+		// committed.
+		queue(func() {
+			err := p.dir.RetryOnFDLimit(func() error { return p.beginEpoch(r) }) // retry, because an empty partition gets no other attempt
 			if err != nil && err != commitlog.ErrWriter {
 				p.readFailed(err)
 			}
@@ -89,7 +94,7 @@ func (p *Partition) resetLeaderState(old, r *role) {
 	p.updateLeaderState(r, now)
 }
 
-// updateLeaderState passes the current role and settings to the Lead. The caller holds mu.
+// updateLeaderState passes the current role and settings to leaderState. The caller holds mu.
 func (p *Partition) updateLeaderState(r *role, now time.Duration) {
 	s := p.topic.settings.Load()
 	p.leaderState.ApplyState(&replication.PartitionState{
@@ -100,7 +105,8 @@ func (p *Partition) updateLeaderState(r *role, now time.Duration) {
 	p.proposeISRChange(now)
 }
 
-// adoptHighWatermark adopts the watermark of the Lead, and reports whether it has moved. The caller holds mu.
+// adoptHighWatermark tells leaderState how far the local log counts, and adopts the resulting high watermark. It reports whether the
+// high watermark has advanced. The caller holds mu.
 func (p *Partition) adoptHighWatermark() (moved bool) {
 	p.leaderState.SetLocalOffset(p.countedEnd())
 	high := p.leaderState.HighWatermark()
@@ -111,7 +117,8 @@ func (p *Partition) adoptHighWatermark() (moved bool) {
 	return true
 }
 
-// beginEpoch notes in the log where the leader epoch of a role begins. A linked leader notes nothing: the epochs in its log are the source's.
+// beginEpoch records the start offset of a role's leader epoch in the log and in leaderState. The leader of a linked partition
+// records nothing in its log, because the epochs there are those of the source cluster.
 func (p *Partition) beginEpoch(r *role) (err error) {
 	var start int64
 	if r.copiesSource() {
@@ -135,7 +142,7 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 	return nil
 }
 
-// positionOf returns the position in a follower's fetch.
+// positionOf returns the offsets that a follower reports for one partition in its fetch.
 func positionOf(req *FetchRequest, it *FetchPartition) replication.FollowerPosition {
 	return replication.FollowerPosition{
 		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, LogStart: max(it.LogStartOffset, 0),
@@ -143,7 +150,8 @@ func positionOf(req *FetchRequest, it *FetchPartition) replication.FollowerPosit
 	}
 }
 
-// recordFollowerFetch records that position.
+// recordFollowerFetch records the position in a follower's fetch. That may advance the high watermark, change the ISR, and complete
+// waiting requests, which are added to wake.
 func (p *Partition) recordFollowerFetch(req *FetchRequest, it *FetchPartition, wake *wakeList) error {
 	m, f := p.dir.manager, positionOf(req, it)
 	p.mu.Lock()
@@ -151,12 +159,12 @@ func (p *Partition) recordFollowerFetch(req *FetchRequest, it *FetchPartition, w
 		p.mu.Unlock()
 		return kafka.NotLeaderOrFollower
 	}
-	if p.leaderState.IsIdle(f.Node) { // this request may be a late one, so the follower's session must report its position again
+	if p.leaderState.IsIdle(f.Node) { // this request may be a delayed one, so the follower's session must report its position again
 		p.changed()
 	}
 	now := m.now()
 	err := p.leaderState.Fetched(f, p.log.EndOffset(), now)
-	if p.leaderState.Stuck(f.Node) { // a fetch cannot say that the last response had a corrupt batch
+	if p.leaderState.Stuck(f.Node) { // the follower may have received a corrupt batch, which a fetch has no way to report
 		p.log.VerifyReadsAt(it.FetchOffset)
 	}
 	p.leaderState.AwaitJoins(now, p.mayJoinISR)
@@ -173,8 +181,8 @@ func (p *Partition) recordFollowerFetch(req *FetchRequest, it *FetchPartition, w
 	return err
 }
 
-// highWatermarkKnown reports whether the watermark is that of this leadership: a new leader learns only from its followers what was
-// committed before.
+// highWatermarkKnown reports whether this leader's high watermark covers everything that earlier leaders have committed. A new leader
+// learns that only from the fetches of its followers.
 func (p *Partition) highWatermarkKnown() bool {
 	if p.role.Load().soleReplica() {
 		return true

@@ -8,19 +8,23 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// What a leader answers while it may have been replaced. doc.go has the rule and the argument, under "A leader in doubt".
+// A leader that was paused or partitioned from the cluster may have been replaced without knowing it. The records that it has are
+// still valid, but it must not tell a client that records do not exist, because the new leader may have them. It may say so only if
+// it holds a lease (the time after a heartbeat response during which a broker may rely on its roles), or if the other replicas
+// confirm its leadership (leader_confirmation.go). This file enforces that rule. doc.go has the argument, under "A leader in doubt".
 
-// Lease is the part of a Cluster that knows whether the roles of this broker are still valid. With a Cluster that lacks it they always are.
+// Lease is an optional interface of a Cluster, which reports whether this broker may rely on its roles. If the Cluster does not
+// implement it, the broker always may.
 type Lease interface {
-	// Current reports whether the controller has confirmed this broker within the last session, and Apply has got the metadata that
-	// the controller had then. It does not block.
+	// Current reports whether the controller has confirmed this broker within the last session timeout, and Apply has received the
+	// metadata that the controller had at that time. It does not block.
 	Current() bool
 	// LongestTerm returns the longest lease that a controller has granted to this process. It does not block.
 	LongestTerm() time.Duration
 }
 
-// ErrLeaderUnconfirmed takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell
-// whether it is that leader. Each API has its own code for it: the one that all clients retry there.
+// ErrLeaderUnconfirmed replaces a response that only the actual leader of a partition can give, when this broker cannot tell whether
+// it is still that leader. Each API translates it to an error code that all clients retry for that API.
 var ErrLeaderUnconfirmed = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker leads")
 
 // errMayBeBehind is what a Fetch, OffsetForLeaderEpoch or DeleteRecords gets from a replica that may lack records.
@@ -38,9 +42,9 @@ func (m *Manager) leaseTerm() time.Duration {
 	return 0
 }
 
-// checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a
-// role, lacks. Otherwise it returns ErrLeaderUnconfirmed or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may
-// change at any moment.
+// checkLeader verifies that this replica, in the role r, was not a stale leader when the request arrived: no other replica had
+// committed records that this one lacks. It returns ErrLeaderUnconfirmed if that is unknown, and NOT_LEADER_OR_FOLLOWER if the
+// replica does not lead or was replaced. Call it after reading from the log, because the role may change at any moment.
 func (p *Partition) checkLeader(r *role, c Confirmation) error {
 	if !r.leading {
 		return errMayBeBehind
@@ -56,29 +60,31 @@ func (p *Partition) checkLeader(r *role, c Confirmation) error {
 			return errMayBeBehind
 		}
 	}
-	now := p.currentRole() // after the lease, which is renewed after the roles have changed
+	now := p.currentRole() // load the role after checking the lease, because the lease is renewed after the roles have changed
 	if !now.leading || now.leaderSince > r.epoch {
 		return errMayBeBehind
 	}
 	return nil
 }
 
-// hasResigned reports whether this leader has asked the controller to replace it, and may not have the resulting metadata yet. The lease
-// does not cover that: it only says that the broker's session has not ended.
+// hasResigned reports whether this leader has asked the controller to replace it, and may not have the resulting metadata yet. The
+// broker's lease does not cover that case, because it only says that the broker's session has not expired.
 func (p *Partition) hasResigned(r *role) bool {
 	h := p.handover.Load()
 	return h != nil && h.partitionEpoch >= r.partitionEpoch && h.mayBeAccepted.Load() || r.partitionEpoch < p.lostBefore.Load()
 }
 
-// reportLost asks the controller to take this replica out of the ISR, which also ends its leadership.
+// reportLost reports this replica's directory as lost. That asks the controller to take the replica out of the ISR, which also ends
+// its leadership.
 func (p *Partition) reportLost(partitionEpoch int32) {
 	p.lostBefore.Store(partitionEpoch + 1)
 	p.changed()
 	p.dir.manager.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
 }
 
-// CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may
-// then report that something is not in its state. The error is ErrLeaderUnconfirmed if that is not known.
+// CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. Only then may a
+// coordinator report that something does not exist in its state. The error is ErrLeaderUnconfirmed if the leadership cannot be
+// confirmed.
 func (o OffsetHandler) CheckLeader(topic string, partition int32) error {
 	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -87,10 +93,12 @@ func (o OffsetHandler) CheckLeader(topic string, partition int32) error {
 	return p.checkLeader(p.currentRole(), o.confirmed)
 }
 
-// readAsConsumer is read, without the statements about missing records that this replica is in no position to make.
+// readAsConsumer is readLog for a consumer. If this replica may lack records that another one has, it must not claim that they do not
+// exist. OFFSET_OUT_OF_RANGE beyond the end and a diverging epoch then become NOT_LEADER_OR_FOLLOWER, and an empty response has no
+// high watermark.
 func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	role := p.currentRole()
-	knew := role.soleReplica() || role.leading && p.highWatermarkKnown() // before the watermark is read, which may only rise
+	knew := role.soleReplica() || role.leading && p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
 	err := p.readLog(req, it, r, maxBytes, first, wake)
 	replaced := false
 	leads := func() bool {
@@ -107,26 +115,30 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 		}
 	case err != nil:
 	case role.leading && !(knew && leads()), !role.leading && !p.followsClosely(role, it.FetchOffset):
-		r.HighWatermark, r.LastStableOffset = -1, -1 // clients take the watermark of an empty response for the end
-		if replaced {                                // no record will come here, and only an error makes a client look for the leader
+		r.HighWatermark, r.LastStableOffset = -1, -1 // clients treat the high watermark of an empty response as the end
+		// No record will arrive at a replaced leader, and only an error makes a client search for the new one.
+		if replaced {
 			return errMayBeBehind
 		}
 	}
 	return err
 }
 
-// followsClosely reports whether the watermark of this follower is worth reporting to a consumer at an offset.
+// followsClosely reports whether this follower's high watermark is current enough to report to a consumer at an offset: the follower
+// is in the ISR, its broker has a lease, and the consumer is not ahead of it.
 func (p *Partition) followsClosely(r *role, offset int64) bool {
 	m := p.dir.manager
 	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
 }
 
-// maxRecordsDelay is how long a partition in doubt may delay what a fetch has found in others.
+// maxRecordsDelay is how long the confirmation of one partition's leadership may delay the records that a fetch has found in others.
 const maxRecordsDelay = 100 * time.Millisecond
 
-// holdForConfirmation takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if
-// the fetch is to go on as it is. That includes a doubt that has lasted for ConfirmationTimeout: consumers fetch all the time, and would be
-// slowed down for as long as it lasts.
+// holdForConfirmation delays a consumer's fetch whose response depends on an unconfirmed leadership. It probes the other replicas,
+// and another goroutine reads again and continues the fetch when the result is known.
+//
+// It returns false if the caller should continue the fetch as it is. That includes a leadership that has been unconfirmed for
+// ConfirmationTimeout: consumers fetch continuously, and would otherwise be slowed down for as long as that state lasts.
 func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canProbe() {
 		return false
@@ -168,7 +180,7 @@ func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 	return true
 }
 
-// hasNews reports whether a response that is not in doubt has something that the consumer must act on.
+// hasNews reports whether a partition that needs no confirmation has records, an error or a redirection for the consumer.
 func hasNews(responses []FetchedPartition) bool {
 	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
 		redirected := r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode

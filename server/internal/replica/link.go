@@ -14,27 +14,33 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
-// Sources reaches the clusters that links copy from. Its methods may block until ctx ends.
+// A cluster link replicates topics from another cluster, the source, and keeps their offsets and leader epochs. The leader of such a
+// "linked partition" accepts no writes, and fetches from the source as a consumer instead. This file has the state that all
+// partitions of one link share: the fetchers, the rate limit, and the connections to the source. link_leader.go has the state of a
+// single partition.
+
+// Sources sends requests to the source clusters of links. Its methods may block until ctx ends.
 type Sources interface {
 	// Metadata asks any broker of a link's source about topics, without creating them. It remembers the brokers' addresses for Call.
 	Metadata(ctx context.Context, link string, topics []string) (*wire.MetadataResponse, error)
-	// Call sends a request to a broker of the source, in the highest version that both sides have. Each lane is a connection of its own.
+	// Call sends a request to a broker of the source, in the highest version that both sides support. Each value of lane selects a
+	// separate connection.
 	Call(ctx context.Context, link string, node int32, lane int, request wire.Message) (wire.Message, error)
 	// Borrow is Call for a response whose records are valid until release is called.
 	Borrow(ctx context.Context, link string, node int32, lane int, request wire.Message) (response wire.Message, release func(), err error)
 }
 
-// ErrLinked refuses a write to a copy. Clients retry it, so they continue after the promotion.
+// ErrLinked refuses a write to a linked partition. Clients retry this error, so they continue once the topic is promoted.
 var ErrLinked = kafka.NotLeaderOrFollower.Errorf("the topic is a copy of a topic in another cluster, and read-only until `millrace link promote`")
 
 // linkSettings are the settings of a topic that say how it is linked.
 type linkSettings struct {
-	name          string // of the link; "" for none
+	name          string // the name of the link; "" if the topic is not linked
 	paused        bool
-	truncateLimit int64 // how many records a partition may delete to agree with its source
+	truncateLimit int64 // link.cut: how many records a partition may truncate to agree with its source
 }
 
-// parseLinkSettings reads a topic's own settings. The controller has checked them.
+// parseLinkSettings reads the link settings from a topic's configuration overrides. The controller has already validated them.
 func parseLinkSettings(own map[string]string) linkSettings {
 	if own[kafka.TopicLink] == "" {
 		return linkSettings{}
@@ -44,36 +50,37 @@ func parseLinkSettings(own map[string]string) linkSettings {
 	return linkSettings{name: own[kafka.TopicLink], paused: paused, truncateLimit: truncateLimit}
 }
 
-// linkSet are those that partitions on this node have copied from.
+// linkSet has the links from which partitions on this node have replicated since it started.
 type linkSet struct {
 	sources Sources
 	rate    func(image *metadata.Image, link string) int64
-	// controllerRequests has the partitions that have something to ask of the controller.
+	// controllerRequests queues the partitions that need a change from the controller (linklead.StepAlterPartition).
 	controllerRequests batcher[*linkAction]
-	// saves has those with something to store in the metadata.
+	// saves queues the partitions whose progress must be stored in the metadata (linklead.Leader.ProposeSave).
 	saves batcher[*linkAction]
 
-	mu       sync.Mutex // guards memory only
+	mu       sync.Mutex // guards all and closed, and is never held during I/O
 	all      map[string]*link
 	fetchers int // the present value of num.replica.fetchers
 	closed   bool
 }
 
-// link is what the partitions that copy from one cluster share. It is the fetcher.Peers of its fetchers.
+// link is the state that the partitions which replicate from one source cluster share. It implements fetcher.Peers for its fetchers.
 type link struct {
 	manager  *Manager
 	name     string
 	fetchers *fetcher.Pool
 	throttle quota.Throttle
-	// lookups has the partitions that need to know their leader at the source.
+	// lookups queues the partitions that need to find their leader in the source cluster (link_lookup.go).
 	lookups batcher[*linkAction]
 
-	mu          sync.Mutex // guards memory only, and is taken after a linkLeader's
+	mu          sync.Mutex // guards the fields below; it may be taken while a linkLeader's mu is held
 	attached    map[kafka.TopicIDPartition]*sourceFetch
-	unreachable bool // the last lookup has failed
+	unreachable bool // the last Metadata request to the source has failed
 }
 
-// link returns the link with that name, or nil if the node stops or cannot reach other clusters.
+// link returns the link with that name, and creates it on first use. It returns nil if the node is stopping or has no
+// Options.Sources.
 func (m *Manager) link(name string) *link {
 	all := &m.links
 	all.mu.Lock()
@@ -133,7 +140,8 @@ func (all *linkSet) close() {
 	}
 }
 
-// lookupLane is the connection to a broker of the source for everything except the fetchers' requests, which may be parked.
+// lookupLane selects the connection to a source broker for all requests except those of the fetchers, whose connections may be
+// blocked by waiting fetches.
 const lookupLane = 0
 
 // call sends a request to a broker of the source.
@@ -145,7 +153,7 @@ func call[Response wire.Message](ctx context.Context, k *link, node int32, reque
 	return m.(Response), nil
 }
 
-// Fetch implements fetcher.Peers. If the broker fails, its partitions look for their leaders again.
+// Fetch implements fetcher.Peers. If the source broker fails, the partitions that fetch from it look up their leaders again.
 func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
 	k.raisePartitionLimits(request)
 	m, release, err := k.manager.links.sources.Borrow(ctx, k.name, node, lookupLane+1+2*number+lane, request)
@@ -171,9 +179,12 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 	return response, release, nil
 }
 
-// raisePartitionLimits lets one partition fill a response, because it gets only one response in each round trip to a distant source. The partitions
-// take turns at being first. With a rate limit, a partition's share grows only to what the limit allows in a quarter of a second.
-// It does not grow beyond maxUncommittedBytes, where a pause after each response must slow the partition down.
+// raisePartitionLimits raises each partition's byte limit in a fetch request, so that one partition can fill the response. That
+// matters with a distant source, because a partition gets only one response for each round trip. The partitions take turns at being
+// first.
+//
+// With a rate limit, a partition's limit grows only to what the rate allows in a quarter of a second. It also grows only to what is
+// left of maxUncommittedBytes, because beyond that a pause after each response must be able to slow the partition down.
 func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 	share := min(int64(request.MaxBytes), k.throttle.Rate()/4)
 	k.mu.Lock()
@@ -187,7 +198,7 @@ func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 	}
 }
 
-// detachBroker detaches the partitions that fetch from a broker of the source.
+// detachBroker stops the partitions that fetch from a failed broker of the source. Each then looks up its leader again after a pause.
 func (k *link) detachBroker(node int32, err error) {
 	var lost []*sourceFetch
 	k.mu.Lock()
@@ -203,7 +214,7 @@ func (k *link) detachBroker(node int32, err error) {
 	}
 }
 
-// logReachability logs when the source stops answering, and when it answers again.
+// logReachability logs when the source cluster stops responding, and when it responds again. err is the result of a Metadata request.
 func (k *link) logReachability(err error) {
 	k.mu.Lock()
 	was := k.unreachable

@@ -11,7 +11,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// sourceFetch is a linked leader while it fetches from one broker of the source, in one leader epoch there. It is a fetcher.Replica.
+// This file fetches the records of a linked partition from the source cluster and appends them. It uses the same fetchers (package
+// fetcher) as replication within the cluster.
+
+// sourceFetch is the state of a linked partition's leader while it fetches from one broker of the source cluster, in one leader epoch
+// of that cluster. It implements fetcher.Replica.
 type sourceFetch struct {
 	leader      *linkLeader
 	turn        linklead.Attempt
@@ -21,10 +25,11 @@ type sourceFetch struct {
 	// offset is where the next fetch begins.
 	offset atomic.Int64
 
-	// uncommittedBytes counts the bytes since the log ended at markOffset, which the high watermark has not reached. Both are guarded by writing.
+	// uncommittedBytes counts the bytes that were fetched since markOffset was set. markOffset is an earlier log end offset, and
+	// is set again when the high watermark has reached it. Both are guarded by linkLeader.writeMu.
 	uncommittedBytes int
 	markOffset       int64
-	// lastUncommittedBytes is ahead for the fetcher, which does not hold writing.
+	// lastUncommittedBytes is a copy of uncommittedBytes for the fetcher, which does not hold writeMu.
 	lastUncommittedBytes atomic.Int64
 }
 
@@ -33,14 +38,15 @@ func (a *sourceFetch) Throttled() bool            { return a.link.throttle.Limit
 func (a *sourceFetch) InSync() bool               { return false }
 func (a *sourceFetch) Arriving() bool             { return false }
 
-// MustOpen implements fetcher.Replica. Records are the only part of a response that Apache Kafka repeats.
+// MustOpen implements fetcher.Replica. It returns true only for a response with records, because the fetcher may then drop the
+// response, and records are the only part that Apache Kafka sends again.
 func (a *sourceFetch) MustOpen(got *wire.FetchResponsePartitions) bool {
 	return len(got.Records) > 0 && a.leader.p.slowToOpen()
 }
 
 func (a *sourceFetch) Open() { a.leader.p.log.Wake() }
 
-// follow hands the partition to a fetcher, unless the turn has ended.
+// follow carries out StepFollow: it passes the partition to one of the link's fetchers, unless the action's attempt has ended.
 func (c *linkLeader) follow(action linklead.Action, f *sourceLookup) {
 	k, p := f.link, c.p
 	c.mu.Lock()
@@ -69,7 +75,7 @@ func (c *linkLeader) unfollow() {
 	k.fetchers.Follow(&a.slot, fetcher.Partition{}, kafka.NoNode, kafka.NoEpoch)
 }
 
-// fetchOf returns the attachment of a turn, or nil.
+// fetchOf returns the partition's sourceFetch if it belongs to the given attempt, and nil otherwise.
 func (c *linkLeader) fetchOf(turn linklead.Attempt) *sourceFetch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +85,7 @@ func (c *linkLeader) fetchOf(turn linklead.Attempt) *sourceFetch {
 	return c.attached
 }
 
-// noteLastResponse passes on the time of the fetcher's last response. The caller holds mu.
+// noteLastResponse tells the state machine when the fetcher last got a response that covered this partition. The caller holds mu.
 func (c *linkLeader) noteLastResponse(now time.Time) {
 	if a := c.attached; a != nil {
 		if at, ok := a.slot.Heard(); ok {
@@ -88,7 +94,7 @@ func (c *linkLeader) noteLastResponse(now time.Time) {
 	}
 }
 
-// linkDir is a log directory as the fetcher.Directory of linked leaders.
+// linkDir adapts a log directory to fetcher.Directory for the leaders of linked partitions.
 type linkDir struct{ *logDir }
 
 // Store implements fetcher.Directory.
@@ -108,7 +114,8 @@ func (d linkDir) Store(fetched []fetcher.Answer) {
 	wake.run()
 }
 
-// handleResponse applies one answer of the source. The caller holds writing.
+// handleResponse validates the source's fetch response for this partition, and performs the action that the state machine chooses for
+// it. The caller holds writeMu.
 func (a *sourceFetch) handleResponse(got *wire.FetchResponsePartitions, wake *wakeList) {
 	c, p := a.leader, a.leader.p
 	switch {
@@ -133,7 +140,7 @@ func (a *sourceFetch) handleResponse(got *wire.FetchResponsePartitions, wake *wa
 	}
 }
 
-// store carries out StepStore.
+// store carries out StepStore: it appends the fetched batches, and adopts the source's log start offset.
 func (c *linkLeader) store(a *linklead.Action, wake *wakeList) error {
 	p := c.p
 	if a.Offset >= 0 {
@@ -160,7 +167,7 @@ func (c *linkLeader) store(a *linklead.Action, wake *wakeList) error {
 	return nil
 }
 
-// advanceLogStart deletes what the source has deleted, as far as that is committed here.
+// advanceLogStart advances the log start offset to the source's, but not beyond the high watermark here.
 func (c *linkLeader) advanceLogStart(start int64, wake *wakeList) {
 	if t := c.p.tiering.Load(); t != nil {
 		t.FollowStart(min(start, c.p.highWatermark.Load()))
@@ -170,11 +177,12 @@ func (c *linkLeader) advanceLogStart(start int64, wake *wakeList) {
 	}
 }
 
-// maxUncommittedBytes is how many bytes a linked leader copies ahead of its high watermark before it slows down.
+// maxUncommittedBytes is how many bytes the leader of a linked partition may fetch beyond its high watermark before it slows down.
 const maxUncommittedBytes = 32 << 20
 
-// shouldPause reports whether the next fetch should wait, given the bytes of the last one. No producer waits for the disk and the followers
-// here, so a first copy would otherwise push the followers out of the ISR. The caller holds writing.
+// shouldPause counts the bytes of a fetch response, and reports whether the next fetch should wait. In a linked partition, no
+// producer waits for the disk and the followers, so the initial replication would otherwise outrun the followers and push them out of
+// the ISR. The caller holds writeMu.
 func (a *sourceFetch) shouldPause(bytes int) bool {
 	p := a.leader.p
 	if p.highWatermark.Load() >= a.markOffset {
@@ -182,10 +190,11 @@ func (a *sourceFetch) shouldPause(bytes int) bool {
 	}
 	a.uncommittedBytes += bytes
 	a.lastUncommittedBytes.Store(int64(a.uncommittedBytes))
-	return a.uncommittedBytes > maxUncommittedBytes && !p.currentRole().underMinISR(p.topic.settings.Load()) // else the watermark stands still, and copying goes on
+	// Below min.insync.replicas the high watermark cannot advance, so the leader continues without a pause.
+	return a.uncommittedBytes > maxUncommittedBytes && !p.currentRole().underMinISR(p.topic.settings.Load())
 }
 
-// watch carries out StepWatch.
+// watch carries out StepWatch: it checks for a hole at the end of the source's log, and advances the log start offset.
 func (r *linkAction) watch() {
 	a, holeEnd := r.fetchOf(r.Attempt), int64(0)
 	if a == nil {

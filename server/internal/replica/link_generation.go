@@ -7,17 +7,21 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A copy that begins anew has the topic id and the leader epochs of the earlier one, so KIP-101 cannot show a replica that its log is
-// outdated. The generation does (metadata.LinkCopy). An outdated log is replaced before the replica takes its role in the image, so it never
-// serves, fetches or leads there. The callers hold Manager.replicaSetMu.
+// When a linked topic is re-replicated from scratch, its new logs have the same topic id and leader epochs as the old ones, because
+// both are the source's. Truncation by leader epoch (KIP-101) therefore cannot show a replica that its log is outdated. The link
+// generation can: it is a number in the metadata (metadata.LinkCopy) that changes with each such restart, and each log is marked with
+// its own.
+//
+// An outdated log is replaced before the replica takes its role from the new image, so it never serves, fetches or leads in that
+// role. The callers of these functions hold Manager.replicaSetMu.
 
-// claimedOutdated reads the generation of a log that the first image has claimed, and reports whether it belongs to an earlier copy. Only
-// partitions with a generation have their directories listed.
+// claimedOutdated reads the link generation of a log that was found at startup, and reports whether the log belongs to an earlier
+// generation. Reading it lists the log's directory, so that is done only for partitions that have a generation.
 func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 	if part.Copy().Generation == 0 {
 		return false
 	}
-	if p.log == nil { // it is rebuilt (rebuild.go), unless all records are to go anyway
+	if p.log == nil { // a corrupt log is rebuilt (rebuild.go), unless the link's restart discards all records anyway
 		return part.Link == metadata.LinkRestarting
 	}
 	var err error
@@ -28,15 +32,18 @@ func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 	return m.outdated(p, part) || p.predatesCopy(part)
 }
 
-// predatesCopy reports whether a log without a mark is that of a deleted topic with the copy's id. A broker that has just stopped is in the
-// ISR of a new copy, so the ISR proves nothing. A generation is the time at which the copy began. The copy's own logs are younger: one lacks
-// its mark after a rollback or a crash, and may have the last records.
+// predatesCopy reports whether a log without a generation mark belongs to a deleted topic that had the same id as this linked topic.
+//
+// Membership in the ISR proves nothing here, because a broker that has just stopped is in the ISR of a newly linked topic. The log's
+// age decides instead: a generation is the time at which the replication began, and the linked topic's own logs are younger. Such a
+// log can lack its mark after a rollback or a crash, and may have the last copy of some records.
 func (p *Partition) predatesCopy(part *metadata.Partition) bool {
 	copies := part.Link == metadata.LinkCopying || part.Link == metadata.LinkOpening
 	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
 }
 
-// replaceInitialLogs replaces the logs of the first image that are outdated, or have a standby (truncated_records.go). The directories must have started.
+// replaceInitialLogs replaces the logs of the first image that belong to an earlier link generation, or for which a fallback log must
+// be restored (truncated_records.go). The log directories must have been started.
 func (m *Manager) replaceInitialLogs(image *metadata.Image) {
 	for _, p := range m.toReplace {
 		meta := image.TopicByID(p.topic.id)
@@ -53,16 +60,17 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 	return part.LogOutdated(m.nodeID, p.generation) && !m.hasPlantedBug(KeepsEarlierCopy)
 }
 
-// becameCopy reports whether a copy has begun from nothing since this replica's last role, in which it had the cluster's own records. A
-// snapshot shows no more than that of a topic that was deleted and then copied with its id. A generation alone does not show it: the last
-// role lacks that of a promoted topic if it came from a snapshot of an earlier release.
+// becameCopy reports whether the partition has become a linked partition that started from scratch, while this replica's last role
+// was in an ordinary topic. That is all that a metadata snapshot shows of a topic that was deleted and then linked with the same id.
+// A new generation alone does not prove it: if the last role came from a snapshot of an earlier release, it lacks the generation of a
+// promoted topic.
 func (p *Partition) becameCopy(part *metadata.Partition) bool {
 	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkClosing
 	return r.link == metadata.LinkNone && r.linkCopy.Generation == 0 && part.Copy().Generation != 0 && !own
 }
 
-// replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside
-// instead of deleted.
+// replaceLog removes an outdated log, and returns a new replica that has no log yet. A log that may have the last good copy of some
+// records becomes a stray log instead of being deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
 	if part.LogDisposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.isCorrupt() {
 		m.log.Info("deleting an outdated replica of a linked topic after `millrace link restart`; it is re-replicated", "partition", p.tp())
@@ -80,7 +88,8 @@ func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition 
 	return newPartition(p.topic, p.index)
 }
 
-// markGeneration has a log that is not outdated marked with the generation of its partition, which may be 0.
+// markGeneration records the partition's link generation in a log that is not outdated. The mark is written by a disk job. Generation
+// 0 needs no mark.
 func (p *Partition) markGeneration(generation int64) {
 	if generation == 0 || generation == p.generation {
 		return

@@ -14,37 +14,39 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
-// Package linklead decides what the leader of a linked partition does. Here its actions meet the log and the controller, in link_lookup.go the
-// source, and in link_fetch.go the fetchers. Each kind of action is done for all partitions that are due.
+// A linked partition replicates a partition of another cluster, the source. Package linklead is the state machine that decides what
+// its leader does. This file performs the resulting actions on the log and sends the requests to the controller. link_lookup.go
+// queries the source, and link_fetch.go fetches from it. Actions of one kind are batched over all partitions for which they are due.
 
-// linkLeader is what a replica keeps while it leads a linked partition.
+// linkLeader is the state of a replica while it leads a linked partition.
 type linkLeader struct {
 	p *Partition
 
-	// writeMu is held from an event that reads the log until the changes that follow from it are done. Apply never takes it.
+	// writeMu is held from the moment at which an event reads the log's state until the resulting changes to the log are done. It is
+	// held during I/O, so Apply never takes it.
 	writeMu sync.Mutex
 
-	mu       sync.Mutex // guards memory only, and is taken after writing
+	mu       sync.Mutex // guards the fields below, is never held during I/O, and is taken after writeMu
 	state    *linklead.Leader
 	attached *sourceFetch
 }
 
-// linkAction is an action of a linked leader that waits in a batcher.
+// linkAction is an action of a linked partition's leader that is queued or in progress.
 type linkAction struct {
 	*linkLeader
 	linklead.Action
-	lookup *sourceLookup // the result of StepLookup
+	lookup *sourceLookup // the result of StepLookup, once the source has responded
 }
 
-// LinkStatus is how far the leader of a linked partition is.
+// LinkStatus is the replication progress of a linked partition that this node leads.
 type LinkStatus struct {
-	Link string // "" while it is opening
+	Link string // the name of the link; "" while the partition is being promoted
 	linklead.Status
-	passedOver bool // see fetcher.Slot.PassedOver
+	passedOver bool // the source has not sent this partition's records when it was its turn (fetcher.Slot.PassedOver)
 }
 
-// updateLinkLeader starts, renews or ends the work of a linked leader, according to a role and the topic's settings.
-// It takes only locks that guard memory.
+// updateLinkLeader starts, updates or ends the replication from a link's source, according to a role and the topic's settings. It
+// takes only locks that guard memory.
 func (p *Partition) updateLinkLeader(r *role) {
 	c := p.linkLeader.Load()
 	var role linklead.Role
@@ -69,8 +71,8 @@ func (p *Partition) updateLinkLeader(r *role) {
 	c.decide(func(time.Time) linklead.Action { return c.state.ApplyRole(role, config) })
 }
 
-// decide gives the Lead an event. It starts the actions that happen later or elsewhere, and returns one that the holder of writing must
-// perform. It takes only locks that guard memory.
+// decide passes an event to the state machine. It schedules the resulting action itself if that runs later or on another goroutine.
+// Otherwise it returns the action, which the holder of writeMu must perform. It takes only locks that guard memory.
 func (c *linkLeader) decide(event func(now time.Time) linklead.Action) linklead.Action {
 	p, m := c.p, c.p.dir.manager
 	c.mu.Lock()
@@ -122,14 +124,14 @@ func (r *linkAction) current() bool {
 	return r.state.Attempt() == r.Attempt
 }
 
-// fail reports that a step of a turn has failed.
+// fail reports to the state machine that a step of an attempt has failed.
 func (c *linkLeader) fail(turn linklead.Attempt, step linklead.Step, s linklead.Stop) {
 	c.decide(func(time.Time) linklead.Action { return c.state.Failed(turn, step, s) })
 }
 
 func (r *linkAction) stopAt(s linklead.Stop) { r.fail(r.Attempt, r.Step, s) }
 
-// logFailed reports a failed read or write of the log, and handles a full or failed disk.
+// logFailed reports a failed read or write of the log to the state machine, and handles a full or failed disk.
 func (c *linkLeader) logFailed(turn linklead.Attempt, step linklead.Step, err error) {
 	p := c.p
 	if step == linklead.StepStore && kafka.CodeOf(err) == kafka.CorruptMessage && p.log.Err() == nil {
@@ -142,16 +144,17 @@ func (c *linkLeader) logFailed(turn linklead.Attempt, step linklead.Step, err er
 	c.fail(turn, step, linklead.WaitsFor("the log here cannot be changed: %v", err))
 }
 
-// logState describes the log for an event. The caller holds writing.
+// logState returns the log's offsets as the input for an event of the state machine. The caller holds writeMu.
 func (c *linkLeader) logState() linklead.Log {
 	p := c.p
-	start, end := p.log.Bounds() // which waits for an append of the role before
+	start, end := p.log.Bounds() // Bounds waits for an append of the previous role to finish
 	return linklead.Log{
 		Start: start, End: end, ClientEnd: p.clientEnd(end), High: p.highWatermark.Load(), Flushed: p.log.Flushed(), LastEpoch: p.log.LastEpoch(),
 	}
 }
 
-// stepAll gives linked leaders in the directory the events Look and Found.
+// stepAll runs the queued steps of the linked partitions in this directory: it passes the event Evaluate or Found to each state
+// machine, and performs the resulting action.
 func (d *logDir) stepAll(runs []*linkAction) {
 	wake := newWakeList()
 	for _, r := range runs {
@@ -173,7 +176,8 @@ func (d *logDir) stepAll(runs []*linkAction) {
 	d.StartSync()
 }
 
-// awaitsRemoteState reports whether only object storage can say where a copy continues, and with which leader epoch it ends.
+// awaitsRemoteState reports whether a tiered, linked partition with an empty log must wait for object storage. Only that can say at
+// which offset the replication continues, and which leader epoch the last record has.
 func (p *Partition) awaitsRemoteState() bool {
 	if !p.disk.Online() {
 		return false
@@ -183,7 +187,7 @@ func (p *Partition) awaitsRemoteState() bool {
 	return p.checkStartKnown(p.currentRole()) != nil || t != nil && start == end && end > 0 && !t.Settled()
 }
 
-// lastCopiedEpoch returns the leader epoch of a copy's last record, which may be in object storage alone, or -1.
+// lastCopiedEpoch returns the leader epoch of a linked partition's last record, or -1. That record may exist only in object storage.
 func (p *Partition) lastCopiedEpoch() int32 {
 	epoch := p.log.LastEpoch()
 	if t := p.tiering.Load(); t != nil && epoch < 0 {
@@ -192,7 +196,8 @@ func (p *Partition) lastCopiedEpoch() int32 {
 	return epoch
 }
 
-// evaluate gathers what the event needs. The caller holds writing.
+// evaluate gathers the state of the log, and passes the event Evaluate to the state machine, or Found if a lookup has finished. It
+// returns the action to perform. The caller holds writeMu.
 func (r *linkAction) evaluate() (a linklead.Action, err error) {
 	p := r.p
 	if !p.disk.Online() {
@@ -203,7 +208,7 @@ func (r *linkAction) evaluate() (a linklead.Action, err error) {
 		agreed, undecided := p.isrWithinLog(), false
 		if r.Role.State == metadata.LinkClosing {
 			_, undecided = p.log.FirstUnstable()
-			log = r.logState() // with the marker that has ended the last transaction
+			log = r.logState() // read again, to include the marker that has ended the last transaction
 		}
 		if r.Role.State == metadata.LinkOpening && p.dir.manager.hasPlantedBug(OpensAtOnce) {
 			log.High, log.Flushed = log.End, log.End
@@ -228,15 +233,15 @@ func (r *linkAction) evaluate() (a linklead.Action, err error) {
 	}), nil
 }
 
-// isrWithinLog reports whether no in-sync follower has records that this leader lacks.
+// isrWithinLog reports whether it is known that no in-sync follower has records that this leader lacks.
 func (p *Partition) isrWithinLog() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.leaderState == nil || p.leaderState.ISRWithinLog(p.log.EndOffset())
 }
 
-// perform carries out an action that decide has returned, and reports the result. found is nil unless the event was Found. The caller holds
-// writing.
+// perform carries out an action that decide has returned, and reports the result to the state machine. found is nil unless the event
+// was Found. The caller holds writeMu.
 func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeList) {
 	var err error
 	switch a.Step {
@@ -276,10 +281,12 @@ func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeL
 	c.decide(func(time.Time) linklead.Action { return c.state.Done(a, log) })
 }
 
-// queueLookup has the source asked about the partition, unless the node stops or cannot reach other clusters.
+// queueLookup carries out StepLookup: it queues the partition for a lookup at the source, unless the node is stopping or cannot reach
+// other clusters.
 func (c *linkLeader) queueLookup(a linklead.Action) error {
 	log := c.p.log
-	if log.LastEpoch() >= 0 { // an epoch of this cluster in which nothing was written is not a part of the source's history
+	// First remove any leader epoch of this cluster in which nothing was written, because it is not a part of the source's history.
+	if log.LastEpoch() >= 0 {
 		if err := log.Link(a.Role.Epoch).TruncateTo(log.EndOffset()); err != nil {
 			return err
 		}
@@ -290,7 +297,8 @@ func (c *linkLeader) queueLookup(a linklead.Action) error {
 	return nil
 }
 
-// open aborts the open transactions, and appends the opened record.
+// open carries out StepOpen, which promotes the partition. It aborts the open transactions, and appends the "opened" control record
+// that marks the end of the replicated records (link_opened.go).
 func (c *linkLeader) open(a *linklead.Action, wake *wakeList) error {
 	p, m := c.p, c.p.dir.manager
 	if err := p.beforeReplicatedAppend(0); err != nil {
@@ -307,12 +315,13 @@ func (c *linkLeader) open(a *linklead.Action, wake *wakeList) error {
 	return nil
 }
 
-// restartAt empties the log, which continues at the action's offset.
+// restartAt empties the log, and makes it continue at the action's offset.
 func (c *linkLeader) restartAt(a *linklead.Action, wake *wakeList) error {
 	return c.p.restartLog(c.p.log.Link(a.Role.Epoch), a.Offset, func() { c.p.afterLeaderTruncation(wake) })
 }
 
-// afterLeaderTruncation brings the watermark and what is known of followers in line with a leader's log that has lost records.
+// afterLeaderTruncation adjusts the high watermark and the followers' positions after the leader of a linked partition has truncated
+// or emptied its own log.
 func (p *Partition) afterLeaderTruncation(wake *wakeList) {
 	p.restartMove()
 	p.mu.Lock()
@@ -327,7 +336,8 @@ func (p *Partition) afterLeaderTruncation(wake *wakeList) {
 	p.wakeFetches(wake)
 }
 
-// truncate deletes records, after it has saved those that the source lacks. With StepSave, the next generation deletes them.
+// truncate carries out StepTruncate and StepSave. It first saves a copy of the records that the source lacks. With StepTruncate it
+// then removes them. With StepSave it does not, because the next link generation empties the log (link_generation.go).
 func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 	p, was, saved := c.p, c.p.log.EndOffset(), ""
 	if p.log.StartOffset() < was {
@@ -350,7 +360,8 @@ func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 	return err
 }
 
-// sendLinkRequests sends the requests of linked leaders to the controller in one AlterPartition, and returns the outcome of each.
+// sendLinkRequests sends the requests of linked partitions to the controller in one AlterPartition request, and returns an error or
+// nil for each.
 func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
 	errs := make([]error, len(runs))
 	var changes []isrChange
@@ -370,7 +381,8 @@ func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
 	return errs
 }
 
-// request adds to the report of a promotion where the copy has ended. The log shows that only until retention deletes the offset.
+// request returns the action's request to the controller. To the report of a promotion it adds the time and the offset at which the
+// replicated records end, because the log shows that offset only until retention deletes it.
 func (r *linkAction) request() linklead.Request {
 	request := r.Request
 	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {
@@ -381,7 +393,7 @@ func (r *linkAction) request() linklead.Request {
 	return request
 }
 
-// sendControllerRequests carries out StepAlterPartition.
+// sendControllerRequests carries out StepAlterPartition for a batch of linked partitions.
 func (m *Manager) sendControllerRequests(runs []*linkAction) {
 	runs = currentActions(runs)
 	for i, err := range m.sendLinkRequests(runs) {
@@ -390,7 +402,8 @@ func (m *Manager) sendControllerRequests(runs []*linkAction) {
 	}
 }
 
-// saveLinkProgress sends the requests of ProposeSave. A leader proposes again until an image shows the result.
+// saveLinkProgress sends the requests of ProposeSave, which store the progress of linked partitions in the metadata. It ignores
+// errors, because a leader proposes again until an image shows the result.
 func (m *Manager) saveLinkProgress(runs []*linkAction) {
 	m.sendLinkRequests(runs)
 	m.runAfter(linklead.MaxPause, func() {
@@ -420,7 +433,8 @@ func (p *Partition) linkStatus() *LinkStatus {
 	return nil
 }
 
-// linkedEpochEnd says where an epoch ended that is above all in the log of a linked leader: what the log has ends at its end.
+// linkedEpochEnd returns the end of a leader epoch that is later than all epochs in a linked partition's log, but not later than the
+// current one. The result is the log's last epoch, which ends at the log end offset. ok is false for any other epoch.
 func (p *Partition) linkedEpochEnd(r *role, epoch int32) (end EpochEnd, ok bool) {
 	offset, last := p.log.EndOffset(), p.log.LastEpoch()
 	if last < 0 {

@@ -12,24 +12,26 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// What linked leaders ask the source before they fetch, as a consumer does (KIP-320). They ask again after each election there, since their
-// fetches name the leader epoch. That works from Kafka 2.1 on; last_fetched_epoch in a fetch would need 2.8.
+// Before the leader of a linked partition fetches from the source cluster, it looks up the source's leader and offsets, and checks
+// with OffsetForLeaderEpoch where the two logs diverge, as a consumer does (KIP-320). It repeats the lookup after each election at
+// the source, because its fetches name the leader epoch. That works from Kafka 2.1 on, whereas last_fetched_epoch in a fetch would
+// need 2.8.
 
-// sourceLookup is what the source says about a partition.
+// sourceLookup collects what the source cluster reports about one linked partition during a lookup.
 type sourceLookup struct {
 	linklead.SourceLog
 	action *linkAction
 	link   *link
-	node   int32 // which leads it there
-	// next is the epoch to ask about before Common is certain, or -1.
+	node   int32 // the partition's leader in the source cluster
+	// next is the leader epoch that OffsetForLeaderEpoch must ask about next, or -1 once Common is final.
 	next int32
 	err  error
 }
 
-// lookupTimeout bounds a lookup, and the questions to one broker.
+// lookupTimeout bounds a Metadata request to the source, and all requests of one lookup to one source broker together.
 const lookupTimeout = 15 * time.Second
 
-// lookupLeaders asks which brokers lead the partitions, and has each of those asked about them.
+// lookupLeaders asks the source cluster which brokers lead the partitions, and starts queryLeader for each of those brokers.
 func (k *link) lookupLeaders(runs []*linkAction) {
 	if runs = currentActions(runs); len(runs) == 0 {
 		return
@@ -61,7 +63,7 @@ func (k *link) lookupLeaders(runs []*linkAction) {
 			f.link, byNode[f.node] = k, append(byNode[f.node], f)
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(byNode)) { // side by side: a broker that is gone must not delay the others
+	for _, node := range slices.Sorted(maps.Keys(byNode)) { // concurrently, so that a failed broker does not delay the others
 		m.spawn(func() { k.queryLeader(node, byNode[node]) })
 	}
 }
@@ -80,7 +82,8 @@ func newSourceTopic(t *wire.MetadataResponseTopics) *sourceTopic {
 	return s
 }
 
-// leaderOf begins the finding for a partition, or says why there is none. t may be nil.
+// leaderOf begins the lookup of a partition with its leader at the source. If that is not possible, it returns nil and the reason.
+// t is nil if the source's metadata lacks the topic.
 func (t *sourceTopic) leaderOf(r *linkAction) (*sourceLookup, linklead.Stop) {
 	switch {
 	case t == nil || t.ErrorCode == kafka.UnknownTopicOrPartition:
@@ -101,19 +104,22 @@ func (t *sourceTopic) leaderOf(r *linkAction) (*sourceLookup, linklead.Stop) {
 	f := &sourceLookup{action: r, node: part.LeaderID, SourceLog: linklead.SourceLog{Epoch: max(part.LeaderEpoch, kafka.NoEpoch), Start: -1, High: -1}}
 	f.Common, f.next = r.p.log.EndOffset(), r.p.lastCopiedEpoch()
 	if f.Epoch >= 0 {
-		f.next = min(f.next, f.Epoch) // the source cannot have a later one
+		f.next = min(f.next, f.Epoch) // the source cannot have records of a later epoch than its current one
 	}
 	return f, linklead.Stop{}
 }
 
-// maxEpochQueries bounds how often a source is asked about epochs. Each round goes back by at least one unclean election.
+// maxEpochQueries bounds the OffsetForLeaderEpoch requests of one lookup. Each further request goes back by at least one unclean
+// election.
 const maxEpochQueries = 32
 
-// queryLeader completes the findings for the partitions that one broker leads, and hands them to their runs.
+// queryLeader completes the lookups of the partitions that one source broker leads: it requests their offsets, and finds where their
+// logs diverge. Then it queues the next step of each partition, or stops the partition with the reason.
 func (k *link) queryLeader(node int32, all []*sourceLookup) {
 	ctx, cancel := context.WithTimeout(k.manager.ctx, lookupTimeout)
 	defer cancel()
-	err := k.detectSwaps(ctx, node, all) // first: if the source is promoted by then, the offsets are those after its promotion
+	// This comes first: if it shows that the source is promoted, the offsets that follow are those after the promotion.
+	err := k.detectSwaps(ctx, node, all)
 	if err == nil {
 		err = k.listOffsets(ctx, node, all, kafka.TimestampEarliest, func(f *sourceLookup) *int64 { return &f.Start })
 	}
@@ -142,7 +148,8 @@ func (k *link) queryLeader(node int32, all []*sourceLookup) {
 	}
 }
 
-// byTopic groups findings for a request, in the order of the topics' names. It also returns them by partition, for the response.
+// byTopic groups lookups by topic for a request, sorted by topic name. It also indexes them by partition, for the response. It omits
+// the lookups whose attempt has ended.
 func byTopic(all []*sourceLookup) (topics [][]*sourceLookup, index map[kafka.TopicPartition]*sourceLookup) {
 	groups := map[string][]*sourceLookup{}
 	index = make(map[kafka.TopicPartition]*sourceLookup, len(all))
@@ -157,7 +164,8 @@ func byTopic(all []*sourceLookup) (topics [][]*sourceLookup, index map[kafka.Top
 	return topics, index
 }
 
-// detectSwaps asks whether the source is still a copy of the topics that were linked back here.
+// detectSwaps detects a planned swap, in which the two clusters exchange their roles. For each topic that was linked back to its
+// former copy, it asks whether the source's topic is still a linked copy of this one, and sets Ahead accordingly.
 func (k *link) detectSwaps(ctx context.Context, node int32, all []*sourceLookup) error {
 	image, request := k.manager.image.Load(), wire.NewDescribeConfigsRequest()
 	topics, _ := byTopic(all)
@@ -192,7 +200,8 @@ func (k *link) detectSwaps(ctx context.Context, node int32, all []*sourceLookup)
 	return nil
 }
 
-// listOffsets asks for the earliest or the latest offsets. Kafka does not tell a consumer the log start with OFFSET_OUT_OF_RANGE.
+// listOffsets requests the earliest or the latest offsets from a source broker. A fetch cannot replace that, because Kafka does not
+// tell a consumer the log start offset with OFFSET_OUT_OF_RANGE.
 func (k *link) listOffsets(ctx context.Context, node int32, all []*sourceLookup, timestamp int64, field func(*sourceLookup) *int64) error {
 	request := wire.NewListOffsetsRequest()
 	request.ReplicaID, request.TimeoutMs = consumerReplica, int32(lookupTimeout/time.Millisecond)
@@ -223,7 +232,8 @@ func (k *link) listOffsets(ctx context.Context, node int32, all []*sourceLookup,
 	return nil
 }
 
-// compareEpochs asks where the next epoch of each finding ends.
+// compareEpochs sends one OffsetForLeaderEpoch request for the epoch next of each lookup, and updates Common and next from the
+// response.
 func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLookup) error {
 	request := wire.NewOffsetForLeaderEpochRequest()
 	request.ReplicaID = consumerReplica
@@ -237,7 +247,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 		request.Topics = append(request.Topics, t)
 	}
 	response, err := call[*wire.OffsetForLeaderEpochResponse](ctx, k, node, request)
-	if kafka.CodeOf(err) == kafka.UnsupportedVersion { // the source lacks the request, so only the last batch is compared
+	if kafka.CodeOf(err) == kafka.UnsupportedVersion { // the source lacks the API, so only the last batch is compared
 		for _, f := range all {
 			f.next = -1
 		}
@@ -250,7 +260,8 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 		for _, a := range t.Partitions {
 			switch f := index[kafka.TopicPartition{Topic: t.Topic, Partition: a.Partition}]; {
 			case f == nil:
-			case a.ErrorCode == kafka.ClusterAuthorizationFailed: // before Kafka 2.3 only brokers may ask; the seam has to do
+				// Before Kafka 2.3, only brokers may send this request. The comparison of the last batch then has to be enough.
+			case a.ErrorCode == kafka.ClusterAuthorizationFailed:
 				f.next = -1
 			case a.ErrorCode != kafka.None:
 				f.err = a.ErrorCode
@@ -263,8 +274,9 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 	return nil
 }
 
-// findHole asks for the records at an offset of one partition alone. A broker then sends at least one batch, if it has any. end is its
-// high watermark if it has none below that, and otherwise 0.
+// findHole checks whether compaction has removed all of the source's records from an offset to its high watermark. It fetches this
+// partition alone, because a broker then returns at least one batch if it has any. end is the source's high watermark if there is
+// such a hole, and 0 otherwise.
 func (a *sourceFetch) findHole(offset int64) (end int64) {
 	k, p := a.link, a.leader.p
 	entry := wire.NewFetchRequestPartitions()
@@ -284,5 +296,6 @@ func (a *sourceFetch) findHole(offset int64) (end int64) {
 	return got.HighWatermark
 }
 
-// maxHole bounds a hole at the end of the source's log, so that the opened record behind it fits into a segment.
+// maxHole bounds the offsets in a hole at the end of the source's log. A promotion appends its "opened" control record after the
+// hole, and that record's offset must fit into a segment.
 const maxHole = 1 << 30

@@ -9,16 +9,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Followers and links get the opened record of a promoted partition. For all other clients its offset is a gap, as compaction leaves them.
-// While the record is the last one, the partition ends before it for these clients: they could never reach an end after it.
+// When a linked partition is promoted to accept writes, its leader appends an "opened record": a control record that marks the end of
+// the records replicated from the source cluster. Followers and links fetch that record, but this file hides it from all other
+// clients. They see a gap at its offset, like one that compaction leaves. While it is the last record, they also see the partition
+// end before it, because they could never reach an end offset after it.
 
-// readAsClient is readAsConsumer without the opened records.
+// readAsClient is readAsConsumer for ordinary clients: it hides the opened records, which promotions of linked partitions have
+// appended.
 func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	if p.currentRole().epoch < linkproto.PromotedEpoch || p.log == nil || linkproto.IsLink(req.ClientID) {
 		return p.readAsConsumer(req, it, r, maxBytes, first, wake)
 	}
 	from := *it
-	opened, _ := p.log.Opened() // this only saves a read, so that a consumer at the end leaves the log cold
+	opened, _ := p.log.Opened() // skipping known records only saves a read, so that a consumer at the end does not open an idle log
 	for from.LastFetchedEpoch < 0 && opened.Has(from.FetchOffset) && from.FetchOffset < p.highWatermark.Load() {
 		from.FetchOffset++
 	}
@@ -26,8 +29,9 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	for {
 		err := p.readAsConsumer(req, &from, r, maxBytes, first, wake)
 		if kafka.CodeOf(err) == kafka.OffsetOutOfRange && from.FetchOffset == it.FetchOffset && from.FetchOffset+1 == p.logStart() {
-			// A consumer that has read everything waits at the opened record, and retention may have deleted that. A reset
-			// to the end would skip records that exist, so the last offset before the log start counts as a gap.
+			// A consumer that has read everything waits at the offset of the hidden opened record, and retention may have deleted
+			// that record. Resetting the consumer to the end would skip records that exist, so the last offset before the log start
+			// offset counts as a gap.
 			from.FetchOffset, from.LastFetchedEpoch = from.FetchOffset+1, kafka.NoEpoch
 			continue
 		}
@@ -44,7 +48,7 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 		passed, r.tiered = header, false
 		from.FetchOffset, from.LastFetchedEpoch = r.Slice.NextOffset, kafka.NoEpoch
 	}
-	opened, _ = p.log.Opened() // after the read, so that it covers the watermark
+	opened, _ = p.log.Opened() // load this after the read, so that it covers the high watermark
 	visible := func(end int64) int64 { return max(opened.End(end), min(end, it.FetchOffset)) }
 	r.HighWatermark, r.LastStableOffset = visible(r.HighWatermark), visible(r.LastStableOffset)
 	if r.HighWatermark >= 0 {
@@ -58,7 +62,8 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	if req.Isolation == kafka.ReadCommitted {
 		end = r.LastStableOffset
 	}
-	// The consumer was told of an end that no record leads it to: the opened record follows a hole, or only object storage has it.
+	// The consumer is told an end offset that no record would take it to, because the opened record follows a hole or exists only in
+	// object storage. An empty batch advances its position instead.
 	if passed != nil && it.FetchOffset < end && end <= from.FetchOffset {
 		passed.Attributes = 0
 		r.Slice.Range = memoryRange{bytes.NewReader(record.Emptied(nil, passed))}
@@ -66,8 +71,9 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	return nil
 }
 
-// hideOpened ends a slice that was read from an offset before its first opened record. If the slice begins with that record, it becomes
-// empty, passed is the record's header, and the caller reads again from NextOffset. After an error the slice is empty too.
+// hideOpened shortens a slice, which was read from the offset from, so that it ends before its first opened record. If the slice
+// begins with such a record, it becomes empty, passed is the record's header, and the caller must read again from NextOffset. After
+// an error the slice is empty too.
 func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (passed *record.Header, err error) {
 	if s.Range == nil || p.currentRole().epoch < linkproto.PromotedEpoch {
 		return nil, nil
@@ -85,7 +91,7 @@ func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (pas
 	return passed, err
 }
 
-// waitsAt returns the offset at which a parked fetch waits for records. It lies after the opened records that readAsClient has passed.
+// waitsAt returns the offset at which a fetch waits for new records. It lies after any opened records that readAsClient has skipped.
 func (r *FetchedPartition) waitsAt(it *FetchPartition) int64 {
 	if r.Slice.Range != nil {
 		return it.FetchOffset
@@ -100,7 +106,7 @@ func (memoryRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false 
 func (memoryRange) Intact() error                          { return nil }
 func (memoryRange) Release()                               {}
 
-// ClientEnd returns an end offset of a partition as consumers see it.
+// ClientEnd converts an end offset of a partition to the one that consumers see, which excludes opened records at the end.
 func (m *Manager) ClientEnd(topic string, partition int32, end int64) int64 {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil || p.log == nil {
@@ -109,7 +115,7 @@ func (m *Manager) ClientEnd(topic string, partition int32, end int64) int64 {
 	return p.clientEnd(end)
 }
 
-// ListClientOffsets is ListOffsets with the end of ClientEnd.
+// ListClientOffsets is like ListOffsets, but returns the latest offset as consumers see it (ClientEnd).
 func (m *Manager) ListClientOffsets(q OffsetQuery) (OffsetResult, error) {
 	found, err := m.ListOffsets(q)
 	if err == nil && q.Timestamp == kafka.TimestampLatest {
@@ -119,7 +125,7 @@ func (m *Manager) ListClientOffsets(q OffsetQuery) (OffsetResult, error) {
 }
 
 func (p *Partition) clientEnd(end int64) int64 {
-	opened, _ := p.log.Opened() // a log that cannot be read reports that to the next fetch
+	opened, _ := p.log.Opened() // an error is ignored here, because the next fetch reports it
 	if !opened.Has(end - 1) {
 		return end
 	}

@@ -10,21 +10,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// diskSpace is what is known of the disk of a directory, for placing replicas and for the balancer.
+// This file measures the disk space of the log directories. The broker uses it to place new replicas, and reports it, together with
+// the size and traffic of each replica, to the controller's balancer.
+
+// diskSpace is the last measured capacity and free space of a log directory's disk. mu guards the other fields.
 type diskSpace struct {
 	mu    sync.Mutex
 	usage vfs.Usage // as last measured; zero before that
-	// pendingFrees are deleted logs whose files wait for file.delete.delay.ms.
+	// pendingFrees has the deleted logs whose files still exist until file.delete.delay.ms has passed.
 	pendingFrees []pendingFree
 }
 
-// pendingFree is space that becomes free at a time of the manager's clock.
+// pendingFree is disk space that becomes free at a certain time of the manager's clock.
 type pendingFree struct {
 	bytes int64
 	at    time.Duration
 }
 
-// release notes that the files of a deleted log go after a delay.
+// release records that the files of a deleted log will be removed after a delay.
 func (s *diskSpace) release(bytes int64, now, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,8 +39,9 @@ func (s *diskSpace) release(bytes int64, now, delay time.Duration) {
 	}
 }
 
-// set takes a measurement. What the file system reserves does not count, as in the percentage of df. Released bytes count as free: the
-// balancer would otherwise empty a full disk further than it needs to.
+// set stores a measurement of the disk. The blocks that the file system reserves do not count, as in the percentage that df shows.
+// The bytes of deleted logs already count as free, because the balancer would otherwise move more replicas off a full disk than it
+// needs to.
 func (s *diskSpace) set(usage vfs.Usage, now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +59,7 @@ func (s *diskSpace) get() vfs.Usage {
 	return s.usage
 }
 
-// used returns the part of the disk that is in use, 0 while that is not known.
+// used returns the fraction of the disk that is in use, or 0 while that is not known.
 func (s *diskSpace) used() float64 {
 	if u := s.get(); u.Total > 0 {
 		return 1 - float64(u.Free)/float64(u.Total)
@@ -63,8 +67,8 @@ func (s *diskSpace) used() float64 {
 	return 0
 }
 
-// deleteAtOnceUsage is the part of a disk in use from which a deleted log does not wait for file.delete.delay.ms. The balancer relieves a full
-// disk down to here, and it may fill up within the delay.
+// deleteAtOnceUsage is the disk usage, as a fraction, from which the files of a deleted log are removed without waiting for
+// file.delete.delay.ms. The balancer empties a full disk down to this usage, and the disk might fill up during the delay.
 const deleteAtOnceUsage = 0.75
 
 func (d *logDir) measureSpace() {
@@ -81,10 +85,10 @@ func (d *logDir) watchSpace() {
 	d.After(spaceInterval, d.watchSpace)
 }
 
-// measureTimeout is how long Report waits for a disk before it takes the previous measurement.
+// measureTimeout is how long Report waits for the measurement of a disk before it uses the previous one.
 const measureTimeout = time.Second
 
-// measureSpaces measures all disks at once.
+// measureSpaces measures the disks of all online log directories concurrently, and waits for at most measureTimeout.
 func (m *Manager) measureSpaces(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
@@ -103,7 +107,7 @@ func (m *Manager) measureSpaces(ctx context.Context) {
 	}
 }
 
-// Pressure counts one for each disk that is nearly full, and two for each that refuses writes.
+// Pressure returns a score for the lack of disk space: one for each disk that is nearly full, and two for each that refuses writes.
 func (m *Manager) Pressure() (n int) {
 	for _, d := range m.dirs {
 		if d.Full() {
@@ -115,7 +119,8 @@ func (m *Manager) Pressure() (n int) {
 	return n
 }
 
-// Report measures the disks and the replicas for the balancer. A directory that refuses writes has no free bytes.
+// Report measures the disks and the replicas, and returns the load report for the controller's balancer. A directory that refuses
+// writes is reported with no free bytes.
 func (m *Manager) Report(ctx context.Context) *wire.ReportLoadRequest {
 	m.measureSpaces(ctx)
 	m.MeasureTraffic()

@@ -18,10 +18,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// Manager holds the replicas on this node.
+// Manager holds the replicas on this node. It corresponds to Kafka's ReplicaManager.
 //
-// Load, Apply and Close are called in that order, one at a time. StopCreatingLogs may be called at any time, and every other method from any goroutine
-// between the first Apply and Close.
+// Load, Apply and Close are called in that order, one at a time. StopCreatingLogs may be called at any time, and every other method
+// from any goroutine between the first Apply and Close.
 type Manager struct {
 	nodeID  int32
 	cluster Cluster
@@ -29,11 +29,11 @@ type Manager struct {
 	broker  BrokerConfig
 	config  func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig)
 
-	// Offsets answers callers that cannot wait for Confirm.
+	// The embedded OffsetHandler has an empty Confirmation. It serves the callers that cannot wait for Confirm.
 	OffsetHandler
 
 	dirs     []*logDir
-	disks    logdir.Set // the same directories, in the same order
+	disks    logdir.Set // the same directories as dirs, in the same order
 	topics   *topicIndex
 	sessions *fetchsession.Cache
 
@@ -42,7 +42,7 @@ type Manager struct {
 	cleanerConfig func() *cleaner.Config
 	// expiration is how long an idle producer is remembered. Each check for idle producers reads it from the image.
 	expiration struct {
-		of  func(image *metadata.Image) time.Duration // nil: it stays as it is
+		of  func(image *metadata.Image) time.Duration // nil if the value never changes
 		now atomic.Int64
 	}
 
@@ -54,40 +54,41 @@ type Manager struct {
 	image       atomic.Pointer[metadata.Image]
 	brokerEpoch atomic.Int64
 
-	// replicaSetMu is held while replicas are added and removed, and over no I/O except in the first Apply. It guards making, the replicas whose
-	// logs are being created, and jobs, which Apply waits for.
+	// replicaSetMu is held while replicas are added and removed. It is not held during I/O, except in the first Apply. It guards
+	// pendingLogs, the replicas whose logs are being created, and jobs, the queued disk jobs that Apply waits for.
 	replicaSetMu sync.Mutex
 	pendingLogs  pendingLogSet
-	// toReplace are the replicas of the first image whose logs belong to an earlier copy (link_generation.go).
+	// toReplace has the replicas of the first image whose logs must be replaced before they are published: by an empty log if they
+	// belong to an earlier link generation (link_generation.go), or by a fallback log (truncated_records.go).
 	toReplace []*Partition
 	jobs      []*logdir.Job
-	// asyncResponses counts the goroutines that answer requests for Apply and for coordinators.
+	// asyncResponses counts the goroutines that complete requests on behalf of Apply, and those that work for coordinators.
 	asyncResponses sync.WaitGroup
 
 	peers       Peers
 	fetchers    *fetcher.Pool
 	clockOrigin time.Time // the origin of the monotonic clock
 
-	// The goroutines that watch and change ISRs (lag_check.go, alter_partition.go) and that move replicas (dir_move.go). workMu guards memory only, and is
-	// taken after a partition's mu.
+	// These fields belong to the background goroutines, such as those that check and change ISRs (lag_check.go, alter_partition.go)
+	// and that move replicas (dir_move.go). workMu guards them, is never held during I/O, and is taken after a partition's mu.
 	workMu           sync.Mutex
-	leaderPartitions map[*Partition]struct{} // those with a Lead
-	lagQueue         []*Partition            // those that the next check of lag looks at
-	probers          map[int32]*prober       // by node (leader_confirmation.go)
-	lagCheckRunning  bool                    // watchLags runs
+	leaderPartitions map[*Partition]struct{} // the partitions that have a leaderState
+	lagQueue         []*Partition            // the partitions that the next lag check visits
+	probers          map[int32]*prober       // by node id (leader_confirmation.go)
+	lagCheckRunning  bool                    // true while watchLags runs
 	closed           bool
-	ctx              context.Context // ends with Close
+	ctx              context.Context // cancelled by Close
 	stop             context.CancelFunc
 	work             sync.WaitGroup
 
 	isrChanges batcher[isrChange]
 	links      linkSet
 	corrupt    corruptReplicas
-	simulation *Simulation // drives the manager in the simulator, else nil
+	simulation *Simulation // set if the simulator drives the manager, otherwise nil
 	moves      dirMoves
 
 	followers    followerBrokers
-	fencingState atomic.Int32 // a replication.FencingState
+	fencingState atomic.Int32 // a replication.FencingState (fencing.go)
 
 	verifier    verifier
 	commitDelay commitDelay
@@ -102,15 +103,15 @@ type Manager struct {
 	meter         trafficMeter
 	tiers         *tiering.Tiers // nil without tiered storage
 
-	// Only Load, Apply and Close touch what follows.
+	// Only Load, Apply and Close use the fields below.
 	started  bool      // the first image was applied
-	defaults *settings // of a topic without settings of its own
+	defaults *settings // the settings of a topic without overrides
 }
 
-// defaultHandles is how many files may be open when the options do not say.
+// defaultHandles is how many files may be open at a time if Options.Handles is 0.
 const defaultHandles = 1024
 
-// New makes a manager; Load comes next.
+// New returns a manager that has not opened its log directories yet. Call Load next.
 func New(o Options) *Manager {
 	m := &Manager{
 		nodeID: o.NodeID, cluster: o.Cluster, log: o.Log, broker: o.Broker, config: o.TopicConfig,
@@ -182,13 +183,14 @@ func (m *Manager) PreviousBrokerEpoch() int64 { return m.disks.PreviousBrokerEpo
 // StoppedCleanly reports whether the last stop was clean: see logdir.Set.StoppedCleanly.
 func (m *Manager) StoppedCleanly() bool { return m.disks.StoppedCleanly() }
 
-// Tailless returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.
+// Tailless returns the replicas that may have lost acknowledged records at the end of their logs: those with durability=cache in log
+// directories that were not shut down cleanly.
 func (m *Manager) Tailless() []kafka.TopicIDPartition { return m.disks.MayLackTail() }
 
-// OnlineDirs lists the directories that work, OfflineDirs those that failed, in the order of the configuration.
+// OnlineDirs lists the log directories that work, in the order of the configuration.
 func (m *Manager) OnlineDirs() []Dir { return m.listDirs(false) }
 
-// OfflineDirs lists the directories that failed.
+// OfflineDirs lists the log directories that have failed, in the order of the configuration.
 func (m *Manager) OfflineDirs() []Dir { return m.listDirs(true) }
 
 func (m *Manager) listDirs(offline bool) []Dir {
@@ -201,7 +203,8 @@ func (m *Manager) listDirs(offline bool) []Dir {
 	return list
 }
 
-// TopicName returns the name as a shared string, or "" if the topic has no replica on this node. It saves the hot path an allocation.
+// TopicName returns a topic's name as a shared string, or "" if the topic has no replica on this node. It saves the hot path the
+// allocation of converting name to a string.
 func (m *Manager) TopicName(name []byte) string {
 	if t := m.topics.byNameBytes(name); t != nil {
 		return t.name
@@ -209,7 +212,8 @@ func (m *Manager) TopicName(name []byte) string {
 	return ""
 }
 
-// find returns the replica of a partition on this node, by id when one is given.
+// find returns this node's replica of a partition. It finds the topic by id, or by name if the id is zero. If there is no such
+// replica, the error says whether the partition is unknown or is on other brokers.
 func (m *Manager) find(name string, id kafka.TopicID, partition int32) (*Partition, error) {
 	var t *topic
 	if id.IsZero() {
@@ -222,7 +226,7 @@ func (m *Manager) find(name string, id kafka.TopicID, partition int32) (*Partiti
 			return p, nil
 		}
 	}
-	// Not here: is it anywhere?
+	// The replica is not on this node. The error depends on whether the cluster has the partition.
 	var known *metadata.Topic
 	if image := m.image.Load(); id.IsZero() {
 		known = image.Topic(name)
@@ -251,8 +255,9 @@ func (m *Manager) TopicNameByID(id kafka.TopicID) string {
 	return ""
 }
 
-// leaderHint names the leader, for an error that means "not here" or "not in that epoch". A leader that cannot serve yet does not name itself
-// to a client, which would retry at once. Another replica learns from that hint that it was replaced (leader_confirmation.go).
+// leaderHint returns the current leader for a response with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH (KIP-951). A leader that
+// cannot serve yet does not name itself to a client, because the client would retry at once. It does name itself to another replica,
+// which learns from that hint that it was replaced (leader_confirmation.go).
 func (m *Manager) leaderHint(name string, partition, replicaID int32, err error) LeaderHint {
 	if err == ErrLinked { // with a hint, clients would retry at once
 		return LeaderHint{}
@@ -267,11 +272,11 @@ func (m *Manager) leaderHint(name string, partition, replicaID int32, err error)
 	return LeaderHint{}
 }
 
-// StopCreatingLogs makes a running Apply leave the creation of further replicas to the next start. Close follows.
+// StopCreatingLogs makes a running Apply leave the creation of further replicas to the next start of the node. Call Close afterwards.
 func (m *Manager) StopCreatingLogs() { m.stopping.Store(true) }
 
-// Close stops cleanly. Appends that wait for the disk are flushed and answered, and waiting fetches get what there is. Then every directory
-// is closed (logdir.Dir.Close). If ctx ends first, the next start recovers.
+// Close shuts the manager down cleanly. Appends that wait for the disk are flushed and acknowledged, and waiting fetches get the
+// records that exist. Then every log directory is closed (logdir.Dir.Close). If ctx ends first, the next start runs log recovery.
 func (m *Manager) Close(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() { done <- m.close() }()

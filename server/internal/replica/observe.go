@@ -16,36 +16,39 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// What a watchdog reads of the replicas. Nothing here touches a disk, wakes a log, or waits for a lock that is held over I/O.
+// This file gives the node's watchdog (package observe/watch) a view of the replicas, from which it detects stalled work and missing
+// records. The watchdog must work while a disk hangs, so nothing here touches a disk, opens an idle log, or waits for a lock that is
+// held during I/O.
 
-// Wait is work of a partition that is due.
+// Wait describes pending work of a partition: what it waits for, and a position that advances when it makes progress.
 type Wait = tiering.Wait
 
-// DamagedReplica is a replica that lacks records.
+// DamagedReplica is a replica that is corrupt, offline or being rebuilt, and so lacks records.
 type DamagedReplica struct {
 	Partition kafka.TopicPartition
-	What      string // completes "the replica"
+	What      string // the rest of a sentence that begins with "the replica"
 }
 
-// LinkedPartition is a linked partition that this node leads.
+// LinkedPartition is the state of a linked partition (one that replicates from another cluster) that this node leads.
 type LinkedPartition struct {
-	Wait // For is a sentence, and "" while nothing is due
+	Wait // Wait.For is a whole sentence here, and "" while no work is pending
 	LinkStatus
-	uncommitted bool // the log has records above the watermark
+	uncommitted bool // the log has records above the high watermark
 }
 
-// Observation is the work and the flaws of all replicas at one moment. It leaves out what a failed, full or hung disk explains.
+// Observation lists the pending work and the damage of all replicas at one moment. It omits what a failed, full or hung disk
+// explains.
 type Observation struct {
-	Leaders   []Wait // requests wait for these
-	Followers []Wait // these are out of sync, or their logs are busy
-	Moves     []Wait // to other log directories
+	Leaders   []Wait // leaders whose logs are busy or have uncommitted records, so that requests wait for them
+	Followers []Wait // followers that are out of sync, or whose logs are busy
+	Moves     []Wait // replicas that are moving to another log directory
 	Damaged   []DamagedReplica
 	Linked    []LinkedPartition
 	// Untiered are the tiered topics with a leader here, while this broker has no object storage.
 	Untiered []string
 }
 
-// Observe looks at every replica. An idle one costs a few loads of memory.
+// Observe collects the state of every replica on this node. An idle replica costs only a few memory loads.
 func (m *Manager) Observe() (o Observation) {
 	hung := make(map[*logDir]bool, len(m.dirs))
 	for _, d := range m.dirs {
@@ -72,7 +75,7 @@ func (m *Manager) Observe() (o Observation) {
 			switch w, busy := p.logWait(); {
 			case r.leader == m.nodeID:
 				if high := p.highWatermark.Load(); busy && high < p.log.EndOffset() {
-					w.Position = high // appends are no progress while none is committed
+					w.Position = high // appends do not count as progress while none of them is committed
 				}
 				if busy || p.leaderWait(r, &w) {
 					o.Leaders = append(o.Leaders, w)
@@ -94,7 +97,7 @@ func (m *Manager) Observe() (o Observation) {
 	return o
 }
 
-// describeDamage says what a replica lacks, or returns "".
+// describeDamage says why a replica lacks records, as the value of DamagedReplica.What. It returns "" for an intact replica.
 func (p *Partition) describeDamage() string {
 	switch {
 	case p.log == nil:
@@ -111,7 +114,7 @@ func (p *Partition) describeDamage() string {
 	return ""
 }
 
-// rebuilding lists the replicas whose damaged logs were set aside.
+// rebuilding lists the replicas that are being re-replicated after corruption. Their corrupt logs are still kept as stray logs.
 func (m *Manager) rebuilding() (damaged []DamagedReplica) {
 	for _, d := range m.dirs {
 		for _, a := range d.strayLogs() {
@@ -131,7 +134,7 @@ var activities = [...]string{
 	commitlog.Maintaining: "a change of the files of its log in %s",
 }
 
-// logWait reports whether the log is locked, and for what.
+// logWait reports whether an operation holds the log's lock at the moment, and describes that operation.
 func (p *Partition) logWait() (w Wait, busy bool) {
 	activity, position := p.log.Activity()
 	if activity == commitlog.Idle {
@@ -140,7 +143,8 @@ func (p *Partition) logWait() (w Wait, busy bool) {
 	return Wait{Partition: p.tp(), Position: position, For: fmt.Sprintf(activities[activity], p.dir.Path)}, true
 }
 
-// leaderWait reports whether the leader has records above the high watermark, and fills in w.
+// leaderWait reports whether the leader has records above the high watermark, or waits for a higher leader epoch. If so, it describes
+// in w what the leader waits for.
 func (p *Partition) leaderWait(r *role, w *Wait) bool {
 	high, end := p.highWatermark.Load(), p.log.EndOffset()
 	if r.laterLogEpoch == 0 && high >= end {
@@ -180,8 +184,8 @@ func joinNodes(nodes []int32) string {
 	return strings.Join(names, ", ")
 }
 
-// followerWaits describes the followers that are out of sync. They take turns in the responses and under the throttles, so each counts
-// as advancing while any does.
+// followerWaits describes what the out-of-sync followers wait for, except those that a throttle holds back. They take turns in fetch
+// responses and under the throttles, so they share one position, and each counts as advancing while any of them does.
 func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
 	if len(lagging) == 0 || m.shuttingDown.Load() {
 		return nil
@@ -226,11 +230,12 @@ func (m *Manager) moveWaits() (waits []Wait) {
 	return waits
 }
 
-// maxSourceSilence is the longest time between two answers of a source that works. A fetch waits for records for much less.
+// maxSourceSilence is the longest expected time between two responses of a link's healthy source. A fetch waits for records for much
+// less.
 const maxSourceSilence = 15 * time.Second
 
-// fillLinkWaits fills in what linked partitions wait for. Those of one link take turns, as followers do, so each counts as
-// advancing while any does, until it has missed its turn.
+// fillLinkWaits fills in what each linked partition waits for. The partitions of one link take turns in fetch responses, so each
+// counts as advancing while any of them does, until it has missed its turn.
 func (m *Manager) fillLinkWaits(copies []LinkedPartition) {
 	together := map[string]int64{}
 	for _, c := range copies {
@@ -259,7 +264,7 @@ func (m *Manager) fillLinkWaits(copies []LinkedPartition) {
 	}
 }
 
-// throttled returns the links that wait for their link.rate now.
+// throttled reports for each link whether its link.rate is delaying its fetches at the moment.
 func (all *linkSet) throttled() map[string]bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -270,10 +275,11 @@ func (all *linkSet) throttled() map[string]bool {
 	return waiting
 }
 
-// DirWatch is a log directory for a watchdog.
+// DirWatch is what the watchdog needs to monitor one log directory.
 type DirWatch struct {
 	*logdir.Dir
-	// Retention is retention.Janitor.Progress, and Scrub is scrub.Scrubber.Progress.
+	// Retention and Scrub report the progress of retention (retention.Janitor.Progress) and of the scrubber
+	// (scrub.Scrubber.Progress).
 	Retention, Scrub func() (position int64, due bool)
 	// Strays lists the paths of the stray logs that the node will not delete. It reads the disk.
 	Strays func() ([]string, error)
@@ -288,10 +294,10 @@ func (m *Manager) WatchDirs() []DirWatch {
 	return dirs
 }
 
-// CompactionBacklog is cleaner.Cleaner.Backlog.
+// CompactionBacklog returns the pending work of the log cleaner; see cleaner.Cleaner.Backlog.
 func (m *Manager) CompactionBacklog() []cleaner.Backlog { return m.cleaner.Backlog() }
 
-// UploadBacklog looks at the tiered partitions that this node leads.
+// UploadBacklog returns the pending work in object storage of the tiered partitions that this node leads.
 func (m *Manager) UploadBacklog(b *tiering.Backlog) []Wait {
 	if m.tiers == nil {
 		return nil
@@ -299,8 +305,8 @@ func (m *Manager) UploadBacklog(b *tiering.Backlog) []Wait {
 	return b.Look(m.tiers, time.Now())
 }
 
-// PeekOffset is ListOffsets for the earliest or the latest offset, without the leader epoch. It does not count as a use of the log. A
-// leader in doubt answers too, so the result must not reach a client.
+// PeekOffset is like ListOffsets for the earliest or the latest offset, but omits the leader epoch, and does not count as a use of
+// the log. It does not confirm that this broker is still the leader, so the result must not reach a client.
 func (m *Manager) PeekOffset(q OffsetQuery) (OffsetResult, error) {
 	p, err := m.find(q.Topic, q.TopicID, q.Partition)
 	if err != nil {
@@ -318,7 +324,7 @@ func (m *Manager) PeekOffset(q OffsetQuery) (OffsetResult, error) {
 	return OffsetResult{Offset: p.logStart()}, nil
 }
 
-// Truncation says that a follower has given up committed records.
+// Truncation reports that a follower has truncated committed records, those from the offset From up to To.
 type Truncation struct {
 	Partition kafka.TopicPartition
 	From, To  int64

@@ -5,20 +5,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// OffsetHandler answers the requests that may have to report an offset as missing, given what was confirmed for one of them.
+// OffsetHandler handles the requests whose response may state that an offset does not exist, such as ListOffsets and
+// OffsetForLeaderEpoch. Only a broker that is sure to be the leader may state that (lease.go), so the handler carries the
+// Confirmation that was obtained for one request.
 type OffsetHandler struct {
 	m         *Manager
 	confirmed Confirmation
 }
 
-// WithConfirmation returns the OffsetHandler for a request.
+// WithConfirmation returns the OffsetHandler for a request, given the leaderships that were confirmed for it.
 func (m *Manager) WithConfirmation(c Confirmation) OffsetHandler { return OffsetHandler{m, c} }
 
-// ListOffsets finds an offset by timestamp. Consumers see what is committed, with read_committed what is stable;
-// followers and debugging consumers see all. A timestamp that no record has or passes is answered with -1.
+// ListOffsets finds an offset by timestamp. Consumers see the records up to the high watermark, or with read_committed up to the last
+// stable offset. Followers and debugging consumers see the whole log. If no record has that timestamp or a later one, the offset is
+// -1.
 //
-// A new leader does not know at once what was committed before it. Until then a consumer gets OFFSET_NOT_AVAILABLE, unless the answer
-// lies within what is known to be committed. In the same cases a leader that is not confirmed returns ErrLeaderUnconfirmed.
+// A new leader does not know at once what was committed before its election. Until it does, a consumer gets OFFSET_NOT_AVAILABLE,
+// unless the result lies within what is known to be committed. In the same cases, a broker that cannot confirm that it is still the
+// leader returns ErrLeaderUnconfirmed.
 func (o OffsetHandler) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	none := OffsetResult{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 	p, err := o.m.find(q.Topic, q.TopicID, q.Partition)
@@ -38,8 +42,9 @@ func (o OffsetHandler) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	return none, kafka.OffsetNotAvailable.Errorf("the log of %s has changed during each search", p.tp())
 }
 
-// maxOffsetSearches bounds the attempts of ListOffsets. It searches again if the local log start has moved, since object storage may have
-// left a record to the local log that retention has deleted since.
+// maxOffsetSearches bounds the attempts of ListOffsets. It searches again if the log was truncated or its local start offset has
+// moved during a search. The search in object storage may have left a record to the local log, and retention may have deleted it
+// there since.
 const maxOffsetSearches = 4
 
 func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (OffsetResult, error) {
@@ -59,7 +64,8 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 			return none, err
 		}
 	}
-	if q.Timestamp != kafka.TimestampLatest || q.Isolation == kafka.ReadCommitted { // the end is in memory, also that of a cold log
+	// The log end offset is in memory even if the log's files are closed, so a request for it does not count as a use of the log.
+	if q.Timestamp != kafka.TimestampLatest || q.Isolation == kafka.ReadCommitted {
 		p.disk.Touch()
 	}
 	t, err := p.tieringFor(role, q.ReplicaID)
@@ -73,7 +79,7 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	}
 	limit, unknown := p.log.EndOffset(), error(nil)
 	if q.ReplicaID == consumerReplica {
-		if !p.highWatermarkKnown() { // before the watermark is read, which may only rise
+		if !p.highWatermarkKnown() { // check this before reading the high watermark, which can only rise
 			unknown = kafka.OffsetNotAvailable.Errorf("the high watermark of the new leader of %s has not caught up yet", p.tp())
 		}
 		limit = p.highWatermark.Load()
@@ -85,7 +91,7 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 		unknown = p.checkLeader(role, o.confirmed)
 	}
 	if q.ReplicaID == consumerReplica && (q.Timestamp >= 0 || q.Timestamp == kafka.TimestampMax) {
-		limit = p.clientEnd(limit) // an opened record has the time of the promotion, and a consumer cannot read it
+		limit = p.clientEnd(limit) // hide a promotion's control record: it has a timestamp, but a consumer cannot read it
 	}
 	switch q.Timestamp {
 	case kafka.TimestampLatest:
@@ -94,15 +100,15 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 		}
 		return OffsetResult{Offset: limit, Timestamp: -1, LeaderEpoch: role.epoch}, nil
 	case kafka.TimestampEarliest, kafka.TimestampEarliestLocal: // without tiered storage the local log is all there is
-		if err := p.assignEpoch(role); err != nil && !p.log.EndsEarly() { // such a log is read-only
+		if err := p.assignEpoch(role); err != nil && !p.log.EndsEarly() { // a log whose last records are missing is read-only
 			return none, err
 		}
 		start := p.log.StartOffset()
 		return OffsetResult{Offset: start, Timestamp: -1, LeaderEpoch: p.log.EpochAt(start)}, nil
 	case kafka.TimestampLatestTiered, kafka.TimestampEarliestPendingUpload:
-		return none, nil // nothing is tiered, and nothing is to be
+		return none, nil // the topic is not tiered
 	case kafka.TimestampMax:
-		if unknown != nil { // a record above the watermark may be younger
+		if unknown != nil { // a record above the high watermark may have a later timestamp
 			return none, unknown
 		}
 		at, found, err := p.log.MaxTimestampOffset(limit)
@@ -125,7 +131,7 @@ func foundAt(at commitlog.TimestampOffset, found bool, none OffsetResult) Offset
 	return OffsetResult{Offset: at.Offset, Timestamp: at.Timestamp, LeaderEpoch: at.Epoch}
 }
 
-// readError is readFailed for an error that may be nil.
+// readError is like readFailed, but accepts a nil error.
 func (p *Partition) readError(err error) error {
 	if err == nil {
 		return nil
@@ -133,9 +139,9 @@ func (p *Partition) readError(err error) error {
 	return p.readFailed(err)
 }
 
-// OffsetForLeaderEpoch says where an epoch ended (KIP-320). It returns the largest known epoch that is not above the one asked for, and the
-// first offset after it; both are -1 if that is unknown. currentEpoch is -1 if not given. Only the leader answers, to clients and followers
-// alike.
+// OffsetForLeaderEpoch returns where a leader epoch ended (KIP-320): the largest known epoch that is not above the requested one, and
+// the first offset after it. Both are -1 if that is unknown. currentEpoch is the caller's current leader epoch, or -1. Only the
+// leader responds, to clients and followers alike.
 func (o OffsetHandler) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epoch int32) (EpochEnd, error) {
 	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -149,7 +155,7 @@ func (o OffsetHandler) OffsetForLeaderEpoch(topic string, partition, currentEpoc
 		return EpochEnd{-1, -1}, err
 	}
 	end, err := p.epochEndFor(role, epoch)
-	final := epoch < role.epoch && !role.copiesSource() // an earlier epoch of this cluster
+	final := epoch < role.epoch && !role.copiesSource() // the end of an earlier epoch of this cluster needs no confirmed leader
 	if err == nil && !final && p.checkLeader(role, o.confirmed) != nil {
 		return EpochEnd{-1, -1}, errMayBeBehind
 	}

@@ -15,68 +15,77 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// Partition is one replica on this node. There may be a hundred thousand, nearly all of them idle: no maps, no
-// channels, no timers here, and what only a busy partition needs lies behind a pointer.
+// Partition is one replica on this node. A node may have a hundred thousand, nearly all of them idle. So the struct has no maps,
+// channels or timers, and the state that only a busy partition needs is behind pointers.
 type Partition struct {
 	topic *topic
 	dir   *logDir
 	disk  *logdir.Log
-	// log is disk.Records(). It is nil when the partition could not be opened; it then answers KAFKA_STORAGE_ERROR.
+	// log is disk.Records(). It is nil if the log could not be opened, and requests then get KAFKA_STORAGE_ERROR.
 	log   *commitlog.Log
 	index int32
-	// createdAt is when the replica came to this node, in seconds of the manager's clock. written and served count the bytes of producers and of
-	// consumers since the meter last read them (traffic.go).
+	// createdAt is when the replica was added to this node, in seconds of the manager's clock. written and served count the bytes
+	// from producers and to consumers since MeasureTraffic last read them (traffic.go).
 	createdAt       int32
 	written, served atomic.Int64
 
-	// role names the leader, and is never nil. It changes under mu, which guards memory only, so a change of role never waits for a disk.
-	// commitlog.Log.SetWriter keeps appends of a past epoch out of the log.
+	// role is the partition's leader, epochs and ISR according to the metadata, and is never nil. It changes under mu. mu is never
+	// held during I/O, so a change of role never waits for a disk. commitlog.Log.SetWriter keeps appends of a past epoch out of the
+	// log.
 	mu   sync.Mutex
 	role atomic.Pointer[role]
-	// leaderState is what this replica knows of others while it leads them, else nil. Guarded by mu.
+	// leaderState tracks the followers while this replica is the leader and has any. Otherwise it is nil. Guarded by mu.
 	leaderState *replication.LeaderState
 	following   fetcher.Slot
-	// handover is set while this replica prepares to give its leadership away (handover.go). It changes under mu.
+	// handover is set while this replica prepares to pass its leadership to another one (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
-	// ackedAlone is the end of the last records that this leader has taken with acks=0, or acknowledged above the high watermark.
-	// nextResignation is guarded by mu (resign.go).
+	// ackedAlone is the end offset of the last records that this leader has accepted without waiting for its followers: with acks=0,
+	// or acknowledged above the high watermark. nextResignation is the earliest time at which the leader may resign again, and is
+	// guarded by mu (resign.go).
 	ackedAlone      atomic.Int64
 	nextResignation time.Duration
-	// deletions wait for followers to save a log start (delete_records.go). It changes under mu, and is nil while there are none.
+	// deletions are the DeleteRecords requests that wait for followers to save the log start offset (delete_records.go). It changes
+	// under mu, and is nil while there are none.
 	deletions atomic.Pointer[[]*pendingDeletion]
-	// linkLeader is set while this replica leads a linked partition (link_leader.go).
+	// linkLeader is set while this replica leads a linked partition, which replicates from another cluster (link_leader.go).
 	linkLeader atomic.Pointer[linkLeader]
-	// generation is that of the copy in the log, or 0 (link_generation.go). Guarded by Manager.replicaSetMu.
+	// generation is the link generation of the log, a number that changes when a linked topic is re-replicated from scratch, or 0
+	// (link_generation.go). Guarded by Manager.replicaSetMu.
 	generation int64
-	// boundaryDue is the first leader epoch in which this follower has yet to compare its last batch (boundary_batch.go).
+	// boundaryDue is the first leader epoch in which this follower has yet to compare its last batch with the leader's
+	// (boundary_batch.go).
 	boundaryDue atomic.Int32
-	// uncompared is true for a log that the start has found, until it has agreed with a leader's or was emptied (restored_history.go).
+	// uncompared is true for a log that had records at startup, until its last batch has matched a leader's or the log was emptied
+	// (restored_history.go).
 	uncompared atomic.Bool
-	// basisDue is as boundaryDue, for the basis of a partial copy (compaction_basis.go).
+	// basisDue is the first leader epoch in which this follower has yet to verify its compaction basis against the leader's. The
+	// basis records what compaction has removed from the log (compaction_basis.go).
 	basisDue atomic.Int32
-	// leaderAwaitsFlush is true if the last answer of a leader said that it waits for the flushes of this follower.
+	// leaderAwaitsFlush is true if the last fetch response said that the leader waits for the fsyncs of this follower.
 	leaderAwaitsFlush atomic.Bool
-	// unverified is true from the start of the node until this replica is known to have all committed records. doubt is set if it is
-	// elected before that (unverified_leader.go). Both change under mu.
+	// unverified is true from the start of the node until this replica is known to have all committed records, because the disk may
+	// be an older copy. unverifiedLeader is set if the replica is elected before that (unverified_leader.go). Both change under mu.
 	unverified       atomic.Bool
 	unverifiedLeader atomic.Pointer[unverifiedLeadership]
 	// tiering is set while this replica leads a tiered partition. It changes under mu.
 	tiering atomic.Pointer[tiering.Partition]
-	// restoring is above 0 while an empty log is being moved behind object storage (tier_restore.go).
+	// restoring is above 0 while an empty log is being restarted at the offset where the records in object storage end
+	// (tier_restore.go).
 	restoring atomic.Int32
 
-	// epochInLog is the last leader epoch that was recorded in the log. That is put off until the first append or question about epochs,
-	// since a start must not touch every log. Guarded by epochMu.
+	// epochInLog is the last leader epoch that was recorded in the log, or -1. Recording an epoch can be deferred until the first
+	// append or request about epochs, because the start of a node must not touch every log. Guarded by epochMu.
 	epochMu    sync.Mutex
 	epochInLog atomic.Int32
 
-	// highWatermark is the high watermark. Invariant: it only rises while this replica leads, and start <= high <= end. It changes under mu.
+	// highWatermark changes under mu. Invariant: it only rises while this replica leads, and it lies between the log start offset and
+	// the log end offset.
 	highWatermark atomic.Int64
 
-	// changes counts the calls of changed. Without it: 1. a fetch finds no news, 2. a record is appended, 3. the fetch makes the
-	// partition idle, and its session misses the record.
+	// changes counts the calls of changed, so that a fetch notices a concurrent change. That prevents this sequence: 1. a fetch finds
+	// nothing new, 2. a record is appended, 3. the fetch makes the partition idle in its session, which then misses the record.
 	changes atomic.Uint32
-	// lagQueued is true while the next check of lag includes the partition (lag_check.go).
+	// lagQueued is true while the partition is queued for the next lag check (lag_check.go).
 	lagQueued atomic.Bool
 
 	// waitMu guards waiting. hasWaiters is true exactly while waiting is not nil.
@@ -86,18 +95,20 @@ type Partition struct {
 
 	cleaning cleaner.Slot
 
-	// tailSearch is where readableEnd continues; nil unless a search was too long for one question.
+	// tailSearch is where readableEnd continues its search. It is nil unless a search was too long for one request.
 	tailSearch atomic.Pointer[tailSearch]
 
-	// comparedAt is when a comparison last began to scrub the log, by the manager's clock; 0 for never. scrubbed is true if one has done
-	// so since the scrubber came by (verify_scrub.go).
+	// comparedAt is when a comparison of replicas last began to scrub the log (to read it and verify its checksums), by the manager's
+	// clock, or 0 for never. scrubbed is true if a comparison has done so since the scrubber's last visit (verify_scrub.go).
 	comparedAt atomic.Int64
 	scrubbed   atomic.Bool
-	// recopying is set while the replica leaves the ISR to be copied anew (recopy.go). acks=1 then waits for the watermark.
+	// recopying is set while the replica leaves the ISR to be re-replicated at an operator's request (recopy.go). acks=1 then waits
+	// for the high watermark.
 	recopying atomic.Bool
-	// leavesBefore is the partition epoch after the one in which it has last asked the controller for that, or 0.
+	// leavesBefore is one more than the partition epoch in which such a request last asked the controller to remove the replica from
+	// the ISR, or 0.
 	leavesBefore atomic.Int32
-	// lostBefore is the partition epoch after that of the last reportLost, or 0 if the replica has withdrawn the report.
+	// lostBefore is one more than the partition epoch of the last reportLost, or 0 if the replica has withdrawn that report.
 	lostBefore atomic.Int32
 }
 
@@ -118,39 +129,41 @@ func newPartition(t *topic, index int32) *Partition {
 	return p
 }
 
-// role is what the image says of a partition. It is not changed once stored.
+// role is the state of a partition according to the metadata, as seen by this node's replica. It is immutable once stored.
 type role struct {
 	leading bool
-	// laterLogEpoch is above 0 in place of leading while the epoch must be raised past that one (restored.go).
+	// laterLogEpoch is above 0 if this replica was elected, but its log or object storage already has a later leader epoch. leading
+	// is then false until the controller has raised the epoch beyond this one (restored.go).
 	laterLogEpoch int32
-	// removed is true once the partition was deleted or moved away.
+	// removed is true once the replica was deleted, or replaced by another Partition.
 	removed bool
-	// moved says that it has only gone to another log directory of this node.
+	// moved is true, together with removed, if the replica has only moved to another log directory of this node.
 	moved          bool
 	recovering     bool // the leader was elected uncleanly, and has not confirmed its recovery yet (KIP-704)
 	link           metadata.LinkState
 	leader         int32
 	epoch          int32
 	partitionEpoch int32
-	// leaderSince is the leader epoch in which this replica began to lead, where it has led in every epoch since then; else it is
-	// epoch. No record that was appended as leader in this epoch or later has been truncated.
+	// leaderSince is the first leader epoch of this replica's uninterrupted leadership. For a follower it equals epoch. No record
+	// that the replica appended as the leader in that epoch or a later one has been truncated.
 	leaderSince int32
-	// leaderSinceTime is the time at which it began to lead in that epoch.
+	// leaderSinceTime is the time at which the replica began to lead in the epoch leaderSince.
 	leaderSinceTime time.Time
 	replicas        []int32
 	isr, elr        []int32
-	// reassignment has the replicas that a reassignment adds.
+	// reassignment has the replicas that a reassignment adds and removes. It may be nil.
 	reassignment *metadata.ReassignmentAndELR
 	linkCopy     metadata.LinkCopy
 }
 
-// linked reports whether the partition refuses records, since it is a copy or is about to become one.
+// linked reports whether the partition refuses records from clients, because it replicates from another cluster or is about to.
 func (r *role) linked() bool { return r.link != metadata.LinkNone }
 
-// copiesSource reports whether the log is a copy: its last leader epochs and its open transactions are those of another cluster.
+// copiesSource reports whether the log is a copy of a link's source: its last leader epochs and its open transactions are those of
+// another cluster.
 func (r *role) copiesSource() bool { return r.linked() && r.link != metadata.LinkClosing }
 
-// soleReplica reports whether there is no other replica.
+// soleReplica reports whether the partition has no other replica.
 func (r *role) soleReplica() bool { return len(r.replicas) <= 1 }
 
 // tp returns the name of the partition.
@@ -166,7 +179,7 @@ func (p *Partition) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: p.topic.id, Partition: p.index}
 }
 
-// replicationFactor is the number of replicas without those that a reassignment adds.
+// replicationFactor returns the number of replicas without those that a reassignment adds.
 func (r *role) replicationFactor() int {
 	if r.reassignment == nil {
 		return len(r.replicas)
@@ -174,18 +187,18 @@ func (r *role) replicationFactor() int {
 	return len(r.replicas) - len(r.reassignment.Adding)
 }
 
-// underMinISR reports whether fewer replicas are in sync than min.insync.replicas asks for, which counts as the replication factor where it is
-// above that (KIP-966). Unlike in Kafka, replicas that are being added do not raise it: a partition with one replica would refuse writes
-// for as long as it moves. The controller counts in the same way.
+// underMinISR reports whether fewer replicas are in sync than min.insync.replicas requires. That setting is capped at the replication
+// factor (KIP-966). Unlike in Kafka, replicas that a reassignment adds do not raise the cap, because a partition with one replica
+// would then refuse writes for the whole reassignment. The controller counts in the same way.
 func (r *role) underMinISR(s *settings) bool { return len(r.isr) < r.minISR(s) }
 
 func (r *role) minISR(s *settings) int { return min(int(s.MinISR), r.replicationFactor()) }
 
-// isCorrupt reports whether the log lacks records that it had, or cannot be used.
+// isCorrupt reports whether the log has lost records or cannot be used.
 func (p *Partition) isCorrupt() bool { return !p.disk.Usable() || p.log.Damaged() }
 
-// setRole switches to a new role at once; an append in progress ends in the old one. Appends that wait in a leadership that has ended get an
-// error, and parked fetches are checked again.
+// setRole switches the replica to a new role at once; an append in progress finishes in the old role. Appends that wait for an
+// acknowledgement fail if the leadership has ended, and waiting fetches are checked again. The affected requests are added to w.
 func (p *Partition) setRole(r role, w *wakeList) {
 	if p.logAheadOfEpoch(&r) {
 		r.leading, r.laterLogEpoch = false, p.log.LastEpoch()
@@ -217,7 +230,7 @@ func (p *Partition) setRole(r role, w *wakeList) {
 	switch {
 	case r.removed:
 		p.failWaiters(kafka.UnknownTopicOrPartition, w)
-	case !r.leading: // before it follows, which may replace the records that appends wait for
+	case !r.leading: // fail them before the replica follows a leader, which may replace the records that they wait for
 		p.failWaiters(kafka.NotLeaderOrFollower, w)
 	case r.epoch != old.epoch:
 		p.wakeFetches(w)
@@ -231,7 +244,8 @@ func (p *Partition) setRole(r role, w *wakeList) {
 	p.advance(w)
 }
 
-// ensureEpoch records the leader epoch in the log, before the first append or question in that epoch.
+// ensureEpoch records the role's leader epoch in the log if that has not happened yet. It must precede the first append in that
+// epoch, and the first request about epochs.
 func (p *Partition) ensureEpoch(r *role) error {
 	epoch := r.epoch
 	if p.epochInLog.Load() == epoch {

@@ -6,17 +6,18 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Consumers may read from a follower that is nearer to them than the leader (KIP-392). The leader names it, and they fetch from it for a
-// while. replica.selector.class turns this on.
+// Consumers may fetch from a follower in their own rack instead of the leader (KIP-392). The leader names this preferred read replica
+// in its response, and the consumer then fetches from it for a while. replica.selector.class turns this on.
 
-// The classes of replica.selector.class.
+// The supported values of replica.selector.class.
 const (
 	leaderSelector = "org.apache.kafka.common.replica.LeaderSelector"
 	rackSelector   = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 )
 
-// preferredReadReplica returns the follower that a consumer should read from, NoNode for this leader: one in sync, in the consumer's rack, that has
-// the offset, and of several the one that has most.
+// preferredReadReplica returns the follower that a consumer should fetch from, or kafka.NoNode if it should stay with this leader.
+// The follower is in sync, is in the consumer's rack, and has the offset. Of several such followers, the one with the most records is
+// chosen.
 func (p *Partition) preferredReadReplica(req *FetchRequest, r *role, offset int64) int32 {
 	inRack := p.rackFilter(req, r, offset)
 	if inRack == nil {
@@ -30,19 +31,23 @@ func (p *Partition) preferredReadReplica(req *FetchRequest, r *role, offset int6
 	return p.leaderState.FurthestFollower(offset, inRack)
 }
 
-// mayRedirect reports whether the answer of nearest depends on the positions of the followers.
+// mayRedirect reports whether the result of preferredReadReplica depends on the positions of the followers, and so can change at any
+// time.
 func (p *Partition) mayRedirect(req *FetchRequest, r *role, offset int64) bool {
 	inRack := p.rackFilter(req, r, offset)
 	return inRack != nil && slices.ContainsFunc(r.isr, inRack)
 }
 
-// rackFilter returns a test for the brokers in the consumer's rack, or nil if this replica serves the consumer in any case.
+// rackFilter returns a function that reports whether a broker is in the consumer's rack. It returns nil if this replica serves the
+// consumer itself in any case.
 func (p *Partition) rackFilter(req *FetchRequest, r *role, offset int64) func(node int32) bool {
 	m := p.dir.manager
 	if !m.broker.FromFollowers || req.Rack == "" || req.ReplicaID != consumerReplica || req.Version < 11 || !r.leading || r.soleReplica() {
 		return nil
 	}
-	if !m.hasLease() { // then the followers probably have none either, and report no watermark at the end
+	// If this broker has no lease from the controller, the followers probably have none either. They would then report no high
+	// watermark to a consumer at the end of the log (lease.go).
+	if !m.hasLease() {
 		return nil
 	}
 	image := m.image.Load()

@@ -10,10 +10,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// maxLeftovers bounds the paths that one log directory adds to an answer.
+// After compaction has removed records, their bytes can still exist in replaced segments that await deletion, and in the journal (the
+// log directory's write-ahead log). This file removes those bytes on request, and reports the other places that may still have them.
+
+// maxLeftovers bounds the paths that one log directory adds to the response.
 const maxLeftovers = 100
 
-// purgeCompacted answers a verifyproto.PurgeAsk. It wipes the journals of all directories, since a replica may have moved.
+// purgeCompacted handles a verifyproto.PurgeAsk for a topic. It deletes the topic's replaced segments at once, and wipes the journals
+// of all log directories, because a replica may have moved between them. It returns how far each partition is compacted, and the
+// paths that may still have records of the topic.
 func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query verifyproto.PurgeAsk) (*verifyproto.Purged, error) {
 	topic := m.image.Load().TopicByID(id)
 	if topic == nil {
@@ -23,7 +28,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query ve
 		if query.DryRun || d.Offline() {
 			continue
 		}
-		if _, err := d.SaveStarts(); err != nil { // a segment stays until a start above it is saved
+		if _, err := d.SaveStarts(); err != nil { // a segment is not deleted until a log start offset above it is saved
 			return nil, err
 		}
 	}
@@ -33,7 +38,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query ve
 		if err != nil || !p.disk.Online() {
 			continue
 		}
-		// The offset is read first: a pass raises it after it has replaced its segments.
+		// The offset is read before the deletion, because a cleaner pass raises it only after it has replaced its segments.
 		result.Compacted[i] = p.log.CompactedBelow(p.disk.FirstDirty())
 		if query.DryRun {
 			continue

@@ -12,9 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// How a replica answers for one partition of a fetch: it checks the reader, compares the logs, and reads.
+// This file serves one partition of a fetch. It checks that this replica may serve the reader, checks whether the reader's log
+// diverges, records a follower's position, and reads the records. fetch.go handles the request as a whole.
 
-// read reads one partition.
+// read fills in r, the response for one partition of a fetch. first says that the first batch is returned even if it exceeds
+// maxBytes.
 func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	if req.ReplicaID == consumerReplica {
 		return p.readAsClient(req, it, r, maxBytes, first, wake)
@@ -22,13 +24,14 @@ func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartit
 	return p.readLog(req, it, r, maxBytes, first, wake)
 }
 
-// partitionRead is the work on one partition of a fetch.
+// partitionRead is the state of the read of one partition for a fetch. it is the requested partition, and out is its response.
 type partitionRead struct {
 	*Partition
 	req *FetchRequest
 	it  *FetchPartition
 	out *FetchedPartition
-	// readRole is the role that the whole answer is given in. remote is nil unless the reader may get records from object storage.
+	// readRole is the replica's role when the read began, which the whole response is based on. remote is nil unless the reader may
+	// get records from object storage.
 	readRole *role
 	remote   *tiering.Partition
 	// from is the first offset to read. first says that the first batch is returned even if it exceeds maxBytes.
@@ -37,16 +40,16 @@ type partitionRead struct {
 	first    bool
 	// aborted are the aborted transactions of the slice from the local log.
 	aborted []commitlog.AbortedTxn
-	// wake is nil for a fetch that has waited.
+	// wake collects the requests that a follower's position unblocks. It is nil when a fetch reads again after waiting.
 	wake *wakeList
 }
 
-// fetchRequestOf returns what a fetch says about the reader's log.
+// fetchRequestOf returns what a fetch says about the reader's log: its last leader epoch, its log start offset and its end offset.
 func fetchRequestOf(it *FetchPartition) replication.FetchRequest {
 	return replication.FetchRequest{LastEpoch: it.LastFetchedEpoch, Start: it.LogStartOffset, End: it.FetchOffset}
 }
 
-// readLog answers for one partition from what this replica has.
+// readLog fills in the response for one partition from this replica's log. It fails if the log is truncated during the read.
 func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	generation := p.logGeneration()
 	x := partitionRead{Partition: p, req: req, it: it, out: r, readRole: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
@@ -65,11 +68,12 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 	return err
 }
 
-// errTruncated ends a read during which the log was truncated. The role, the epochs and the watermark that it has checked are those of
-// the old records, and it may have read new ones.
+// errTruncated fails a read during which the log was truncated. The read has checked the role, the epochs and the high watermark of
+// the old records, but may have read the new records that have replaced them.
 var errTruncated = kafka.NotLeaderOrFollower.Errorf("the log was truncated while it was read")
 
-// logGeneration changes with each truncation. A reader takes it before the role.
+// logGeneration returns a number that changes with each truncation of the log. A reader loads it before the role and again after the
+// read.
 func (p *Partition) logGeneration() uint32 {
 	if p.log == nil {
 		return 0
@@ -77,7 +81,7 @@ func (p *Partition) logGeneration() uint32 {
 	return p.log.TruncationGeneration()
 }
 
-// respond fills in the answer for a reader that has passed check.
+// respond fills in the response for a reader that has passed checkAccess: a preferred read replica, a diverging epoch, or records.
 func (x *partitionRead) respond() error {
 	r := x.out
 	r.Nearest = x.preferredReadReplica(x.req, x.readRole, x.it.FetchOffset)
@@ -96,7 +100,8 @@ func (x *partitionRead) respond() error {
 	return x.readRecords()
 }
 
-// checkAccess returns an error unless this replica may answer the reader. It finds where the partition begins for that reader.
+// checkAccess returns an error unless this replica may serve the reader. It also sets the log start offset that applies to that
+// reader.
 func (x *partitionRead) checkAccess() (err error) {
 	it, reader := x.it, x.req.ReplicaID
 	if !it.TopicID.IsZero() && it.TopicID != x.topic.id {
@@ -115,7 +120,7 @@ func (x *partitionRead) checkAccess() (err error) {
 	}
 	if reader >= 0 && !slices.Contains(x.readRole.replicas, reader) {
 		code := kafka.NotLeaderOrFollower
-		if it.CurrentLeaderEpoch >= 0 { // it may be one already in an image that this leader does not have yet
+		if it.CurrentLeaderEpoch >= 0 { // the reader may be a replica in newer metadata than this leader has
 			code = kafka.UnknownLeaderEpoch
 		}
 		return code.Errorf("node %d is not a replica of %s", reader, x.tp())
@@ -132,7 +137,7 @@ func (x *partitionRead) checkAccess() (err error) {
 	return nil
 }
 
-// checkDivergence sets the diverging epoch of the answer, unless the reader's log is a beginning of this one (KIP-595).
+// checkDivergence sets the diverging epoch in the response, unless the reader's log is a prefix of this one (KIP-595).
 func (x *partitionRead) checkDivergence() error {
 	q, start := fetchRequestOf(x.it), x.out.LogStartOffset
 	if q.LastEpoch < 0 {
@@ -148,7 +153,7 @@ func (x *partitionRead) checkDivergence() error {
 		return err
 	case end.Epoch < 0 || end.Offset < 0:
 		return kafka.OffsetOutOfRange.Errorf("no end offset is known for the last fetched epoch %d of %s", q.LastEpoch, x.tp())
-	case q.End < start: // whatever the epochs say, there is nothing left to agree on
+	case q.End < start: // whatever the epochs say, the two logs have no offset in common
 		return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", q.End, x.tp(), start)
 	}
 	c := replication.LogComparison{Epoch: x.readRole.epoch, Start: start, End: replication.EpochEnd(end)}
@@ -163,8 +168,8 @@ func (x *partitionRead) checkDivergence() error {
 	return nil
 }
 
-// recordFollower records the position of a follower whose log agrees with this one. One that verifies its seam has no position yet, and gets that
-// batch alone.
+// recordFollower records the position of a follower whose log agrees with this one. A follower that still has to compare its last
+// batch (boundary_batch.go) has no valid position yet, and gets only that batch.
 func (x *partitionRead) recordFollower() error {
 	it := x.it
 	if x.req.ReplicaID < 0 {
@@ -176,14 +181,15 @@ func (x *partitionRead) recordFollower() error {
 		if err := x.recordFollowerFetch(x.req, it, x.wake); err != nil {
 			return err
 		}
-	} else if it.FetchOffset > x.log.EndOffset() { // a follower with an empty log names no epoch, and may object all the same
+	} else if it.FetchOffset > x.log.EndOffset() { // a follower with an empty log sends no epoch, but may still object to this leader
 		x.raiseDispute()
 	}
 	x.out.FlushAwaited = it.FlushedOffset >= 0 && x.Durable()
 	return nil
 }
 
-// fillWatermarks puts them into the answer, and returns how far the reader sees.
+// fillWatermarks sets the high watermark and the last stable offset in the response. It returns the offset up to which the reader may
+// read.
 func (x *partitionRead) fillWatermarks() (limit int64) {
 	high := x.highWatermark.Load()
 	x.out.HighWatermark, x.out.LastStableOffset = high, x.lastStable(high)
@@ -196,10 +202,10 @@ func (x *partitionRead) fillWatermarks() (limit int64) {
 	return high
 }
 
-// readRecords reads the batches, as far as the throttles allow.
+// readRecords reads the batches into the response, as far as the replication throttles allow.
 func (x *partitionRead) readRecords() error {
 	r, reader, throttles := x.out, x.req.ReplicaID, &x.dir.manager.throttles
-	limit := x.fillWatermarks() // before the records, so that the records never lag behind the watermark
+	limit := x.fillWatermarks() // before the records, so that the records never lag behind the high watermark
 	if x.withholdIfNoSpace(limit) {
 		return nil
 	}
@@ -248,7 +254,8 @@ func (x *partitionRead) readRecords() error {
 	return nil
 }
 
-// readSlice reads from the local log. tiered says that object storage has filled in the answer instead.
+// readSlice reads batches from the local log, up to the offset limit. tiered is true if the offset lies in object storage, in which
+// case the response was filled in from there.
 func (x *partitionRead) readSlice(limit int64) (s commitlog.Slice, tiered bool, err error) {
 	x.disk.Touch()
 	if x.remote != nil && x.from < x.log.StartOffset() {
@@ -262,14 +269,15 @@ func (x *partitionRead) readSlice(limit int64) (s commitlog.Slice, tiered bool, 
 	switch {
 	case err == nil:
 		return s, false, nil
-	case x.remote != nil && x.isBelow(err, x.from): // retention was faster
+	case x.remote != nil && x.isBelow(err, x.from): // retention has deleted the local segment in the meantime
 		_, err = fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
 		return s, true, err
 	}
 	return s, false, x.readFailed(err)
 }
 
-// checkReader checks the role, the disk, and the leader epoch that a reader names, or -1.
+// checkReader returns an error unless the replica's role and disk allow a read. currentEpoch is the leader epoch in the request, or
+// -1.
 func (p *Partition) checkReader(role *role, currentEpoch int32, leaderOnly bool) error {
 	switch {
 	case role.moved:
@@ -288,9 +296,10 @@ func (p *Partition) checkReader(role *role, currentEpoch int32, leaderOnly bool)
 	return nil
 }
 
-// readFailed handles an error of the log. A disk failure takes the directory offline; damage does not.
+// readFailed handles an error of the log, and returns the error for the client. A disk failure takes the whole log directory offline,
+// but corruption affects only this replica.
 func (p *Partition) readFailed(err error) error {
-	switch r := p.currentRole(); { // the log was closed during the read, which is not a disk failure
+	switch r := p.currentRole(); { // if the replica was removed, its log was closed during the read, which is not a disk failure
 	case r.moved:
 		return errMoved
 	case r.removed:
@@ -305,7 +314,8 @@ func (p *Partition) readFailed(err error) error {
 	return err
 }
 
-// epochEnd says where an epoch ended in this log. The current epoch has not: its end is the log's.
+// epochEnd returns where a leader epoch ended in the local log. For the current epoch, which has not ended, that is the log end
+// offset.
 func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 	if err := p.assignEpoch(role); err != nil {
 		return EpochEnd{-1, -1}, err
@@ -317,7 +327,7 @@ func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 	}
 	found, end := p.log.EndOffsetForEpoch(epoch)
 	if found < 0 && role.leading && !role.copiesSource() && epoch >= 0 && epoch <= role.epoch {
-		// The log has forgotten the current epoch, which has no record yet: it was read from its files again, or emptied.
+		// The log has forgotten the current epoch, which has no record yet, because the log was reloaded from its files or emptied.
 		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
 			return EpochEnd{-1, -1}, p.readError(err)
 		}
@@ -326,7 +336,7 @@ func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 	return EpochEnd{found, end}, nil
 }
 
-// assignEpoch records the current leader epoch in the log, before the log is asked about epochs.
+// assignEpoch makes a leader record its current leader epoch in the log. Call it before querying the log about epochs.
 func (p *Partition) assignEpoch(role *role) error {
 	if !role.leading {
 		return nil

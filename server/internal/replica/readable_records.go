@@ -11,7 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// HighWatermark returns up to where consumers may read a partition, false unless this node leads it.
+// This file finds the records that consumers can really read, as opposed to transaction markers, aborted records and compaction gaps.
+// That tells whether a consumer at some offset has anything left to read, and how old its next record is.
+
+// HighWatermark returns the offset up to which consumers may read a partition. leads is false unless this node is its leader.
 func (m *Manager) HighWatermark(topic string, partition int32) (high int64, leads bool) {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -24,7 +27,7 @@ func (m *Manager) HighWatermark(topic string, partition int32) (high int64, lead
 	return p.clientEnd(p.highWatermark.Load()), true
 }
 
-// maxSkippedBatches bounds the reads of TimestampAt.
+// maxSkippedBatches bounds how many unreadable batches TimestampAt skips.
 const maxSkippedBatches = 100
 
 // TimestampAt returns the timestamp, in milliseconds, of the first record at or after an offset that consumers may read, and false if no
@@ -61,11 +64,12 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 		if found || next <= offset {
 			return ms, found, nil
 		}
-		offset = next // compaction has taken the rest of that batch
+		offset = next // compaction has removed the rest of that batch
 	}
 }
 
-// batchFrom reads the first batch that ends above an offset, or returns nil if there is none below limit. next is the offset behind it.
+// batchFrom reads the first batch that ends above an offset, or returns nil if there is none below limit. next is the offset after
+// that batch.
 func (p *Partition) batchFrom(offset, limit int64) (batch []byte, aborted []commitlog.AbortedTxn, next int64, err error) {
 	slice, aborted, err := p.log.ReadIsolated(offset, 1, limit, true, kafka.ReadCommitted)
 	if err != nil {
@@ -82,26 +86,28 @@ func (p *Partition) batchFrom(offset, limit int64) (batch []byte, aborted []comm
 	return batch, aborted, slice.NextOffset, nil
 }
 
-// TimestampReadableEnd asks ListOffsets for the offset behind the last record that a consumer with read_committed gets. Many clients
-// commit no later one. Only nodes may ask for it.
+// TimestampReadableEnd is a special timestamp for ListOffsets. It requests the offset after the last record that a consumer with
+// read_committed receives, because many clients never commit a later offset. Only nodes of the cluster may request it.
 const TimestampReadableEnd int64 = -20_400
 
-// ReadableEndPending is the answer to TimestampReadableEnd while the search has found no such record. The next question continues it.
+// ReadableEndPending is the result for TimestampReadableEnd if the search has reached its limit without finding such a record. The
+// next request continues the search.
 const ReadableEndPending int64 = -1
 
-// readableEndReads and readableEndBytes bound the search for one question.
+// readableEndReads and readableEndBytes bound the search of readableEnd in one request.
 const (
 	readableEndReads = 2000
 	readableEndBytes = 32 << 20
 )
 
-// tailSearch says that a log has nothing to read from end to high.
+// tailSearch is the saved state of an unfinished readableEnd: in that leader epoch, the log has no readable record from end to high.
 type tailSearch struct {
 	epoch     int32
 	end, high int64
 }
 
-// readableEnd goes back from the high watermark, or the last stable offset, over markers, aborted records and what compaction has removed.
+// readableEnd returns the offset after the last record that consumers receive. It searches backwards from the high watermark, or the
+// last stable offset, and skips transaction markers, aborted records and compaction gaps.
 func (p *Partition) readableEnd(epoch int32, isolation kafka.IsolationLevel) (int64, error) {
 	p.disk.Touch()
 	high := p.highWatermark.Load()
@@ -127,7 +133,7 @@ func (p *Partition) readableEnd(epoch int32, isolation kafka.IsolationLevel) (in
 		case batch == nil || err == nil && b.BaseOffset() >= end:
 			end--
 			continue
-		case err != nil: // a format without transactions
+		case err != nil: // an old message format, which has no transactions
 			return end, nil
 		}
 		if isReadable(b, aborted) {
@@ -157,12 +163,12 @@ func timestampIn(batch []byte, offset int64) (ms int64, found bool, err error) {
 		if err != nil {
 			return 0, false, err
 		}
-		return m.Timestamp(), m.Timestamp() >= 0, nil // version 0 has none
+		return m.Timestamp(), m.Timestamp() >= 0, nil // message format 0 has no timestamps
 	}
 	if err != nil {
 		return 0, false, err
 	}
-	if b.LogAppendTime() { // all of its records have the same
+	if b.LogAppendTime() { // all records of such a batch have the same timestamp
 		return b.MaxTimestamp(), true, nil
 	}
 	lease := codecs.Acquire(b.Codec())

@@ -9,32 +9,35 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A replica whose log has lost records is rebuilt from its leader. While it is in the ISR or the ELR it could be elected, or count for what
-// is committed, so the order is:
+// A replica whose log is corrupt or has lost records is rebuilt from its leader. While it is in the ISR or the ELR, it could be
+// elected or count towards the high watermark, so the order is:
 //
 //  1. The replica reports to the controller that its directory is lost (AssignReplicasToDirs with Kafka's LOST). That moves its
 //     leadership away and takes it out of the ISR and the ELR, unless no other replica is in them.
-//  2. When the image says so, and there is a leader, the log is set aside, and an empty one is created in its place.
-//  3. That one fetches everything, reports its directory, and joins the ISR. Then the old log is deleted (stray_logs.go).
+//  2. When the metadata shows that, and the partition has a leader, the log becomes a stray log, and an empty log takes its place.
+//  3. The new log fetches everything, reports its directory, and joins the ISR. Then the old log is deleted (stray_logs.go).
 //
-// The last such replica is not removed, because no other has its records. If part of its log is readable it serves that part and refuses the
-// rest. Otherwise the partition has no leader until the operator restores the files, accepts the loss, or asks for an unclean election.
+// The last replica in the ISR and the ELR is not removed, because no other has its records. If part of its log is readable, it serves
+// that part and refuses the rest. Otherwise the partition has no leader until the operator restores the files, accepts the loss, or
+// requests an unclean election.
 
-// corruptReplicas knows the replicas that are damaged. Apply looks at them with each image.
+// corruptReplicas is the set of corrupt replicas on this node. Apply checks with each metadata image whether their repair can
+// proceed.
 type corruptReplicas struct {
 	mu sync.Mutex
-	// reportedEpochs has the partition epoch in which each was last reported to the controller, or -1.
+	// reportedEpochs has, for each replica, the partition epoch in which it was last reported to the controller, or -1. Guarded by
+	// mu.
 	reportedEpochs map[*Partition]int32
 }
 
-// pending reports whether a replica is damaged.
+// pending reports whether any replica is waiting for its repair.
 func (h *corruptReplicas) pending() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.reportedEpochs) > 0
 }
 
-// add records a damaged replica, and reports whether it was unknown.
+// add adds a corrupt replica to the set, and reports whether it is new there.
 func (h *corruptReplicas) add(p *Partition) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -48,30 +51,31 @@ func (h *corruptReplicas) add(p *Partition) bool {
 	return true
 }
 
-// repairIfCorrupt begins the repair of a replica whose log is known to be damaged. A log can find a hole whenever it opens its files, and the
-// call that opened them may succeed all the same.
+// repairIfCorrupt begins the repair of a replica whose log is known to be corrupt. It is also called after operations that succeed,
+// because a log can discover missing records whenever it opens its files, without failing the call that opened them.
 func (p *Partition) repairIfCorrupt() {
 	if !p.isCorrupt() || p.dir.Offline() || p.currentRole().removed {
 		return
 	}
 	m := p.dir.manager
-	if m.corrupt.add(p) && p.disk.Usable() { // ReportDamage has counted a log that is not usable
+	if m.corrupt.add(p) && p.disk.Usable() { // an unusable log was already counted by ReportDamage
 		p.dir.CountDamage()
 	}
 	m.markCorrupt(p)
 }
 
-// repairStep is what is to be done about a damaged replica.
+// repairStep is the next step in the repair of a corrupt replica.
 type repairStep uint8
 
 const (
-	repairWait    repairStep = iota // for another image
+	repairWait    repairStep = iota // wait for the next metadata image
 	repairReport                    // report to the controller that the log is lost
-	repairServe                     // serve the intact part, since no other replica can, and report where the log is
-	repairRebuild                   // from the leader
+	repairServe                     // serve the intact part, because no other replica can, and report the log's real directory
+	repairRebuild                   // replace the log by an empty one, and re-replicate it from the leader
 )
 
-// nextRepairStep decides what a node does about its damaged replica. serves says that a part of the log can be read.
+// nextRepairStep decides from the partition's metadata what the node self does next about its corrupt replica. serves says that a
+// part of the log can still be read.
 func nextRepairStep(part *metadata.Partition, self int32, serves bool) repairStep {
 	dir, _ := part.Directory(self)
 	electable := slices.Contains(part.ISR, self) || slices.Contains(part.ELR, self)
@@ -91,7 +95,7 @@ func nextRepairStep(part *metadata.Partition, self int32, serves bool) repairSte
 	return repairWait
 }
 
-// markCorrupt records that a replica has lost records, and reports that to the controller if it helps.
+// markCorrupt records that a replica has lost records, and reports that to the controller if nextRepairStep says so.
 func (m *Manager) markCorrupt(p *Partition) {
 	m.corrupt.add(p)
 	if part := m.image.Load().TopicByID(p.topic.id).Partition(p.index); part != nil && part.HasReplica(m.nodeID) {
@@ -99,8 +103,9 @@ func (m *Manager) markCorrupt(p *Partition) {
 	}
 }
 
-// yieldTo gives up the leadership of a damaged replica that has had to refuse a follower's fetch, if that follower is in the ELR. It has
-// all committed records, and could never rejoin the ISR. A follower that can catch up does so first, which keeps the records of acks=1.
+// yieldTo is called when this corrupt leader had to refuse a follower's fetch. If that follower is in the ELR, the leader gives up
+// its leadership: the follower has all committed records, and could never rejoin the ISR by fetching from this log. A follower whose
+// fetches succeed catches up first, which preserves the records that were written with acks=1.
 func (p *Partition) yieldTo(follower replication.ISRMember) {
 	m := p.dir.manager
 	part := m.image.Load().TopicByID(p.topic.id).Partition(p.index)
@@ -109,7 +114,8 @@ func (p *Partition) yieldTo(follower replication.ISRMember) {
 	}
 }
 
-// reportCorrupt reports a damaged replica to the controller, once in each partition epoch, and returns what is left to do.
+// reportCorrupt returns the next repair step of a corrupt replica. If that step involves a report to the controller, it sends the
+// report, at most once in each partition epoch.
 func (m *Manager) reportCorrupt(p *Partition, part *metadata.Partition, serves bool) repairStep {
 	do := nextRepairStep(part, m.nodeID, serves)
 	if do != repairReport && do != repairServe || m.cluster == nil || p.dir.Offline() {
@@ -134,7 +140,8 @@ func (m *Manager) reportCorrupt(p *Partition, part *metadata.Partition, serves b
 	return do
 }
 
-// repairAll does what an image allows for the damaged replicas. The caller holds shape.
+// repairAll takes the next repair step that a metadata image allows for each corrupt replica, and queues the cleanup of stray logs.
+// The caller holds replicaSetMu.
 func (m *Manager) repairAll(image *metadata.Image, wake *wakeList) {
 	m.queueStrayCleanup(image)
 	h := &m.corrupt
@@ -162,7 +169,7 @@ func (m *Manager) forgetCorrupt(p *Partition) {
 	delete(m.corrupt.reportedEpochs, p)
 }
 
-// rebuild sets a damaged log aside and begins an empty one.
+// rebuild turns a corrupt log into a stray log, and replaces the replica by one with an empty log.
 func (m *Manager) rebuild(p *Partition, meta *metadata.Topic, wake *wakeList) {
 	m.forgetCorrupt(p)
 	m.retire(p, wake)

@@ -11,22 +11,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// An operator has a replica copied anew. It leaves the ISR as a damaged one does (rebuild.go), so the controller keeps the last in-sync
-// replica whatever this node believes. Its log is then set aside as when a follower begins anew (truncated_records.go): the replica takes it back if it
-// is elected before it is in sync, and keeps it for a day after that. A leader first takes steps 1 and 2 of handover.go, so no record
-// that it has acknowledged is lost.
+// An operator can have a replica re-replicated from its leader, for example because it differs from the others. The replica first
+// leaves the ISR in the same way as a corrupt one (rebuild.go), so the controller protects the last in-sync replica whatever this
+// node believes. Its log then becomes a fallback log (truncated_records.go): the replica restores that log if it is elected before it
+// is in sync again, and otherwise keeps it for another day. A leader first waits for its followers, as in steps 1 and 2 of
+// handover.go, so that no acknowledged record is lost.
 
 const (
-	// recopyTimeout bounds a request up to the moment at which the log is set aside. It is below the clients' timeout.
+	// recopyTimeout bounds a request until the old log has become a stray log. It is below the timeout of the clients.
 	recopyTimeout      = 8 * time.Second
 	recopyPollInterval = 20 * time.Millisecond
 )
 
-// Recopy returns when the old log is set aside. After an error the replica keeps its log, and joins the ISR again by itself.
+// Recopy begins to re-replicate this node's replica of a partition, and returns when the old log has become a stray log. After an
+// error the replica keeps its log, and rejoins the ISR by itself. With Watch in the request, Recopy only reports the progress.
 func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	p, err := m.find("", id, partition)
 	switch hosted := m.hosts(m.image.Load(), kafka.TopicIDPartition{TopicID: id, Partition: partition}); {
-	case err != nil && hosted && query.Watch: // its empty log is being created
+	case err != nil && hosted && query.Watch: // the replica's new, empty log is being created
 		return &verifyproto.Copy{}, nil
 	case err != nil:
 		return nil, verifyproto.Refuse(kafka.CodeOf(err), "node %d has no replica of the partition", m.nodeID)
@@ -53,7 +55,8 @@ func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32,
 
 func (p *Partition) recopy(ctx context.Context, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	m := p.dir.manager
-	// Before the others are asked: of two replicas that are to be copied at once, at least one sees the other.
+	// Set the flag before querying the other replicas. If two replicas are to be re-replicated at once, at least one then sees the
+	// other.
 	if !p.recopying.CompareAndSwap(false, true) {
 		return nil, verifyproto.Refuse(kafka.ReassignmentInProgress, "another request is setting this replica aside")
 	}
@@ -87,6 +90,8 @@ func (p *Partition) recopy(ctx context.Context, query verifyproto.RecopyAsk) (*v
 	return begun, nil
 }
 
+// checkRecopy asks the other in-sync replicas for their state, and returns an error if re-replicating this replica now would be
+// unsafe.
 func (p *Partition) checkRecopy(ctx context.Context, query verifyproto.RecopyAsk) error {
 	m, r := p.dir.manager, p.currentRole()
 	plan := compare.Recopy{RecopyAsk: query, Marked: m.differs(p.key()), InSync: slices.Contains(r.isr, m.nodeID)}
@@ -118,10 +123,11 @@ func (p *Partition) checkRecopy(ctx context.Context, query verifyproto.RecopyAsk
 	return nil
 }
 
-// leaveISR returns when another replica leads, and this one cannot be elected.
+// leaveISR asks the controller to remove this replica from the ISR. It returns when another replica leads and this one cannot be
+// elected.
 func (p *Partition) leaveISR(ctx context.Context) error {
 	m, reported := p.dir.manager, int32(-1)
-	acknowledged := p.log.EndOffset() // acks=1 waits for the watermark by now
+	acknowledged := p.log.EndOffset() // recopying is set, so any later append with acks=1 waits for the high watermark
 	for {
 		part, r := m.image.Load().TopicByID(p.topic.id).Partition(p.index), p.currentRole()
 		if part == nil || r.removed || !part.HasReplica(m.nodeID) {
@@ -151,13 +157,15 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 	}
 }
 
-// mayLeave reports whether a recopy may end this replica's leadership. The controller may accept a request after its time is over, so
-// one counts for the rest of its partition epoch. It does not while the ISR is too small: acks=1 would wait for ever.
+// mayLeave reports whether an operator's re-replication may end this replica's leadership, in which case acks=1 must wait for the
+// high watermark. The controller may accept a request after it has timed out here, so a request counts for the rest of its partition
+// epoch. That does not apply while the ISR is below min.insync.replicas, because acks=1 would then wait forever.
 func (p *Partition) mayLeave(r *role) bool {
 	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.underMinISR(p.topic.settings.Load())
 }
 
-// replicatedUpTo reports whether the ISR has the records before an offset, if this replica leads.
+// replicatedUpTo reports whether the ISR has the records before an offset. It returns true if this replica does not lead any
+// followers.
 func (p *Partition) replicatedUpTo(offset int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,18 +15,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// differencesFile lists the replicas in a log directory that a comparison has named. An entry stays until a complete comparison does not
-// name the replica, also if that is copied anew meanwhile. Earlier releases and Apache Kafka ignore the file.
+// `millrace cluster verify` and the background scrubber compare the replicas of a partition (verify.go). This file stores the result
+// on the broker whose replica differs from the others, so that the difference is still reported after a restart.
+
+// differencesFile lists the replicas in a log directory that a comparison has found to differ. An entry stays until a complete
+// comparison no longer finds a difference, even if the replica is re-replicated in the meantime. Earlier releases and Apache Kafka
+// ignore the file.
 //
 //	{"version":0,"replicas":[{"topicId":"dPqR…","partition":0,"text":"lacks the batch at offset 7","foundMs":1700000000000}]}
 const differencesFile = "millrace-differences"
 
-// Difference is a replica on this node that a comparison has named.
+// Difference is a replica on this node that a comparison has found to differ from the other replicas of its partition.
 type Difference struct {
 	Topic     string        `json:"-"`
 	TopicID   kafka.TopicID `json:"topicId"`
 	Partition int32         `json:"partition"`
-	// Text and Tie are those of a verifyproto.Difference.
+	// Text and Tie are copied from the verifyproto.Difference that the comparison has reported.
 	Text    string `json:"text"`
 	Tie     bool   `json:"tie,omitempty"`
 	FoundMs int64  `json:"foundMs"`
@@ -36,12 +40,13 @@ func (d Difference) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: d.TopicID, Partition: d.Partition}
 }
 
+// differencesJSON is the content of differencesFile.
 type differencesJSON struct {
 	Version  int          `json:"version"`
 	Replicas []Difference `json:"replicas"`
 }
 
-// differences are those of a directory.
+// differences is the in-memory copy of a log directory's differencesFile.
 type differences struct {
 	saveMu sync.Mutex // held while the list changes and the file is written
 	list   atomic.Pointer[map[kafka.TopicIDPartition]Difference]
@@ -88,7 +93,8 @@ func (d *logDir) loadDifferences() {
 	d.differing.list.Store(&list)
 }
 
-// changeDifferences drops the entries for which gone is true, and adds others. The change holds in memory also after an error.
+// changeDifferences removes the entries for which drop returns true, adds others, and writes the file. The change takes effect in
+// memory even if the write fails.
 func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add ...Difference) error {
 	d.differing.saveMu.Lock()
 	defer d.differing.saveMu.Unlock()
@@ -130,7 +136,7 @@ func (m *Manager) hosts(image *metadata.Image, key kafka.TopicIDPartition) bool 
 	return part != nil && part.HasReplica(m.nodeID)
 }
 
-// differs looks in all directories, since the replica may have moved.
+// differs reports whether a replica is listed as differing. It checks all log directories, because the replica may have moved.
 func (m *Manager) differs(key kafka.TopicIDPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *logDir) bool {
 		_, listed := d.differing.all()[key]
@@ -138,7 +144,8 @@ func (m *Manager) differs(key kafka.TopicIDPartition) bool {
 	})
 }
 
-// recordVerifyResult saves the result of a comparison.
+// recordVerifyResult saves the result of a comparison for this replica: it lists the replica as differing, or removes it from the
+// lists.
 func (p *Partition) recordVerifyResult(query *verifyproto.MarkAsk) error {
 	m, own := p.dir.manager, func(key kafka.TopicIDPartition) bool { return key == p.key() }
 	var errs []error
@@ -161,7 +168,7 @@ func (p *Partition) recordVerifyResult(query *verifyproto.MarkAsk) error {
 	return errors.Join(errs...)
 }
 
-// Differences lists the replicas on this node that a comparison has named, in no order. It reads memory only.
+// Differences lists the replicas on this node that a comparison has found to differ, in no particular order. It reads memory only.
 func (m *Manager) Differences() (all []Difference) {
 	image := m.image.Load()
 	for _, d := range m.dirs {

@@ -8,22 +8,25 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// How replicas get their logs and lose them. The caller holds Manager.replicaSetMu, except in create and appear.
+// This file adds replicas to the node and removes them. A new replica is assigned a log directory, its log is claimed from those
+// found at startup or created, and then it is published, which makes it visible to requests. The callers hold Manager.replicaSetMu,
+// except those of createLogs and publishCreated.
 
-// assignLog counts a replica in a directory, and gives it its log there. The log may not be created yet.
+// assignLog places a replica in a log directory, and gives it its log there. The log's files may not exist yet.
 func (p *Partition) assignLog(d *logDir, l *logdir.Log) {
 	p.dir, p.disk, p.createdAt = d, l, int32(d.manager.now()/time.Second)
 	d.replicas.Add(1)
 }
 
-// attach makes the replica the owner of its log, once that is claimed, created or copied.
+// attach makes the replica the owner of its log, and loads the saved high watermark. Call it once the log was claimed, created or
+// moved.
 func (p *Partition) attach() {
 	p.log = p.disk.Records()
 	p.highWatermark.Store(p.disk.SavedHighWatermark())
 	p.disk.Attach(p)
 }
 
-// claimLoadedLogs gives the replicas of the first image the logs that Load found, and returns those for which it found none.
+// claimLoadedLogs gives the replicas in the first metadata image the logs that Load has found. It returns the replicas without a log.
 func (m *Manager) claimLoadedLogs(fresh []*Partition, meta *metadata.Topic) (rest []*Partition) {
 	for _, p := range fresh {
 		l, damaged := m.disks.Claim(p.tp(), p.topic.id, *p.LogConfig())
@@ -56,7 +59,8 @@ func (m *Manager) placeAll(fresh []*Partition, meta *metadata.Topic, do func(d *
 	}
 }
 
-// addInitialReplicas gives the replicas of a topic in the first image their logs and roles.
+// addInitialReplicas gives a topic's replicas in the first metadata image their logs, and publishes them. Replicas whose logs must be
+// replaced first are left to replaceInitialLogs.
 func (m *Manager) addInitialReplicas(fresh []*Partition, meta *metadata.Topic, wake *wakeList) {
 	known := len(m.toReplace)
 	m.placeAll(m.claimLoadedLogs(fresh, meta), meta, func(d *logDir, parts []*Partition) {
@@ -78,8 +82,8 @@ func (m *Manager) addInitialReplicas(fresh []*Partition, meta *metadata.Topic, w
 	}
 }
 
-// addReplicasAsync has the logs of new replicas created beside Apply. Until they appear, the replicas answer NOT_LEADER_OR_FOLLOWER, and
-// clients retry.
+// addReplicasAsync queues the creation of the logs of new replicas, so that Apply does not do the I/O itself. Until the replicas are
+// published, requests for them get NOT_LEADER_OR_FOLLOWER, and clients retry.
 func (m *Manager) addReplicasAsync(fresh []*Partition, meta *metadata.Topic) {
 	m.placeAll(fresh, meta, func(d *logDir, parts []*Partition) {
 		for _, p := range parts {
@@ -92,7 +96,7 @@ func (m *Manager) addReplicasAsync(fresh []*Partition, meta *metadata.Topic) {
 	})
 }
 
-// createLogs creates the logs for replicas of one topic. A replica that gets none stays offline.
+// createLogs creates the logs for replicas of one topic. A replica whose log cannot be created stays offline.
 func (m *Manager) createLogs(d *logDir, parts []*Partition) {
 	logs := make([]*logdir.Log, len(parts))
 	for i, p := range parts {
@@ -104,7 +108,8 @@ func (m *Manager) createLogs(d *logDir, parts []*Partition) {
 	}
 }
 
-// publishCreated publishes created replicas with their roles in the newest image. It removes those that this image no longer places here.
+// publishCreated publishes replicas whose logs were just created, with their roles in the newest metadata image. It deletes the logs
+// of those that this image no longer assigns to this node.
 func (m *Manager) publishCreated(parts []*Partition) {
 	wake := newWakeList()
 	defer wake.run()
@@ -130,10 +135,12 @@ func (m *Manager) publishCreated(parts []*Partition) {
 	if len(here) > 0 {
 		m.publish(here, meta, wake)
 	}
-	if deleted && meta != nil { // a copy has the id of the deleted topic, and its replicas have waited for these
+	// A linked topic has the id of the deleted topic. The creation of its replicas has waited for these logs (pendingLogSet.blocks).
+	if deleted && meta != nil {
 		m.applyTopic(image, meta, wake)
 	}
-	if next := image.Topic(t.name); next != nil && next.ID != t.id { // and so have those of a new topic with its name
+	// The replicas of a new topic with the same name have waited for these logs, too.
+	if next := image.Topic(t.name); next != nil && next.ID != t.id {
 		m.applyTopic(image, next, wake)
 	}
 }
@@ -154,13 +161,13 @@ func (m *Manager) publish(parts []*Partition, meta *metadata.Topic, wake *wakeLi
 	}
 }
 
-// remove deletes a replica: requests no longer find it, waiting ones are answered, and its directory is renamed.
+// remove deletes a replica: new requests no longer find it, waiting ones fail, and its directory is renamed for deletion.
 func (m *Manager) remove(p *Partition, wake *wakeList) {
 	m.retire(p, wake)
 	m.deleteLog(p)
 }
 
-// retire ends a replica in memory.
+// retire removes a replica from memory and ends its role, but leaves its log alone.
 func (m *Manager) retire(p *Partition, wake *wakeList) {
 	p.topic.put(p.index, nil)
 	r := *p.currentRole()
@@ -168,6 +175,7 @@ func (m *Manager) retire(p *Partition, wake *wakeList) {
 	p.setRole(r, wake)
 }
 
+// deleteLog queues the deletion of a replica's log. The files stay for file.delete.delay.ms, unless the disk is nearly full.
 func (m *Manager) deleteLog(p *Partition) {
 	delay := p.LogConfig().FileDeleteDelay
 	if p.dir.space.used() >= deleteAtOnceUsage {
@@ -179,7 +187,7 @@ func (m *Manager) deleteLog(p *Partition) {
 	m.removeLog(p, func() { p.disk.Delete(delay) })
 }
 
-// removeLog takes a replica's log out of its directory. dispose then deletes or renames its files, beside Apply.
+// removeLog takes a replica's log out of its log directory. dispose then runs as a disk job, and deletes or renames the log's files.
 func (m *Manager) removeLog(p *Partition, dispose func()) {
 	p.dir.replicas.Add(-1)
 	m.jobs = append(m.jobs, p.disk.Remove(dispose))

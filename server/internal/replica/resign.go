@@ -6,12 +6,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A leader that no follower reaches resigns; replication/resign.go says when. That is a handover without step 2, in which the leader also
-// leaves the ISR. The controller refuses that unless it hears the followers itself (controller/resign.go), and the ISR then shrinks as usual.
-// After a resignation, the broker's heartbeats say that it is unreachable, so that the controller gives it no partition back, and asks the
-// other brokers to probe it. Their probes end that state.
+// If no follower can reach a leader although the controller still can, the fault is probably the leader's, so it resigns instead of
+// shrinking the ISR. replication/resign.go decides when. A resignation is a handover (handover.go) that does not wait for the
+// followers to catch up, and in which the leader also leaves the ISR. The controller refuses it unless it gets heartbeats from the
+// followers itself (controller/resign.go), and the ISR then shrinks as usual.
+//
+// After a resignation, the broker's heartbeats say that it is unreachable. The controller then gives it no leadership back, and asks
+// the other brokers to probe it. That state ends when their probes arrive.
 
-// resignInterval is the least time between two resignations of one replica. It keeps leadership from rotating when all brokers are sick.
+// resignInterval is the minimum time between two resignations of one replica. It keeps the leadership from rotating when all brokers
+// have the same fault.
 const resignInterval = time.Minute
 
 // resignIfUnreachable begins a resignation if one is due. It returns true while the ISR must not shrink. The caller holds mu.
@@ -24,8 +28,9 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	if h := p.currentHandover(r, now); h != nil && h.offered {
 		return h.mayBeAccepted.Load()
 	}
-	// Without a lease, the metadata may be too old to show that the followers are fenced. A leader on a full disk cannot wait for
-	// one, because it may be unable to store any more metadata, so it relies on the controller's check of the followers.
+	// Without a lease from the controller (lease.go), this broker's metadata may be too old to show that the followers are fenced. A
+	// leader on a full disk cannot wait for a lease, because it may be unable to store any more metadata. It relies on the
+	// controller's check of the followers instead.
 	if !m.hasLease() && !p.dir.Full() || !p.isrHasAcknowledged() {
 		return false
 	}
@@ -33,7 +38,7 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 		return true
 	}
 	h := p.beginHandover(r.partitionEpoch, successor, now)
-	if !p.isrHasAcknowledged() { // only now is the answer final
+	if !p.isrHasAcknowledged() { // check again: acks=1 could still be acknowledged early until the handover began
 		p.abortHandover(h, now)
 		return false
 	}
@@ -47,15 +52,16 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	return true
 }
 
-// isrHasAcknowledged reports whether the followers have all records that their producers will not send again. The caller holds mu.
+// isrHasAcknowledged reports whether the in-sync followers have all records that producers consider written, and so will not send
+// again. The caller holds mu.
 func (p *Partition) isrHasAcknowledged() bool {
-	p.waitMu.Lock() // waits for a collect that began before step 1
+	p.waitMu.Lock() // wait for a collectReady that began before the handover, and may still raise ackedAlone
 	end := p.ackedAlone.Load()
 	p.waitMu.Unlock()
 	return p.isrHas(end)
 }
 
-// noteAckedAlone raises ackedAlone.
+// noteAckedAlone records that the records before position were accepted without waiting for the followers. It only raises ackedAlone.
 func (p *Partition) noteAckedAlone(position int64) {
 	for {
 		old := p.ackedAlone.Load()
@@ -65,7 +71,8 @@ func (p *Partition) noteAckedAlone(position int64) {
 	}
 }
 
-// Probe sends an empty fetch to each of the other brokers in a list, which tells them that this one reaches them. It does not wait.
+// Probe sends an empty fetch to each of the other brokers in a list. That shows a broker which has resigned as unreachable that this
+// one can reach it again. Probe does not wait for the responses.
 func (m *Manager) Probe(nodes []int32) {
 	for _, node := range nodes {
 		if node != m.nodeID && m.canProbe() {

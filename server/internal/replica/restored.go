@@ -9,31 +9,43 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// What a broker reports so that the controller elects no replica from an older copy of a log directory (controller/restored_dirs.go).
+// A broker may start on an older copy of a log directory, such as a backup or a volume snapshot. If the controller elected such a
+// replica as complete, the others would truncate committed records. This file collects what the broker's heartbeats report to prevent
+// that:
+//
+//   - the stamp of each log directory, a rising timestamp by which the controller recognizes an older copy,
+//   - the log end offsets of partitions without an electable replica, so that the longest log can be elected,
+//   - objections of followers to a leader that lacks records which may be committed.
+//
+// controller/restored_dirs.go has the controller's side.
 
-// heartbeatReports are the replicas that heartbeats name. Its lock guards memory only, and no other lock is taken under it.
+// heartbeatReports has the replicas that the broker's heartbeats report on. mu guards the maps. It is never held during I/O, and no
+// other lock is taken under it.
 type heartbeatReports struct {
 	mu sync.Mutex
 	// leaderless are the replicas of partitions that have neither a leader nor an electable replica.
 	leaderless map[kafka.TopicIDPartition]*Partition
-	// objections are those of replicas here to the present leader epochs.
+	// objections has the objections of this node's replicas to the current leader epochs of their partitions.
 	objections map[kafka.TopicIDPartition]objection
-	// refusedStarts are the leaderless replicas that have refused a log start offset in their present roles.
+	// refusedStarts are the leaderless replicas that have refused, in their current role, to advance their log start offset
+	// (restored_start.go).
 	refusedStarts map[*Partition]bool
 }
 
-// objection says that the leader of an epoch lacks records of this follower that may be committed, or that this leader's log has a
-// later epoch.
+// objection asks the controller to end a leader epoch. It comes either from a follower whose leader lacks records that may be
+// committed, or from an elected leader whose own log already has a later epoch.
 type objection struct {
 	epoch     int32
-	lastEpoch int32 // that later one, or 0
+	lastEpoch int32 // the later epoch in the leader's log, or 0 for a follower's objection
 }
 
-// maxEpochsAhead bounds how far a log can be ahead of restored metadata. A higher epoch is a flipped bit, which no checksum covers.
+// maxEpochsAhead bounds how many leader epochs a log can be ahead of restored metadata. A higher epoch is taken for a flipped bit,
+// because the checksum of a batch does not cover its leader epoch.
 const maxEpochsAhead = 1 << 16
 
-// logAheadOfEpoch reports whether this replica is to lead in an earlier epoch than its log has: the controllers have started on older copies.
-// Its records would count as damage, so it leads only when the controller has raised the epoch.
+// logAheadOfEpoch reports whether this replica was elected in an earlier leader epoch than its log already has. That happens when the
+// controllers have started on older copies of their disks. Its records would then count as corrupt, so the replica leads only after
+// the controller has raised the epoch.
 func (p *Partition) logAheadOfEpoch(r *role) bool {
 	if !r.leading || r.linked() || p.log == nil || p.dir.manager.cluster == nil {
 		return false
@@ -42,7 +54,7 @@ func (p *Partition) logAheadOfEpoch(r *role) bool {
 	return 0 < ahead && ahead <= maxEpochsAhead
 }
 
-// noteRole notes the new role of a replica.
+// noteRole updates the reports for the new role of a replica.
 func (s *heartbeatReports) noteRole(p *Partition, r *role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +74,8 @@ func (s *heartbeatReports) noteRole(p *Partition, r *role) {
 	}
 }
 
-// raiseObjection has heartbeats say that the leader of an epoch would have this follower cut records that may be committed.
+// raiseObjection makes the heartbeats report that the leader of an epoch would have this follower truncate records that may be
+// committed.
 func (p *Partition) raiseObjection(epoch int32, divergesAt int64) {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
@@ -76,7 +89,8 @@ func (p *Partition) raiseObjection(epoch int32, divergesAt int64) {
 	}
 }
 
-// withdrawObjection precedes a cut, after which this follower has nothing that its leader lacks.
+// withdrawObjection withdraws this follower's objection. It precedes a truncation, after which the follower has nothing that its
+// leader lacks.
 func (p *Partition) withdrawObjection() {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
@@ -86,7 +100,8 @@ func (p *Partition) withdrawObjection() {
 	}
 }
 
-// Stamps returns the stamps of the log directories that work.
+// Stamps returns the stamp of each online log directory. A stamp is a rising timestamp that distinguishes a directory from its older
+// copies.
 func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 	for _, d := range m.dirs {
 		if !d.Offline() {
@@ -96,7 +111,8 @@ func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 	return stamps
 }
 
-// FillHeartbeat adds the stamps, the log ends and the objections to a heartbeat. It reads memory only.
+// FillHeartbeat adds to a heartbeat the stamps of the log directories, whether this broker is unreachable for its followers, the
+// objections, and the log ends of leaderless replicas. It reads memory only.
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
 	r.Unreachable = len(m.UnreachableFrom()) > 0
@@ -114,7 +130,7 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	}
 	s.mu.Unlock()
 	for _, p := range leaderless {
-		if p.isCorrupt() { // its end says nothing of what it can serve
+		if p.isCorrupt() { // the end offset of a corrupt log says nothing about what it can serve
 			continue
 		}
 		r.LogEnds = append(r.LogEnds, wire.BrokerHeartbeatRequestLogEnds{
@@ -124,8 +140,8 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	}
 }
 
-// raiseStamps begins to write new stamps, so that the last heartbeat of a broker that stops has one that no earlier copy has. The
-// function that it returns reports whether they are written.
+// raiseStamps begins to write a new stamp in each log directory, so that the last heartbeat before a shutdown reports stamps that no
+// earlier copy of the directories has. The returned function reports whether the writes have finished.
 func (m *Manager) raiseStamps() (raised func() bool) {
 	var writing atomic.Int32
 	for _, d := range m.dirs {

@@ -16,38 +16,41 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A broker that starts with logs and without metadata may have followed another history than the controllers have now. Its logs can
-// then have other records than the leaders' at the same offsets and leader epochs, and no fetch diverges. So:
+// A broker that starts with logs but without metadata may have followed a different history of the cluster than the one that the
+// controllers have now. Its logs can then have different records than the leaders' at the same offsets and leader epochs, and no
+// fetch detects the divergence. So the broker takes two steps:
 //
-//  1. It registers as one that vouches for no log, and loses its places in the ISR and the ELR (controller/restored_dirs.go).
+//  1. It registers as a broker whose logs cannot be trusted, which removes it from every ISR and ELR (controller/restored_dirs.go).
 //  2. Each replica compares its last batch with the leader's before its position counts (boundary_batch.go).
 //
-// An empty file in each log directory keeps the duty over a crash. Its name says which step is due. Kafka ignores both names.
+// An empty marker file in each log directory makes these steps survive a crash. Its name says which step is due. Kafka ignores both
+// names.
 const (
 	unregisteredFile = "millrace-without-metadata"
 	uncomparedFile   = "millrace-uncompared"
 )
 
-// historyCheckInterval is how often such a broker looks whether the duty has ended.
+// historyCheckInterval is how often a broker that started without metadata checks whether the comparison of its logs has finished.
 const historyCheckInterval = 5 * time.Second
 
-// historyCheck is what these files say.
+// historyCheck is the in-memory state of the marker files unregisteredFile and uncomparedFile.
 type historyCheck struct {
-	// unregistered is true if Load has found that step 1 is due.
+	// unregistered is true if Load has found unregisteredFile, so that the broker must register with untrusted logs.
 	unregistered bool
-	// uncompared is true until all partitions of this broker have had all their replicas in sync.
+	// uncompared is true from a start with either marker file until all partitions of this broker have had all their replicas in
+	// sync.
 	uncompared atomic.Bool
 }
 
-// NoteMissingMetadata marks the directories that have logs, and returns the files that are new, also with an error. A node calls it
-// before it gets metadata in the place of none.
+// NoteMissingMetadata creates unregisteredFile in each log directory that has logs. It returns the files that did not exist before,
+// even with an error. A node that has no metadata calls it before it obtains any.
 func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (made []string, err error) {
 	isLog := func(e fs.DirEntry) bool {
 		tp, ok := commitlog.ParseDirName(e.Name())
 		return ok && e.IsDir() && tp.Topic != kafka.MetadataTopic
 	}
 	for _, d := range dirs {
-		entries, _ := fsys.ReadDir(d.Path) // Load takes a directory offline that cannot be listed
+		entries, _ := fsys.ReadDir(d.Path) // Load takes a directory offline if it cannot be listed
 		if !slices.ContainsFunc(entries, isLog) {
 			continue
 		}
@@ -63,13 +66,13 @@ func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (made []string, err error) {
 	return made, nil
 }
 
-// hasFile reports whether the directory has a file, or cannot say.
+// hasFile reports whether the log directory has a file of that name. It also returns true if that cannot be determined.
 func (d *logDir) hasFile(name string) bool {
 	_, err := d.FS().Stat(d.File(name))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// loadHistory reads which step is due.
+// loadHistory reads the directory's marker files into Manager.history.
 func (d *logDir) loadHistory() {
 	h := &d.manager.history
 	h.unregistered = h.unregistered || d.hasFile(unregisteredFile)
@@ -78,7 +81,8 @@ func (d *logDir) loadHistory() {
 	}
 }
 
-// RegistrationEpoch returns the previous broker epoch for BrokerRegistration.
+// RegistrationEpoch returns the previous broker epoch to send in BrokerRegistration. It is replication.UntrustedBrokerEpoch if the
+// controller must not assume that this broker's logs are complete.
 func (m *Manager) RegistrationEpoch() int64 {
 	epoch := m.PreviousBrokerEpoch()
 	if m.history.unregistered || epoch < 0 && m.broker.DistrustsUncleanStop {
@@ -87,8 +91,9 @@ func (m *Manager) RegistrationEpoch() int64 {
 	return epoch
 }
 
-// watchHistory moves the file on as the steps end. The first image has the registration, so step 1 is over when it is first called.
-// A change that fails, or that a crash takes back, only has a step repeated.
+// watchHistory renames the marker file once the broker has registered, and removes it when all replicas are in sync. The first
+// metadata image contains the registration, so that step is over at the first call. If a change of the file fails or is lost in a
+// crash, the only consequence is that a step is repeated.
 func (d *logDir) watchHistory() {
 	m := d.manager
 	if d.Offline() {
@@ -112,8 +117,8 @@ func (d *logDir) watchHistory() {
 	}
 }
 
-// allInSync reports whether the partitions of a broker have all their replicas in sync. That its own are is not enough: as a leader it
-// has compared nothing.
+// allInSync reports whether all partitions of a broker have all their replicas in sync. It is not enough that the broker's own
+// replicas are, because where it is the leader, it has not compared its log with any other.
 func allInSync(image *metadata.Image, broker int32) bool {
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
@@ -125,7 +130,8 @@ func allInSync(image *metadata.Image, broker int32) bool {
 	return true
 }
 
-// mayHaveOtherHistory reports whether the log may end with records of another history.
+// mayHaveOtherHistory reports whether the log may end with records from a different history of the cluster: the broker has started
+// without metadata, and this log has not been compared with a leader's yet.
 func (p *Partition) mayHaveOtherHistory() bool {
 	return p.uncompared.Load() && p.dir.manager.history.uncompared.Load()
 }

@@ -5,8 +5,12 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// TakeStarts advances the start offsets of logs that are about to be elected as the longest, and have missed a deletion. It does not
-// wait for the disk. The controller repeats its request until a heartbeat reports that the start is saved or refused.
+// When a partition has no electable replica left, the controller elects the one with the longest log (controller/restored_dirs.go).
+// That replica may have missed a DeleteRecords, and deleted records would then reappear. So the controller first asks it to adopt the
+// highest log start offset of all replicas. This file handles that request.
+
+// TakeStarts advances the log start offsets that the controller requests in a heartbeat response. It does not wait for the disk. The
+// controller repeats its request until a heartbeat reports that the offset is saved or refused.
 func (m *Manager) TakeStarts(requests []wire.BrokerHeartbeatResponseLogStarts) {
 	for _, a := range requests {
 		if p, err := m.find("", a.TopicID, a.PartitionIndex); err == nil {
@@ -15,7 +19,8 @@ func (m *Manager) TakeStarts(requests []wire.BrokerHeartbeatResponseLogStarts) {
 	}
 }
 
-// applyMissedStart deletes the records that another replica has deleted, and saves the new start.
+// applyMissedStart deletes the records that another replica has deleted, and saves the new log start offset. It refuses if the two
+// logs have diverged below that offset.
 func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if p.isCorrupt() {
 		return
@@ -49,8 +54,8 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	})
 }
 
-// sharesRecordsBefore reports whether a replica whose log ends in lastEpoch can have had this log's records before an offset. After an
-// unclean election, later epochs may have put new records at offsets that it has deleted.
+// sharesRecordsBefore reports whether another replica, whose log ends in the leader epoch lastEpoch, can have had this log's records
+// before an offset. After an unclean election, later epochs may have put new records at offsets that the other replica has deleted.
 func (p *Partition) sharesRecordsBefore(offset int64, lastEpoch int32) bool {
 	end := p.log.EndOffset()
 	if lastEpoch != kafka.NoEpoch {
@@ -59,14 +64,15 @@ func (p *Partition) sharesRecordsBefore(offset int64, lastEpoch int32) bool {
 	return offset <= end
 }
 
-// acceptsStart reports whether the controller may ask a replica to advance its start. A linked partition gets its start from its source.
+// acceptsStart reports whether the controller may ask a replica to advance its log start offset. It may not if the replica has
+// refused, or if the partition is linked and so gets that offset from its source cluster.
 func (s *heartbeatReports) acceptsStart(p *Partition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.refusedStarts[p] && !p.currentRole().copiesSource()
 }
 
-// refuseStart lets the controller elect a replica with the start that it has.
+// refuseStart records that a replica keeps its log start offset, which lets the controller elect it as it is.
 func (s *heartbeatReports) refuseStart(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

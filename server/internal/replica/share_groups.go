@@ -10,10 +10,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// Reads for share groups (KIP-932). The leader of a partition keeps the delivery state of records in memory. That state is valid until another
-// node leads the partition, which may be several leader epochs later.
+// This file has the methods of LeaderLog with which share groups (KIP-932) read records. The leader of a partition keeps the delivery
+// state of the records in memory. That state is valid until another node leads the partition, which may be several leader epochs
+// later. So these methods, unlike those for coordinators, keep working for as long as this node's leadership is uninterrupted.
 
-// CurrentLeaderLog returns a partition that this node leads, in its current leader epoch.
+// CurrentLeaderLog returns a handle on a partition that this node leads, in its current leader epoch.
 func (m *Manager) CurrentLeaderLog(id kafka.TopicID, partition int32) (*LeaderLog, error) {
 	p, err := m.find("", id, partition)
 	if err != nil {
@@ -24,7 +25,7 @@ func (m *Manager) CurrentLeaderLog(id kafka.TopicID, partition int32) (*LeaderLo
 	return l, err
 }
 
-// Epoch is the leader epoch of CurrentLeaderLog or LeaderLog.
+// Epoch returns the leader epoch in which the handle was created.
 func (l *LeaderLog) Epoch() int32 { return l.epoch }
 
 // LedFor returns for how long this node has led the partition without a break.
@@ -32,7 +33,8 @@ func (l *LeaderLog) LedFor() time.Duration {
 	return time.Since(l.replica().currentRole().leaderSinceTime)
 }
 
-// leader returns the replica if this node has led the partition in all epochs since Epoch.
+// leader returns the replica if this node has led the partition in all epochs since Epoch, and can serve it. Otherwise it returns an
+// error.
 func (l *LeaderLog) leader() (*Partition, error) {
 	p := l.replica()
 	switch r := p.currentRole(); {
@@ -49,7 +51,8 @@ func (l *LeaderLog) leader() (*Partition, error) {
 	}
 }
 
-// sharedView is the view of a share group with the isolation level read_committed or read_uncommitted.
+// sharedView returns how far a share group may read: to the last stable offset with read_committed, and otherwise to the high
+// watermark.
 func sharedView(readCommitted bool) visibility {
 	if readCommitted {
 		return viewStable
@@ -57,7 +60,8 @@ func sharedView(readCommitted bool) visibility {
 	return viewCommitted
 }
 
-// End returns the offset behind the last record that consumers can read: the high watermark or the last stable offset.
+// End returns the offset after the last record that consumers can read: the high watermark or, with readCommitted, the last stable
+// offset.
 func (l *LeaderLog) End(readCommitted bool) (int64, error) {
 	p, err := l.leader()
 	if err != nil {
@@ -66,9 +70,11 @@ func (l *LeaderLog) End(readCommitted bool) (int64, error) {
 	return p.visibleEnd(sharedView(readCommitted)), nil
 }
 
-// Fetch returns the batches that consumers can read, from the one that contains the offset on, and with readCommitted the aborted transactions
-// among them. The caller has to release the range, and to call Sent. When there are none because they have to come from object storage, ready
-// is called once they are here, from any goroutine. It must not block.
+// Fetch returns the batches that consumers can read, starting with the one that contains the offset. With readCommitted, it also
+// returns the aborted transactions among them. The caller must release the slice's range, and call Sent.
+//
+// If the batches have to be loaded from object storage first, Fetch returns none, and ready is called from any goroutine once they
+// are available. ready must not block.
 func (l *LeaderLog) Fetch(offset int64, maxBytes int, readCommitted, minOne bool, ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
 	if s, aborted, err = l.fetch(offset, maxBytes, readCommitted, minOne, ready); tiering.MayCome(err) {
 		return commitlog.Slice{NextOffset: offset}, nil, nil
@@ -76,7 +82,7 @@ func (l *LeaderLog) Fetch(offset int64, maxBytes int, readCommitted, minOne bool
 	return s, aborted, err
 }
 
-// FetchBlocking is Fetch for callers that wait for object storage.
+// FetchBlocking is like Fetch with read_uncommitted, but waits for batches that have to be loaded from object storage.
 func (l *LeaderLog) FetchBlocking(ctx context.Context, offset int64, maxBytes int) (s commitlog.Slice, err error) {
 	for {
 		ready := make(chan struct{})
@@ -85,7 +91,7 @@ func (l *LeaderLog) FetchBlocking(ctx context.Context, offset int64, maxBytes in
 		}
 		select {
 		case <-ready:
-		case <-time.After(time.Second): // it may have failed
+		case <-time.After(time.Second): // try again, because the load may have failed
 		case <-ctx.Done():
 			return s, ctx.Err()
 		}
@@ -93,7 +99,7 @@ func (l *LeaderLog) FetchBlocking(ctx context.Context, offset int64, maxBytes in
 }
 
 func (l *LeaderLog) fetch(offset int64, maxBytes int, readCommitted, minOne bool, ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
-	for range 2 { // the replica may move to another log directory
+	for range 2 { // retry once if the replica has moved to another log directory
 		var p *Partition
 		if p, err = l.leader(); err != nil {
 			return s, nil, err
@@ -107,7 +113,8 @@ func (l *LeaderLog) fetch(offset int64, maxBytes int, readCommitted, minOne bool
 	return s, aborted, err
 }
 
-// readShared reads from object storage or the log, and passes over opened records.
+// readShared reads batches for a share group from object storage or the local log. It skips the "opened" control records that
+// promotions of linked partitions have appended (link_opened.go).
 func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne bool,
 	ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
 	for ; ; offset = s.NextOffset {
@@ -120,11 +127,11 @@ func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne
 			if s, aborted, err = t.Read(offset, maxBytes, minOne, ready); err != nil || s.Range == nil && s.NextOffset == offset {
 				return s, aborted, err
 			}
-			if s.Range == nil { // compaction has left nothing up to there
+			if s.Range == nil { // compaction has left no record up to NextOffset
 				continue
 			}
 		} else if s, aborted, err = p.readLocal(offset, maxBytes, readCommitted, minOne); err != nil {
-			if p.tiering.Load() != nil && p.isBelow(err, offset) { // retention was faster
+			if p.tiering.Load() != nil && p.isBelow(err, offset) { // retention has deleted the local segment in the meantime
 				s.NextOffset = offset
 				continue
 			}
@@ -145,7 +152,7 @@ func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne
 	return commitlog.Slice{}, nil, err
 }
 
-// readLocal reads what consumers can see of the local log.
+// readLocal reads from the local log, up to the high watermark or, with readCommitted, the last stable offset.
 func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne bool) (commitlog.Slice, []commitlog.AbortedTxn, error) {
 	isolation := kafka.ReadUncommitted
 	if readCommitted {
@@ -161,7 +168,7 @@ func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne 
 	return s, aborted, err
 }
 
-// tieringAt returns the tiering from which a client has to read an offset, or nil if the local log answers.
+// tieringAt returns the partition's tiered storage if a client has to read an offset from there, or nil if the local log serves it.
 func (p *Partition) tieringAt(offset int64) (*tiering.Partition, error) {
 	if offset >= p.log.StartOffset() {
 		return nil, nil
@@ -173,14 +180,14 @@ func (p *Partition) tieringAt(offset int64) (*tiering.Partition, error) {
 	return p.tieringFor(r, consumerReplica)
 }
 
-// Sent counts bytes that were sent to consumers.
+// Sent adds bytes that were sent to consumers to the metrics.
 func (l *LeaderLog) Sent(bytes int) {
 	p := l.replica()
 	p.topic.bytesOut.Add(int64(bytes))
 	p.served.Add(int64(bytes))
 }
 
-// LogStart is the first offset that can be read; -1 while that is not known.
+// LogStart returns the first offset that consumers can read, or -1 while that is not known.
 func (l *LeaderLog) LogStart() int64 {
 	p := l.replica()
 	r := p.currentRole()
@@ -190,7 +197,8 @@ func (l *LeaderLog) LogStart() int64 {
 	return p.clientStart(r)
 }
 
-// OffsetOf returns the offset for a timestamp, as ListOffsets does; -1 if there is none. It may wait for ConfirmationTimeout.
+// OffsetOf returns the offset for a timestamp, as ListOffsets does, or -1 if there is none. It may wait for up to ConfirmationTimeout
+// to confirm that this broker is still the leader.
 func (l *LeaderLog) OffsetOf(timestamp int64) (int64, error) {
 	p, err := l.leader()
 	if err != nil {
@@ -207,7 +215,7 @@ func (l *LeaderLog) OffsetOf(timestamp int64) (int64, error) {
 	return found.Offset, err
 }
 
-// Watch calls changed once, from any goroutine, when End is greater than the offset, or another node leads the partition. changed must not
+// Watch calls changed once, from any goroutine, when End exceeds the offset or another node leads the partition. changed must not
 // block. It may still be called shortly after cancel.
 func (l *LeaderLog) Watch(offset int64, readCommitted bool, changed func()) (cancel func()) {
 	p := l.replica()
@@ -215,7 +223,7 @@ func (l *LeaderLog) Watch(offset int64, readCommitted bool, changed func()) (can
 	f.req = &FetchRequest{ReplicaID: consumerReplica, Done: func(*FetchRequest) { changed() }}
 	at := fetchInterest{partition: p, offset: offset, epoch: p.currentRole().epoch, view: sharedView(readCommitted)}
 	f.watch(&watcher{fetch: f, fetchInterest: at})
-	f.wake() // for changes before it was on the list
+	f.wake() // check for changes from before the watcher was registered
 	return func() {
 		if f.ended.CompareAndSwap(false, true) {
 			f.end()

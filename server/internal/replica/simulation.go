@@ -14,56 +14,63 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// Simulation lets the simulator drive a manager. What production runs on timers and goroutines is handed to After, and the simulator runs it one
-// thing at a time, in an order of its choice. The simulator also carries the requests to other nodes, with NextFetch and HandleFetchResponse.
+// This file has the hooks through which the deterministic simulator (package sim/replicas) runs a Manager: it replaces clocks,
+// timers, goroutines and the network, and can plant bugs. In production, Manager.simulation is nil.
+
+// Simulation lets the simulator drive a Manager. Work that production runs on timers and goroutines is passed to After, and the
+// simulator runs it one function at a time, in an order of its choice. The simulator also carries the requests to other nodes, with
+// NextFetch and HandleFetchResponse.
 type Simulation struct {
 	// Now is the monotonic clock.
 	Now func() time.Duration
 	// Begun is the wall time at which Now is 0.
 	Begun time.Time
-	// After runs f after a delay, which is 0 for what would begin at once beside the caller. f is not called before After returns.
+	// After runs f after a delay. The delay is 0 for work that production starts at once on another goroutine. f is not called
+	// before After returns.
 	After func(delay time.Duration, f func())
-	// RunVerifyJob carries a question of a comparison to another node's RunVerifyJob. Sleep lets time pass during a comparison.
+	// RunVerifyJob delivers a request of a replica comparison to Manager.RunVerifyJob on another node. Sleep lets simulated time
+	// pass during a comparison.
 	RunVerifyJob func(node int32, query verifyproto.Ask) (verifyproto.Answer, error)
 	Sleep        func(time.Duration)
-	// Skipped, if set, is called for each partition that a fetch has left out as idle. The error says what a full walk would have found
-	// there, or in a partition that a check of lag has left out.
+	// Skipped, if set, is called for each partition that a fetch has skipped as idle. The error is nil unless reading the partition
+	// would have changed the response. Skipped is also called with an error for a partition that the lag check has wrongly skipped.
 	Skipped func(missed error)
-	// UnderLoad makes logs hold small appends in memory, and JournalBytes is the size of a half of the journal (logdir.Simulation).
+	// UnderLoad makes logs buffer small appends in memory, as they do under load. JournalBytes is the size of each half of the
+	// journal, which is the log directory's write-ahead log (logdir.Simulation).
 	UnderLoad    bool
 	JournalBytes int64
-	// Volume says how long fsyncs seem to take. It may be nil.
+	// Volume simulates the duration of fsyncs. It may be nil.
 	Volume *logdir.Volume
 	// Delayed, if set, is called for each group of requests that the commit delay holds back.
 	Delayed func()
-	// Bugs plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
+	// Bugs plants bugs, to show that the simulator finds them. It takes effect only in a build with the tag "planted".
 	Bugs PlantedBugs
 }
 
-// PlantedBugs names rules that are broken on purpose.
+// PlantedBugs is a set of deliberate bugs, each of which breaks one rule of replication.
 type PlantedBugs uint
 
-// The rules.
+// The bugs that can be planted. Each comment describes the wrong behavior.
 const (
-	AcksUnsynced             PlantedBugs = 1 << iota // what was appended counts as flushed without a sync
-	CountsAppended                                   // the watermark counts what followers have appended, not what they have flushed
-	CountsCommittedISR                               // it counts the members of the committed ISR alone (KIP-497)
-	TruncatesAtHighWatermark                         // a follower cuts its log at its own watermark (KIP-101)
-	KeepsJournal                                     // a truncation leaves what the journal has of the log
-	HidesWatermark                                   // a follower does not say which watermark it knows
+	AcksUnsynced             PlantedBugs = 1 << iota // appended records count as flushed without an fsync
+	CountsAppended                                   // the high watermark counts what followers have appended, not what they have flushed
+	CountsCommittedISR                               // the high watermark ignores replicas whose addition to the ISR is pending (KIP-497)
+	TruncatesAtHighWatermark                         // a follower truncates its log to its own high watermark (KIP-101)
+	KeepsJournal                                     // a truncation leaves the truncated records in the journal
+	HidesWatermark                                   // a follower does not report the high watermark that it knows
 	OpensAtOnce                                      // a promoted leader reports "open" before the opened record is committed
 	HidesTieredRecords                               // a leader without object storage serves its local log as the whole partition
 	AcksEarlyWhileMoving                             // acks=1 does not wait for the watermark while the only replica of a partition moves
-	KeepsEarlierCopy                                 // a replica that missed the restart of a copy keeps its log
-	ForgetsLag                                       // the new leader of a copy counts as complete
-	TruncatesCompactedCopy                           // link.cut shortens a compacted log, and does not empty it
-	TrustsWayBack                                    // a topic that is linked back counts as complete
+	KeepsEarlierCopy                                 // a replica that missed the restart of a linked topic keeps its log
+	ForgetsLag                                       // the new leader of a linked partition assumes that it has no lag
+	TruncatesCompactedCopy                           // link.cut truncates a compacted log instead of emptying it
+	TrustsWayBack                                    // a topic that is linked back to its former copy is assumed to have no lag
 	MissesTombstones                                 // a follower does not check whether its leader lacks tombstones or markers that it needs
-	DropsOldLog                                      // a replica that copies its log anew does not take the old one back when it is elected
-	KeepsNoStrayLogs                                 // committed records that a follower cuts are deleted at once
+	DropsOldLog                                      // a replica that is elected during re-replication does not restore its old log
+	KeepsNoStrayLogs                                 // committed records that a follower truncates are deleted at once
 	DeletesAlone                                     // DeleteRecords does not wait for followers
-	BelievesLeader                                   // an electable follower cuts committed records that its leader lacks
-	TrustsOwnLog                                     // a leader that has just started takes its log for complete
+	BelievesLeader                                   // an electable follower truncates committed records that its leader lacks
+	TrustsOwnLog                                     // a leader that has just started assumes that its log is complete
 	MissesRecords                                    // an append or a new watermark does not activate an idle partition
 	IdlesWithoutLease                                // the partitions of a consumer stay idle when the lease ends
 	SkipsLagCheck                                    // a partition that stops being idle is not checked for lag
@@ -71,7 +78,7 @@ const (
 	AcceptsAnyGap                                    // a new leader does not refuse a sequence gap
 )
 
-// Simulate hands the manager to the simulator. Call it before Load.
+// Simulate puts the manager under the control of the simulator. Call it before Load.
 func (m *Manager) Simulate(c *Simulation) {
 	m.simulation = c
 	m.commitDelay.now = m.wall
@@ -95,7 +102,7 @@ func (m *Manager) hasPlantedBug(rule PlantedBugs) bool {
 	return planted.Enabled && m.simulation != nil && m.simulation.Bugs&rule != 0
 }
 
-// runAsync runs f on a goroutine, and after runs it after a delay.
+// runAsync runs f on a new goroutine. In a simulation, the simulator schedules f instead.
 func (m *Manager) runAsync(f func()) {
 	if c := m.simulation; c != nil {
 		c.After(0, f)
@@ -104,6 +111,7 @@ func (m *Manager) runAsync(f func()) {
 	go f()
 }
 
+// runAfter runs f after a delay, on the simulator's clock if there is one.
 func (m *Manager) runAfter(delay time.Duration, f func()) {
 	if c := m.simulation; c != nil {
 		c.After(delay, f)
@@ -112,7 +120,8 @@ func (m *Manager) runAfter(delay time.Duration, f func()) {
 	time.AfterFunc(delay, f)
 }
 
-// holdJobs keeps the directories from running their jobs until release, so that the simulator runs one goroutine at a time.
+// holdJobs blocks the job queues of the log directories until release is called, so that a simulation runs only one goroutine at a
+// time. It does nothing in production.
 func (m *Manager) holdJobs() (release func()) {
 	if m.simulation == nil {
 		return func() {}
@@ -124,22 +133,22 @@ func (m *Manager) holdJobs() (release func()) {
 	return func() { close(released) }
 }
 
-// FollowedLeaders returns the nodes that lead what this one follows.
+// FollowedLeaders returns the nodes from which this node replicates partitions.
 func (m *Manager) FollowedLeaders() []int32 { return m.fetchers.Leaders() }
 
-// NextFetch returns the next request to a leader; nil when it leads nothing that is followed here.
+// NextFetch returns the next fetch request for a leader, or nil if this node follows no partition of that leader.
 func (m *Manager) NextFetch(leader int32) *wire.FetchRequest { return m.fetchers.Next(leader) }
 
-// HandleFetchResponse handles the response to that request, or its failure.
+// HandleFetchResponse handles the response to the request from NextFetch, or the failure of that request.
 func (m *Manager) HandleFetchResponse(leader int32, response *wire.FetchResponse, err error) {
 	m.fetchers.Take(leader, response, func() {}, err)
 }
 
-// AbandonFetch gives that answer up: the next request goes out before it has come.
+// AbandonFetch stops waiting for the response to the request from NextFetch, so that the next request can be sent without it.
 func (m *Manager) AbandonFetch(leader int32) { m.fetchers.Abandon(leader) }
 
-// FetchFromSources sends one fetch to each broker of another cluster that partitions here copy from, by Options.Sources. take stores the
-// responses. The next call must come after it.
+// FetchFromSources sends one fetch, through Options.Sources, to each broker of another cluster from which linked partitions on this
+// node replicate. The returned function stores the responses, and must be called before the next call of FetchFromSources.
 func (m *Manager) FetchFromSources() (take func()) {
 	var takes []func()
 	for _, name := range slices.Sorted(maps.Keys(m.links.all)) {
@@ -156,7 +165,8 @@ func (m *Manager) FetchFromSources() (take func()) {
 	}
 }
 
-// AwaitIdle waits for the two things that run beside the simulator: creating and deleting replicas, and answering requests.
+// AwaitIdle waits for the two kinds of work that run outside the simulator's control: the creation and deletion of logs, and the
+// completion of requests.
 func (m *Manager) AwaitIdle() {
 	for _, d := range m.dirs {
 		d.AwaitJobs()
@@ -164,10 +174,10 @@ func (m *Manager) AwaitIdle() {
 	m.AwaitResponses()
 }
 
-// AwaitResponses waits for the requests that are being answered beside the simulator. They read its clock.
+// AwaitResponses waits for the goroutines that complete requests. The simulator needs this because they read its clock.
 func (m *Manager) AwaitResponses() { m.asyncResponses.Wait() }
 
-// sortedKeys returns the partitions of a map in a fixed order, for messages.
+// sortedKeys returns the partitions of a map in a fixed order, so that map order never reaches a message or a file.
 func sortedKeys[V any](parts map[kafka.TopicIDPartition]V) []kafka.TopicIDPartition {
 	return slices.SortedFunc(maps.Keys(parts), compareKeys)
 }
@@ -178,7 +188,7 @@ func compareKeys(a, b kafka.TopicIDPartition) int {
 
 func comparePartitions(a, b *Partition) int { return compareKeys(a.key(), b.key()) }
 
-// MeasureDisks has each directory find out now whether it is full. A simulated run writes too little to cause that.
+// MeasureDisks makes each log directory check now whether its disk is full. A simulation writes too little to trigger that check.
 func (m *Manager) MeasureDisks() {
 	for _, d := range m.dirs {
 		_ = d.Admit(1 << 30) // more than a directory writes between two measurements

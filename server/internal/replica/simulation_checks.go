@@ -9,11 +9,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
 
-// The full walks that the simulator compares with: they visit what fetches and checks of lag have skipped, and report to Simulation.Skipped.
+// Fetch sessions skip idle partitions, and the lag check skips quiescent ones. The checks in this file run only in the simulator.
+// They visit the skipped partitions anyway, and report to Simulation.Skipped if skipping one has lost information.
 
 func (m *Manager) checksSkipped() bool { return m.simulation != nil && m.simulation.Skipped != nil }
 
-// checkIdlePartitions reads the partitions that a fetch has left out.
+// checkIdlePartitions reads the partitions that a fetch has skipped as idle, and reports an error for each that should have been
+// read.
 func (m *Manager) checkIdlePartitions(req *FetchRequest) {
 	req.session.EachIdle(func(it FetchPartition, hasNews func(*fetchsession.Result) bool) {
 		twin := &FetchRequest{
@@ -39,7 +41,7 @@ func (p *Partition) knowsPosition(req *FetchRequest, it *FetchPartition) bool {
 	return p.leaderState != nil && p.leaderState.IsIdle(req.ReplicaID) && p.leaderState.RepeatsPosition(positionOf(req, it), p.log.EndOffset())
 }
 
-// checkUnqueuedPartitions looks at the partitions that are not queued for a check of lag.
+// checkUnqueuedPartitions reports an error for each led partition that needs a lag check but is not queued for one.
 func (m *Manager) checkUnqueuedPartitions(now time.Duration) {
 	m.workMu.Lock()
 	led := slices.SortedFunc(maps.Keys(m.leaderPartitions), comparePartitions)

@@ -18,41 +18,51 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// strayListFile lists the logs that were set aside in a log directory, so that a restart finds them again: damaged ones (rebuild.go), and
-// committed records that a follower has given up (truncated_records.go).
+// When a replica has to discard records that may be the last copy, the broker does not delete them at once. It keeps them in a
+// directory whose name ends in "-stray", as Kafka does with logs that do not belong on the broker. This file tracks the stray logs
+// that the broker has created in this way, and deletes each one when it is no longer needed.
+
+// strayListFile lists the stray logs that the broker manages in a log directory, so that it finds them again after a restart. They
+// are corrupt logs (rebuild.go), and committed records that a follower has truncated (truncated_records.go).
 //
 //	{"version":0,"logs":[{"directory":"t-0.5f…c1-stray","topic":"t","topicId":"dPqR…","partition":0,"epoch":5,"committed":120}]}
 //
-// An entry is durable before the log's directory is renamed, and is ignored while there is no directory of that name. Strays that the
-// file does not list belong to the operator. Earlier releases take every entry for a damaged log.
+// An entry is made durable before the log's directory is renamed, and is ignored while no directory of that name exists. The broker
+// never deletes a stray log that the file does not list; that is left to the operator. Earlier releases treat every entry as a
+// corrupt log.
 const strayListFile = "millrace-set-aside"
 
-// strayKind says why a log was set aside, and so when it goes.
+// strayKind says why a log became a stray log, which determines when the broker deletes it.
 type strayKind string
 
 const (
-	strayCorrupt   strayKind = ""        // it goes when the replica has all its records again
-	strayFallback  strayKind = "standby" // the replica copies it anew, and takes it back if it is elected before
-	strayTruncated strayKind = "cut"     // it goes at UntilMs
+	// strayCorrupt is a corrupt log. It is deleted when the rebuilt replica has all its records again.
+	strayCorrupt strayKind = ""
+	// strayFallback is the previous log of a replica that is being re-replicated. The replica goes back to this log if it is
+	// elected leader before it has caught up.
+	strayFallback strayKind = "standby"
+	// strayTruncated holds records that a follower has truncated. It is deleted at UntilMs.
+	strayTruncated strayKind = "cut"
 )
 
-// strayLog is a log that was set aside.
+// strayLog is one entry of strayListFile.
 type strayLog struct {
-	Directory string        `json:"directory"` // its name in the log directory
+	Directory string        `json:"directory"` // the name of the stray directory within the log directory
 	Topic     string        `json:"topic"`
 	TopicID   kafka.TopicID `json:"topicId"`
 	Partition int32         `json:"partition"`
-	// Committed is the high watermark that the log had, and Epoch the leader epoch of the last record below it, -1 when that is not known.
+	// Committed is the high watermark that the log had. Epoch is the leader epoch of the last record below it, or -1 if unknown.
 	Epoch     int32 `json:"epoch"`
 	Committed int64 `json:"committed"`
 
 	Kind    strayKind `json:"kind,omitempty"`
 	UntilMs int64     `json:"untilMs,omitempty"`
-	// Log is nil for a damaged log. Generation is that of a standby's partition (link_generation.go).
+	// Log is nil for a corrupt log. Generation is set for a fallback log: it is the link generation of the partition, a number
+	// that changes when a linked topic is re-replicated from scratch (link_generation.go).
 	Log        *logdir.StrayState `json:"log,omitempty"`
 	Generation int64              `json:"generation,omitempty"`
 
-	// placed is true once an image has had this replica on this node.
+	// placed is true once a metadata image has assigned this replica to this node since the node started.
 	placed bool
 }
 
@@ -60,28 +70,29 @@ func (a *strayLog) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: a.TopicID, Partition: a.Partition}
 }
 
+// strayListJSON is the content of strayListFile.
 type strayListJSON struct {
 	Version int        `json:"version"`
 	Logs    []strayLog `json:"logs"`
 }
 
-// strayList lists the logs that were set aside in a directory.
+// strayList is the in-memory copy of a log directory's strayListFile. mu guards logs.
 type strayList struct {
 	saveMu sync.Mutex // held while the file is written; taken before mu
 	mu     sync.Mutex
 	logs   []strayLog
-	// truncations counts how often a follower has given up committed records.
+	// truncations counts how often a follower in this directory has truncated records that were or may have been committed.
 	truncations atomic.Int64
 }
 
-// strayLogs returns a copy of the list.
+// strayLogs returns a copy of the directory's list of stray logs.
 func (d *logDir) strayLogs() []strayLog {
 	d.strays.mu.Lock()
 	defer d.strays.mu.Unlock()
 	return slices.Clone(d.strays.logs)
 }
 
-// unlistedStrays returns the paths of the stray logs that belong to the operator.
+// unlistedStrays returns the paths of the stray logs that strayListFile does not list. Only the operator deletes those.
 func (d *logDir) unlistedStrays() (paths []string, err error) {
 	entries, err := d.FS().ReadDir(d.Path)
 	listed := d.strayLogs()
@@ -94,7 +105,7 @@ func (d *logDir) unlistedStrays() (paths []string, err error) {
 	return paths, err
 }
 
-// readStrayList returns the entries of the strayListFile in a log directory.
+// readStrayList returns the entries of strayListFile in a log directory, or none if the file does not exist.
 func readStrayList(fsys vfs.FS, dir string) ([]strayLog, error) {
 	text, err := vfs.ReadFile(fsys, path.Join(dir, strayListFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +121,7 @@ func readStrayList(fsys vfs.FS, dir string) ([]strayLog, error) {
 	return found.Logs, err
 }
 
-// loadStrayList reads which logs were set aside before the node started.
+// loadStrayList reads strayListFile at startup. It drops the entries that are invalid or whose directory does not exist.
 func (d *logDir) loadStrayList() {
 	found, err := readStrayList(d.FS(), d.Path)
 	if err != nil {
@@ -126,7 +137,7 @@ func (d *logDir) loadStrayList() {
 	})
 }
 
-// changeStrayList replaces the list, durably.
+// changeStrayList applies change to the list of stray logs and writes the result durably. An empty list removes the file.
 func (d *logDir) changeStrayList(change func([]strayLog) []strayLog) error {
 	d.strays.saveMu.Lock()
 	defer d.strays.saveMu.Unlock()
@@ -138,7 +149,7 @@ func (d *logDir) changeStrayList(change func([]strayLog) []strayLog) error {
 		if err := d.FS().Remove(d.File(strayListFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return nil // an entry without a directory does no harm after a crash
+		return nil // no fsync is needed: if a crash brings the file back, entries without a directory are ignored
 	}
 	text, err := json.Marshal(strayListJSON{Logs: logs})
 	if err != nil {
@@ -147,7 +158,7 @@ func (d *logDir) changeStrayList(change func([]strayLog) []strayLog) error {
 	return d.WithReserve(func() error { return vfs.WriteFileAtomic(d.FS(), d.File(strayListFile), text) })
 }
 
-// forgetStray removes one log from the list.
+// forgetStray removes one entry from the list of stray logs. It does not delete the log's directory.
 func (d *logDir) forgetStray(directory string) {
 	err := d.changeStrayList(func(logs []strayLog) []strayLog {
 		return slices.DeleteFunc(logs, func(a strayLog) bool { return a.Directory == directory })
@@ -163,7 +174,7 @@ func (d *logDir) addStray(a strayLog) error {
 	return d.changeStrayList(func(logs []strayLog) []strayLog { return append(logs, a) })
 }
 
-// updateStray changes one entry. If the file cannot be written, the change lasts until the node stops.
+// updateStray changes one entry in the list of stray logs. If the file cannot be written, the change lasts until the node stops.
 func (d *logDir) updateStray(directory string, change func(*strayLog)) {
 	err := d.changeStrayList(func(logs []strayLog) []strayLog {
 		if i := slices.IndexFunc(logs, func(a strayLog) bool { return a.Directory == directory }); i >= 0 {
@@ -178,14 +189,15 @@ func (d *logDir) updateStray(directory string, change func(*strayLog)) {
 	}
 }
 
-// strayEntry returns an entry for the log of this replica, with a new directory.
+// strayEntry returns a list entry for this replica's log, with a new name for its stray directory.
 func (p *Partition) strayEntry() strayLog {
 	a := strayLog{Directory: commitlog.StrayDirName(p.tp()), Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, placed: true}
 	a.Epoch, a.Committed = p.lastCommitted()
 	return a
 }
 
-// renameToStray lists a removed log, and renames its directory. It returns false if there is none.
+// renameToStray adds a removed log to the list of stray logs, and renames its directory. It returns false if no directory was
+// renamed.
 func (d *logDir) renameToStray(p *Partition, a strayLog) bool {
 	if err := d.addStray(a); err != nil {
 		d.log.Warn("a quarantined log could not be recorded for cleanup, so its directory is not deleted automatically. It is the "+
@@ -200,7 +212,7 @@ func (d *logDir) renameToStray(p *Partition, a strayLog) bool {
 	return ok
 }
 
-// quarantineCorruptLog renames the directory of a damaged log, which stays until the new one is in sync.
+// quarantineCorruptLog turns a corrupt log into a stray log, which is kept until the rebuilt replica is in sync.
 func (d *logDir) quarantineCorruptLog(p *Partition) {
 	if a := p.strayEntry(); d.renameToStray(p, a) {
 		d.log.Warn("a corrupt log was quarantined in a stray directory, and the replica is re-replicated from its leader; the directory "+
@@ -208,7 +220,7 @@ func (d *logDir) quarantineCorruptLog(p *Partition) {
 	}
 }
 
-// lastCommitted returns the high watermark, and the leader epoch of the record before it; -1 when that is not known.
+// lastCommitted returns the high watermark, and the leader epoch of the record before it. The epoch is -1 if it is unknown.
 func (p *Partition) lastCommitted() (epoch int32, high int64) {
 	high = p.highWatermark.Load()
 	if p.log != nil {
@@ -224,17 +236,19 @@ func (p *Partition) lastCommitted() (epoch int32, high int64) {
 	return epoch, high
 }
 
-// strayAction is what becomes of a log that was set aside.
+// strayAction is what the broker does with a listed stray log.
 type strayAction uint8
 
 const (
-	strayRetain          strayAction = iota // for now: it may be the only copy
-	strayDelete                             // the replica is in sync again, or was removed
-	strayLeaveToOperator                    // the cluster has not placed it here since the node started, so it is left to the operator
-	strayEndFallback                        // a standby is not taken back any more
+	strayRetain          strayAction = iota // keep the log for now, because it may be the only copy of its records
+	strayDelete                             // delete the log, for example because the replica is in sync again or was removed
+	strayLeaveToOperator                    // keep the log but drop it from the list, so that only the operator deletes it
+	strayEndFallback                        // the replica no longer needs this fallback log, which becomes strayTruncated
 )
 
-// actionFor decides by the newest image. While the partition has no leader, it is unknown which replicas will survive.
+// actionFor decides from the partition's metadata what to do with this stray log. part is nil if the partition does not exist.
+// A corrupt log is retained while the partition has no leader, because it is then unknown which replicas will survive. It is left
+// to the operator if no image has assigned the replica to this node since the node started.
 func (a *strayLog) actionFor(part *metadata.Partition, self int32) strayAction {
 	switch {
 	case a.Kind != strayCorrupt:
@@ -251,7 +265,7 @@ func (a *strayLog) actionFor(part *metadata.Partition, self int32) strayAction {
 	return strayDelete
 }
 
-// isContainedIn reports whether a log has all that was committed of the damaged one. It lacks some after an unclean election.
+// isContainedIn reports whether log has all records that were committed in this stray log. After an unclean election it may not.
 func (a *strayLog) isContainedIn(log *commitlog.Log) bool {
 	end := log.EndOffset()
 	if a.Epoch >= 0 && a.Committed > log.StartOffset() {
@@ -260,7 +274,8 @@ func (a *strayLog) isContainedIn(log *commitlog.Log) bool {
 	return a.Committed <= end
 }
 
-// queueStrayCleanup queues cleanUpStrays if an image changes the fate of a log that was set aside. The caller holds shape.
+// queueStrayCleanup queues cleanUpStrays in each log directory that has a stray log which, according to the image, need not be
+// retained as it is. The caller holds replicaSetMu.
 func (m *Manager) queueStrayCleanup(image *metadata.Image) {
 	for _, d := range m.dirs {
 		due := false
@@ -278,7 +293,7 @@ func (m *Manager) queueStrayCleanup(image *metadata.Image) {
 	}
 }
 
-// cleanUpStrays deletes the logs that were set aside and are not needed any more.
+// cleanUpStrays carries out the strayAction of each listed stray log in the directory.
 func (d *logDir) cleanUpStrays() {
 	m := d.manager
 	for _, a := range d.strayLogs() {
@@ -289,7 +304,7 @@ func (d *logDir) cleanUpStrays() {
 		}
 		switch action {
 		case strayDelete:
-			doomed := d.File(commitlog.DeleteDirName(tp)) // a crash may leave half of it
+			doomed := d.File(commitlog.DeleteDirName(tp)) // rename first, because a crash may interrupt the deletion
 			if err := d.FS().Rename(d.File(a.Directory), doomed); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				d.log.Warn(what+" could not be deleted; will retry", "partition", tp, "dir", d.File(a.Directory), "err", err)
 				continue
@@ -309,7 +324,8 @@ func (d *logDir) cleanUpStrays() {
 	}
 }
 
-// evaluateStray adds to the fate by the image what only the disk and the replica can tell. why belongs to strayDelete.
+// evaluateStray decides what to do with a stray log. It refines the result of actionFor, which knows only the metadata, with the
+// state of the disk and of the replica. why is the reason to log, and is meaningful only with strayDelete.
 func (d *logDir) evaluateStray(a *strayLog) (action strayAction, why string) {
 	m := d.manager
 	part := m.image.Load().TopicByID(a.TopicID).Partition(a.Partition)

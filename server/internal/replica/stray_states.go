@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// StrayState says what a node will do with a stray log.
+// StrayState says what a node will do with a stray log: a directory whose name ends in "-stray", and which the node does not serve.
 type StrayState uint8
 
 const (
@@ -15,14 +15,16 @@ const (
 	StrayKept StrayState = iota
 	// StrayTemporary is a log that the node never uses again, and deletes by itself when it is no longer needed.
 	StrayTemporary
-	// StrayStandby is a log that the node reinstates if its replica is elected before it has caught up.
+	// StrayStandby is the previous log of a replica that is being re-replicated. The node restores it if the replica is elected
+	// before it has caught up.
 	StrayStandby
 )
 
-// ReadStrayStates returns the states of the stray logs in a log directory by their names. Those that it omits are StrayKept.
+// ReadStrayStates returns the states of the stray logs in a log directory, by directory name. A stray log that the result omits is
+// StrayKept.
 //
-// The node may be running, if the caller has seen the directories of the stray logs before this call. The node records a state before
-// it creates such a directory, and a log never becomes StrayStandby later.
+// The node may be running, provided that the caller has listed the stray directories before this call. That is safe because the node
+// records a state before it creates such a directory, and a log never becomes StrayStandby later.
 func ReadStrayStates(fsys vfs.FS, dir string) (map[string]StrayState, error) {
 	logs, err := readStrayList(fsys, dir)
 	if err != nil {

@@ -15,20 +15,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// Replication throttles (KIP-73) leave bandwidth for clients while replicas move. Each broker has one rate for what it sends to the replicas
-// that its topics name, and one for what such replicas here fetch. Replicas that are in sync or joining are never delayed, since writes wait
-// for them, but their bytes count. A third rate is for copies between the log directories of a broker (KIP-113).
+// Replication throttles (KIP-73) leave bandwidth for clients while replicas move. Each broker has one rate for what it sends as a
+// leader, and one for what it fetches as a follower. They apply to the replicas in the topic settings
+// *.replication.throttled.replicas. Replicas that are in sync or about to join the ISR are never delayed, because writes wait for
+// them, but their bytes count. A third rate is for copies between the log directories of a broker (KIP-113).
 //
-// Replicas that a reassignment adds are throttled because they arrive, until they are in sync: no list names them, and none has to be
-// removed. They have a rate of their own in each direction, which is at most that of KIP-73.
+// In addition, a replica that a reassignment adds is throttled automatically until it is in sync. It is called an "arriving" replica.
+// No setting has to name it, and none has to be removed afterwards. Arriving replicas have their own rate in each direction, which is
+// at most that of KIP-73.
 
-// Rates are the throttles of a broker in bytes a second. NoRate means no limit.
+// Rates are the replication throttles of a broker, in bytes per second. NoRate means no limit.
 type Rates struct{ Leader, Follower, Directories int64 }
 
-// NoRate is a rate that holds nothing back.
+// NoRate is the rate that means no limit.
 const NoRate = quota.NoLimit
 
-// The broker settings of the rates. They exist only in the metadata, not in the properties file.
+// The broker settings of the rates. They are dynamic only: they exist in the metadata, not in the properties file.
 const (
 	leaderRateKey   = "leader.replication.throttled.rate"
 	followerRateKey = "follower.replication.throttled.rate"
@@ -46,10 +48,10 @@ func ParseRates(get func(brokerKey string) string) Rates {
 	return Rates{rate(leaderRateKey), rate(followerRateKey), rate(dirRateKey)}
 }
 
-// throttles are those of this broker.
+// throttles are this broker's rate limiters for replication and for moves between its log directories.
 type throttles struct {
 	leader, follower, directories quota.Throttle
-	// sending and receiving are those of arriving replicas.
+	// sending and receiving limit the traffic to and from replicas that a reassignment adds, until those are in sync.
 	sending, receiving quota.Throttle
 }
 
@@ -72,7 +74,7 @@ type throttledList struct {
 	pairs map[[2]int32]struct{} // partition and broker
 }
 
-// has reports whether the setting names a replica. of caches the parsed text.
+// has reports whether the setting lists the replica of a partition on a broker. The parsed text is cached in the pointer of.
 func (text throttledText) has(of *atomic.Pointer[throttledList], partition, broker int32) bool {
 	switch text {
 	case "":
@@ -97,27 +99,29 @@ func (text throttledText) has(of *atomic.Pointer[throttledList], partition, brok
 	return has
 }
 
-// throttledText is the value of such a setting.
+// throttledText is the unparsed value of a topic setting *.replication.throttled.replicas: "*", or a list of partition:broker pairs.
 type throttledText string
 
-// sendsThrottled reports whether what this leader sends of a partition counts for its throttle.
+// sendsThrottled reports whether the records that this leader sends for the partition count towards
+// leader.replication.throttled.rate.
 func (p *Partition) sendsThrottled() bool {
 	m := p.dir.manager
 	return m.throttles.leader.Limited() && p.topic.settings.Load().LeaderThrottled.has(&p.topic.leaderThrottled, p.index, m.nodeID)
 }
 
-// fetchesThrottled reports whether what this follower fetches of a partition counts for its throttle.
+// fetchesThrottled reports whether the records that this follower fetches count towards follower.replication.throttled.rate.
 func (p *Partition) fetchesThrottled() bool {
 	m := p.dir.manager
 	return m.throttles.follower.Limited() && p.topic.settings.Load().FollowerThrottled.has(&p.topic.followerThrottled, p.index, m.nodeID)
 }
 
-// isArriving reports whether a reassignment adds the replica on a node, and that is not in sync yet.
+// isArriving reports whether a reassignment is adding the replica on a node, and that replica is not in the ISR yet.
 func (r *role) isArriving(node int32) bool {
 	return r.reassignment != nil && slices.Contains(r.reassignment.Adding, node) && !slices.Contains(r.isr, node)
 }
 
-// mayThrottle reports whether this leader may make a follower wait for a throttle. It may not while the watermark waits for that follower.
+// mayThrottle reports whether this leader may delay a follower for a throttle. It may not while the high watermark waits for that
+// follower.
 func (p *Partition) mayThrottle(r *role, node int32) bool {
 	if slices.Contains(r.isr, node) {
 		return false
@@ -127,8 +131,9 @@ func (p *Partition) mayThrottle(r *role, node int32) bool {
 	return p.leaderState == nil || !p.leaderState.Awaits(node)
 }
 
-// admitArrival counts what was read for an arriving replica, or returns how long the replica must wait for it. The rest of a log that the
-// replica has begun to copy is never held back: while other replicas use up the rate, it would not reach the high watermark otherwise.
+// admitArrival applies the throttle to a slice that was read for a replica that a reassignment adds. It either counts the bytes and
+// returns 0, or returns how long the replica must wait. The last slice of a log that the replica has begun to fetch is never delayed.
+// Otherwise the replica might never reach the high watermark while other replicas use up the rate.
 func (p *Partition) admitArrival(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
 	throttle, now := &p.dir.manager.throttles.sending, time.Now()
 	if mayHold && (s.HitMaxBytes || s.MoreSegments || from <= p.log.StartOffset()) {
@@ -140,12 +145,13 @@ func (p *Partition) admitArrival(s *commitlog.Slice, from int64, mayHold bool) (
 	return wait
 }
 
-// ArrivalRate returns how many bytes a second this broker sends to arriving replicas and takes in for them: the lower of the two.
+// ArrivalRate returns this broker's limit, in bytes per second, for replicas that reassignments add: the lower of its sending and
+// receiving rates.
 func (m *Manager) ArrivalRate() int64 {
 	return min(m.throttles.sending.Rate(), m.throttles.receiving.Rate())
 }
 
-// updateThrottles adopts the rates of an image.
+// updateThrottles sets the replication throttles from the broker settings in a metadata image.
 func (m *Manager) updateThrottles(image *metadata.Image) {
 	own, all := image.Config(kafka.ResourceBroker, strconv.Itoa(int(m.nodeID))), image.Config(kafka.ResourceBroker, "")
 	arrivals := int64(NoRate)

@@ -4,16 +4,18 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A leader with an empty log may have lost its disk, as may all other replicas. Object storage then has all that is left of the partition,
-// so the log begins after those records: consumers read the old ones, and producers continue.
+// The leader of a tiered partition may have an empty log because it has lost its disk, as may all other replicas. Object storage then
+// has all that is left of the partition. So the log is restarted after those records: consumers read the old ones, and producers
+// continue after them.
 //
 //	object storage ├──── segments ────┤
 //	the new log                       ├──▸
 //
-// Until object storage has answered, the leader refuses producers, whose records would reuse offsets, and consumers, which would reset their
-// offsets. Clients retry. In the first epoch of a partition no earlier leader can have written, so a new topic does not wait.
+// Until the leader knows what object storage has, it refuses producers, whose records would reuse offsets, and consumers, which would
+// reset their offsets. Clients retry. In leader epoch 0 no earlier leader can have written anything, so a new topic does not wait.
 
-// checkStartKnown returns an error while it is not known where an empty log begins.
+// checkStartKnown returns an error if this replica leads a tiered partition with an empty log, and does not know yet at which offset
+// the records in object storage end. It does not wait.
 func (p *Partition) checkStartKnown(r *role) error {
 	if !r.leading || r.epoch == 0 || !r.mayTier() {
 		return nil
@@ -24,7 +26,7 @@ func (p *Partition) checkStartKnown(r *role) error {
 		}
 		return nil
 	}
-	begun := p.log.EndOffset() > 0 // read first: restoring is set before the log moves
+	begun := p.log.EndOffset() > 0 // read this before restoring, which is set before the log is restarted
 	t := p.tiering.Load()
 	if begun && p.restoring.Load() == 0 || t != nil && t.Epoch() == r.epoch && t.Settled() || !p.topic.settings.Load().Tier.Enabled {
 		return nil
@@ -46,8 +48,9 @@ func (p *Partition) errNoTier() error {
 		p.tp(), p.dir.manager.nodeID)
 }
 
-// checkRemoteReadable returns an error if a client asks the leader about the records from an offset on, and object storage that this
-// broker cannot read may have some of them. The client would otherwise take the start of the local log for that of the partition.
+// checkRemoteReadable returns an error if a client asks the leader about the records from an offset on, some of them may be in object
+// storage, and this broker has none configured. The client would otherwise mistake the start of the local log for the start of the
+// partition.
 func (p *Partition) checkRemoteReadable(r *role, replica int32, from int64) error {
 	if replica < 0 && r.leading && p.lacksTier() && from < p.log.StartOffset() {
 		return p.errNoTier()
@@ -55,8 +58,8 @@ func (p *Partition) checkRemoteReadable(r *role, replica int32, from int64) erro
 	return nil
 }
 
-// Restore makes an empty log and its leader epoch begin at an offset. It does nothing if the log has records by now, which can happen
-// when tiered storage is turned on for a topic.
+// Restore implements tiering.Replica. It makes an empty log and its leader epoch begin at an offset. It does nothing if the log has
+// records by now, which can happen when tiered storage is turned on for a topic.
 func (p tieredReplica) Restore(epoch int32, at int64) (restored bool, err error) {
 	defer p.wakeFetchesNow()
 	p.restoring.Add(1)
@@ -70,19 +73,20 @@ func (p tieredReplica) Restore(epoch int32, at int64) (restored bool, err error)
 		p.mu.Unlock()
 		return false, nil
 	}
-	p.highWatermark.Store(max(p.highWatermark.Load(), at)) // what object storage has is committed
+	p.highWatermark.Store(max(p.highWatermark.Load(), at)) // the records in object storage are committed
 	if p.leaderState != nil {
 		p.leaderState.MarkCommitted(at)
 	}
 	p.mu.Unlock()
 	p.dir.HighWatermarkMoved()
 	p.epochMu.Lock()
-	p.epochInLog.Store(-1) // the log has forgotten it
+	p.epochInLog.Store(-1) // the restarted log has forgotten its leader epoch
 	p.epochMu.Unlock()
 	return true, p.ensureEpoch(r)
 }
 
-// beginAt empties the log, which has no records, so that it begins at an offset.
+// beginAt restarts a log that has never had records, so that it begins at an offset. begun is false if the log has records by now, or
+// if the leadership has ended.
 func (p *Partition) beginAt(epoch int32, at int64) (begun bool, err error) {
 	if !p.pauseAppends(epoch, true) {
 		return false, nil
@@ -102,7 +106,7 @@ func (p *Partition) beginAt(epoch int32, at int64) (begun bool, err error) {
 	if x := p.dir.manager.moves.of(p); x != nil {
 		x.stale.Store(true)
 	}
-	p.disk.SaveRestart() // the next append tries again
+	p.disk.SaveRestart() // after an error, the next append tries again
 	return true, nil
 }
 

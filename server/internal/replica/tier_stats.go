@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// tierCounts returns the counters of a topic, which are created on first use.
+// tierCounts returns a topic's counters for tiered storage, and creates them on first use.
 func (t *topic) tierCounts() *tiering.Counts {
 	if c := t.tiered.Load(); c != nil {
 		return c
@@ -17,19 +17,19 @@ func (t *topic) tierCounts() *tiering.Counts {
 	return t.tiered.Load()
 }
 
-// TieredStats are the figures of tiered storage of a topic, for the partitions that this node leads. Counts are since the topic was
-// created here.
+// TieredStats are the tiered storage metrics of a topic, for the partitions that this node leads. The counters start when the topic
+// is created on this node.
 type TieredStats struct {
 	Topic                              string
 	CopiedBytes, Copies, CopyErrors    int64
 	FetchedBytes, Fetches, FetchErrors int64
-	// LagBytes and LagSegments are closed and not copied yet. Size is what object storage has.
+	// LagBytes and LagSegments measure the closed segments that are not uploaded yet. Size is the bytes in object storage.
 	LagBytes, LagSegments, Size int64
-	// Missing is how many offsets lie in holes.
+	// Missing is how many offsets are missing from object storage (see TierHoles).
 	Missing int64
 }
 
-// TieredTopics yields the figures of every tiered topic by name, for metrics.
+// TieredTopics yields the metrics of every tiered topic, sorted by name.
 func (m *Manager) TieredTopics() iter.Seq[TieredStats] {
 	return func(yield func(TieredStats) bool) {
 		if m.tiers == nil {
@@ -58,7 +58,7 @@ func (m *Manager) TieredTopics() iter.Seq[TieredStats] {
 	}
 }
 
-// TierHoles yields the offsets that object storage lacks, of the partitions that this node leads.
+// TierHoles yields the ranges of offsets that are missing from object storage, for the partitions that this node leads.
 func (m *Manager) TierHoles() iter.Seq2[kafka.TopicPartition, tier.Hole] {
 	return func(yield func(kafka.TopicPartition, tier.Hole) bool) {
 		if m.tiers == nil {
@@ -78,7 +78,7 @@ func (m *Manager) TierHoles() iter.Seq2[kafka.TopicPartition, tier.Hole] {
 	}
 }
 
-// TieredSize returns the bytes that object storage has of a partition, or 0 unless this node leads it.
+// TieredSize returns a partition's bytes in object storage, or 0 unless this node leads the partition.
 func (m *Manager) TieredSize(topic string, partition int32) (size int64) {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {

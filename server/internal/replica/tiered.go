@@ -11,9 +11,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// Where replicas meet tiered storage. Package tiering copies, expires and reads.
+// This file connects replicas to tiered storage (KIP-405). Package tiering uploads segments to object storage, expires them and reads
+// them. The code here starts and ends that work when a replica's role changes, and directs reads below the local log start offset to
+// it.
 
-// tieredReplica is a partition as a tiering.Replica.
+// tieredReplica adapts a Partition to tiering.Replica.
 type tieredReplica struct{ *Partition }
 
 func (p tieredReplica) TierConfig() *tiering.Config { return &p.topic.settings.Load().Tier }
@@ -32,7 +34,9 @@ func (p tieredReplica) FollowerStarts() []int64 {
 	return p.leaderState.LogStarts()
 }
 
-// Outgrown implements tiering.Replica. The epochs of a copy are its source's, and its objects lie under its generation.
+// Outgrown implements tiering.Replica. Object storage shows that the leader epochs up to latest were used before, so the replica
+// stops leading until the controller has raised the epoch. A linked partition is exempt: its epochs are its source's, and each of its
+// link generations (link_generation.go) has separate objects.
 func (p tieredReplica) Outgrown(epoch, latest int32) {
 	m := p.dir.manager
 	m.withReplicaSetLock(func(wake *wakeList) {
@@ -44,7 +48,7 @@ func (p tieredReplica) Outgrown(epoch, latest int32) {
 	})
 }
 
-// Loaded wakes the parked fetches that wait for object storage.
+// Loaded implements tiering.Replica. It wakes the fetches that have waited until it is known what object storage has.
 func (p tieredReplica) Loaded() {
 	wake := newWakeList()
 	p.waitMu.Lock()
@@ -59,8 +63,8 @@ func (p tieredReplica) Loaded() {
 	wake.run()
 }
 
-// updateTiering starts or ends tiering according to the role and the topic's settings. changed says that the leader epoch or the settings
-// have changed. It touches memory only. The caller holds mu.
+// updateTiering starts or ends the partition's use of tiered storage, according to the role and the topic's settings. changed says
+// that the leader epoch or the settings have changed. It does no I/O. The caller holds mu.
 func (p *Partition) updateTiering(r *role, changed bool) {
 	s := p.dir.manager.tiers
 	if s == nil {
@@ -81,8 +85,9 @@ func (p *Partition) updateTiering(r *role, changed bool) {
 	case c.Enabled && p.tiering.Load() != nil && len(r.isr) > 1:
 		p.tiering.Load().FollowersChanged()
 	case !c.Enabled && c.DeleteOnDisable && changed:
-		// A controller of an earlier release may tier the topic again in the same period. This leadership then waits for the deletion,
-		// and any other may have stored new objects.
+		// Tiering was turned off, so the objects are deleted. A controller of an earlier release may turn it on again with the same
+		// place in object storage (tier.Era). This leadership then waits for the deletion, but any other may have stored new objects,
+		// so the deletion continues only in this leadership or while tiering is off.
 		s.Remove(p.tierPlace(r), r.epoch, func() bool {
 			now := p.role.Load()
 			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
@@ -90,19 +95,22 @@ func (p *Partition) updateTiering(r *role, changed bool) {
 	}
 }
 
+// tierPlace returns the location of the partition's segments in object storage.
 func (p *Partition) tierPlace(r *role) tiering.Place {
 	era := tier.Era{Period: p.topic.settings.Load().Tier.Period, Generation: r.linkCopy.TierGeneration()}
 	return tiering.Place{Name: p.tp(), ID: p.topic.id, Era: era}
 }
 
-// mayTier is false for a copy that has no place of its own in object storage.
+// mayTier reports whether the partition may use object storage. A linked partition may do so only under a link generation, which
+// gives it a place of its own there.
 func (r *role) mayTier() bool { return !r.linked() || r.linkCopy.TierGeneration() != 0 }
 
-// retainable returns the offset below which retention may delete local segments. A follower of a tiered topic deletes nothing by itself.
+// retainable returns the offset below which retention may delete local segments. A follower of a tiered topic deletes nothing by
+// itself; it follows its leader's log start offset.
 func (p *Partition) retainable(now time.Time) (int64, error) {
 	if t := p.tiering.Load(); t != nil {
 		err := t.RollIfExpired(now)
-		if p.currentRole().linked() { // the last batch stays, for the comparison with the source
+		if p.currentRole().linked() { // a linked partition keeps its last batch, to compare it with the source's
 			return min(t.Retainable(), p.highWatermark.Load()-1), err
 		}
 		return t.Retainable(), err
@@ -113,10 +121,11 @@ func (p *Partition) retainable(now time.Time) (int64, error) {
 	return p.highWatermark.Load(), nil
 }
 
-// tieringFor returns the tiering of a partition for a reader: nil for a replica, which copies what the local log has.
+// tieringFor returns the partition's tiered storage for a reader. It returns nil for a follower, which replicates only the local log.
 //
-// A tiered leader has none for a moment when its role changes. A client then gets an error, because it would take the start of the local
-// log for that of the partition: a consumer would skip the earlier records, and a link would delete them.
+// While its role changes, the leader of a tiered partition has no tiering for a moment. A client then gets an error, because it would
+// mistake the start of the local log for the start of the partition: a consumer would skip the earlier records, and a link would
+// delete them.
 func (p *Partition) tieringFor(r *role, replica int32) (*tiering.Partition, error) {
 	if replica >= 0 {
 		return nil, nil
@@ -129,7 +138,8 @@ func (p *Partition) tieringFor(r *role, replica int32) (*tiering.Partition, erro
 	return t, nil
 }
 
-// clientStart is the log start offset that a leader tells clients, or -1 while object storage may have earlier records than it knows of.
+// clientStart returns the log start offset that a leader reports to clients. It is -1 while object storage may have earlier records
+// than the leader knows of.
 func (p *Partition) clientStart(r *role) int64 {
 	t, err := p.tieringFor(r, consumerReplica)
 	switch {
@@ -141,12 +151,13 @@ func (p *Partition) clientStart(r *role) int64 {
 	return p.log.StartOffset()
 }
 
-// wasCompacted reports whether compaction has been at the records of the local log.
+// wasCompacted reports whether any of the local log has been compacted, on this replica or on one from which it was replicated.
 func (p *Partition) wasCompacted() bool {
 	return max(p.basis().Offset, p.disk.FirstDirty()) > p.log.StartOffset()
 }
 
-// logStart is the first offset that clients can read, as far as it is known.
+// logStart returns the first offset that clients can read. That is the start of the records in object storage if it is known, and
+// otherwise the start of the local log.
 func (p *Partition) logStart() int64 {
 	local := p.log.StartOffset()
 	if t := p.tiering.Load(); t != nil {
@@ -157,8 +168,9 @@ func (p *Partition) logStart() int64 {
 	return local
 }
 
-// fetchTiered answers a consumer for one partition from object storage. next is the offset after the records, or the one to continue at if
-// compaction has left none. waited means that the fetch has already waited, so it gets a temporary error instead of waiting again.
+// fetchTiered fills in a consumer's response for one partition from object storage. next is the offset after the records, or the
+// offset at which to continue if compaction has left none. waited means that the fetch has already waited, so a temporary failure is
+// returned as an error instead of making it wait again.
 func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first, waited bool) (next int64, err error) {
 	if maxBytes <= 0 && !first {
 		return it.FetchOffset, nil
@@ -183,10 +195,10 @@ func (p *Partition) isBelow(err error, offset int64) bool {
 	return kafka.CodeOf(err) == kafka.OffsetOutOfRange && offset < p.log.StartOffset()
 }
 
-// remoteReady reports whether a parked fetch can be answered for a partition that it reads in object storage. Otherwise the fetch is woken when
-// the records have come.
+// remoteReady reports whether a waiting fetch can complete for a partition whose requested offset is in object storage. If not, the
+// fetch is woken when the records have been loaded.
 func (w *watcher) remoteReady(t *tiering.Partition) bool {
-	if !w.awaitsRemote.CompareAndSwap(false, true) || !t.Loaded() { // tieredReplica.Loaded wakes it
+	if !w.awaitsRemote.CompareAndSwap(false, true) || !t.Loaded() { // the pending load or tieredReplica.Loaded wakes the fetch
 		return false
 	}
 	s, _, err := t.Read(w.offset, int(w.maxBytes), true, func() {
@@ -202,10 +214,10 @@ func (w *watcher) remoteReady(t *tiering.Partition) bool {
 	return true
 }
 
-// Tiered reports whether there is object storage, which some questions have to wait for.
+// Tiered reports whether this broker has object storage, in which case some requests may have to wait for it.
 func (m *Manager) Tiered() bool { return m.tiers != nil }
 
-// MaxConcurrentSearches returns for how many partitions one request may search by time at once.
+// MaxConcurrentSearches returns in how many partitions one ListOffsets request may search by timestamp at the same time.
 func (m *Manager) MaxConcurrentSearches() int {
 	if m.tiers == nil {
 		return 1
@@ -213,12 +225,12 @@ func (m *Manager) MaxConcurrentSearches() int {
 	return m.tiers.Readers()
 }
 
-// SearchContext bounds the searches of one ListOffsets request in object storage.
+// SearchContext returns a context with the timeout for one ListOffsets request's searches in object storage.
 func (m *Manager) SearchContext(parent context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(parent, m.broker.Tier.OffsetsWait)
 }
 
-// epochEndFor is epochEnd for a client, which also sees the epochs in object storage.
+// epochEndFor is like epochEnd, but also considers the leader epochs of the records in object storage, as a client needs.
 func (p *Partition) epochEndFor(role *role, epoch int32) (EpochEnd, error) {
 	end, err := p.epochEnd(role, epoch)
 	if t := p.tiering.Load(); t != nil && err == nil {

@@ -14,22 +14,22 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
-// topic is what the partitions of one incarnation of a topic share: a partition then costs little more than its
-// own positions.
+// topic is the state that this node's replicas of one topic share, which keeps each Partition small. A topic that is deleted and
+// created again with the same name gets a new value.
 type topic struct {
 	name string
 	id   kafka.TopicID
 
 	settings atomic.Pointer[settings]
 
-	// partitions holds the replicas on this node by partition number, nil where there is none. It changes under Manager.replicaSetMu.
-	// The slice is replaced only when it has to grow.
+	// partitions holds the replicas on this node by partition number, with nil where there is none. It changes under
+	// Manager.replicaSetMu. The slice is replaced only when it has to grow.
 	partitions atomic.Pointer[[]atomic.Pointer[Partition]]
 
-	// leaderThrottled and followerThrottled are what the settings of these names mean.
+	// leaderThrottled and followerThrottled cache the parsed values of the settings *.replication.throttled.replicas.
 	leaderThrottled, followerThrottled atomic.Pointer[throttledList]
 
-	// tiered has the figures of tiered storage, nil where there are none.
+	// tiered has the counters of tiered storage. It is nil until tierCounts is first called.
 	tiered atomic.Pointer[tiering.Counts]
 
 	usage *census.Topic
@@ -39,15 +39,16 @@ type topic struct {
 	failedProduce, failedFetch     atomic.Int64
 }
 
-// settings are a topic's effective configuration, never changed once stored.
+// settings is a topic's effective configuration. It is immutable once stored.
 type settings struct {
 	log commitlog.Config
 	TopicConfig
 	link linkSettings
 }
 
-// applyInterimSettings stores settings that are safe with the old roles and the new ones, until next takes their place. The watermark must not rise
-// by a minimum that never applied to that ISR, and a new leader must not delete the objects of a topic that is tiered again.
+// applyInterimSettings stores settings that are safe with both the old and the new roles of a metadata delta, until next replaces
+// them. They use the higher min.insync.replicas, because the high watermark must not advance under a minimum that never applied to
+// that ISR. They also keep a new leader from deleting the objects of a topic whose tiering is being turned on again.
 func (t *topic) applyInterimSettings(next *settings) {
 	old := t.settings.Load()
 	both := *old
@@ -112,7 +113,7 @@ func (t *topic) all() iter.Seq[*Partition] {
 	}
 }
 
-// topicIndex finds topics by name and by id. It is sharded, so that the lock on the hot path is rarely contended.
+// topicIndex finds this node's topics by name and by id. It is sharded, so that the lock on the hot path is rarely contended.
 type topicIndex struct {
 	seed  maphash.Seed
 	names [shards]nameShard
@@ -175,7 +176,7 @@ func (d *topicIndex) add(t *topic) {
 	i.Unlock()
 }
 
-// remove takes a topic away. A later incarnation under the same name stays.
+// remove removes a topic from the index. A newer topic with the same name stays.
 func (d *topicIndex) remove(t *topic) {
 	s := &d.names[maphash.String(d.seed, t.name)%shards]
 	s.Lock()
@@ -189,7 +190,7 @@ func (d *topicIndex) remove(t *topic) {
 	i.Unlock()
 }
 
-// all returns the topics by name.
+// all returns the topics, sorted by name.
 func (d *topicIndex) all() []*topic {
 	list := d.unsorted()
 	slices.SortFunc(list, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
@@ -210,7 +211,7 @@ func (d *topicIndex) unsorted() []*topic {
 	return list
 }
 
-// compacted returns the topics with cleanup.policy=compact, in no order: it is asked for often, and by an idle node, too.
+// compacted returns the topics with cleanup.policy=compact. It does not sort them, because it is called often, even on an idle node.
 func (d *topicIndex) compacted() []*topic {
 	var list []*topic
 	for i := range d.names {
@@ -226,7 +227,7 @@ func (d *topicIndex) compacted() []*topic {
 	return list
 }
 
-// replicas yields every replica on this node, by topic and number.
+// replicas yields every replica on this node, sorted by topic name and partition number.
 func (d *topicIndex) replicas() iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
 		for _, t := range d.all() {

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// Traffic is how many bytes a second pass through a replica.
+// Traffic is the average throughput of a replica, in bytes per second.
 type Traffic struct {
-	// Written is what producers appended in the last day, WrittenLately in the last ten minutes. Followers in sync count it, too.
+	// Written is the rate of producers' appends over the last day, and WrittenLately over the last ten minutes. In-sync followers
+	// count the records that they replicate.
 	Written, WrittenLately float64
-	// Read is what this replica sent to consumers in the last ten minutes.
+	// Read is the rate at which this replica has sent records to consumers over the last ten minutes.
 	Read float64
 }
 
@@ -20,12 +21,12 @@ const (
 	shortPeriod = 10 * time.Minute
 )
 
-// trafficMeter turns the two counters of each replica into moving averages. It has no timer, and keeps nothing for an idle replica: the averages
-// move when they are asked for.
+// trafficMeter turns the byte counters of each replica (Partition.written and served) into moving averages. It has no timer and
+// stores nothing for an idle replica. The averages are updated only when MeasureTraffic is called.
 type trafficMeter struct {
 	mu sync.Mutex
-	at time.Duration // of the last measurement, by the manager's clock
-	// busy is not changed once stored.
+	at time.Duration // the time of the last measurement, by the manager's clock
+	// busy has the averages of the replicas that have any traffic. The map is immutable once stored.
 	busy atomic.Pointer[map[*Partition]Traffic]
 }
 
@@ -63,16 +64,17 @@ func (m *Manager) MeasureTraffic() {
 	t.busy.Store(&busy)
 }
 
-// minPeriod is the shortest time over which traffic is averaged: a burst right after the birth of a replica is not its load.
+// minPeriod is the shortest time over which traffic is averaged, so that a burst right after a replica's creation does not count as
+// its load.
 const minPeriod = time.Minute
 
-// average returns the rate over a period, of which the last part, since, had so many bytes. While the replica is younger than the period,
-// it is the mean since its birth.
+// average updates a moving average over period. old is the previous average, and bytes were transferred in the time since then, which
+// is since. While the replica's age is below the period, the result is the mean since its creation.
 func average(old float64, bytes int64, since, age, period time.Duration) float64 {
 	window := max(min(age, period), since)
 	kept := old * (window - since).Seconds()
 	if age <= period {
-		kept = old * max(age-since, minPeriod).Seconds() // all bytes before
+		kept = old * max(age-since, minPeriod).Seconds() // all bytes up to the previous measurement
 	}
 	return (kept + float64(bytes)) / max(window, minPeriod).Seconds()
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// BeginVerification is commitlog.Log.BeginVerification for the first batch of an entry, in a partition that this node leads.
+// BeginVerification begins the check that a producer has added this partition to its transaction (KIP-890), for the first batch of an
+// entry. This node must lead the partition. See commitlog.Log.BeginVerification.
 func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implicit bool) (commitlog.Guard, error) {
 	for {
 		p, err := m.find(e.Topic, e.TopicID, e.Partition)
@@ -16,7 +17,9 @@ func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implic
 			return commitlog.NoGuard, err
 		}
 		guard, err := p.beginVerification(first, implicit)
-		if !p.currentRole().moved { // otherwise the copy may have inherited the verifications before this one began
+		// If the replica has moved to another log directory, the new log may have inherited the verifications before this one began,
+		// so it is repeated there.
+		if !p.currentRole().moved {
 			return guard, p.readError(err)
 		}
 		m.moves.awaitSwap(p)
@@ -38,9 +41,9 @@ func (p *Partition) beginVerification(first *record.Header, implicit bool) (comm
 	return p.log.BeginVerification(first, implicit, time.Now())
 }
 
-// WriteMarker ends a transaction in partitions that this node leads. done is called once, with an error or nil for each
-// partition, when the markers are committed or cannot be; what takes longer than the timeout is REQUEST_TIMED_OUT. WriteMarker does not
-// wait for the disk: a coordinator of transactions has others to answer.
+// WriteMarker appends a transaction marker to partitions that this node leads. done is called once, with an error or nil for each
+// partition, when the markers are committed or have failed. A marker that takes longer than the timeout fails with REQUEST_TIMED_OUT.
+// WriteMarker itself does not wait for the disk, because the transaction coordinator has other requests to serve.
 func (m *Manager) WriteMarker(marker record.Marker, transactionVersion int8, partitions []kafka.TopicPartition, timeout time.Duration, done func([]error)) {
 	marker.Timestamp = time.Now().UnixMilli()
 	req := &AppendRequest{
@@ -60,7 +63,8 @@ func (m *Manager) WriteMarker(marker record.Marker, transactionVersion int8, par
 	m.asyncResponses.Go(func() { m.Append(req) })
 }
 
-// LateTransactions lists the transactions under way here whose producers last wrote before a time. Those in a copy are the source's.
+// LateTransactions lists the open transactions whose producers last wrote before a time, in the partitions that this node leads. It
+// omits linked partitions, whose transactions belong to the source cluster.
 func (m *Manager) LateTransactions(before time.Time) (late []commitlog.LateTransaction) {
 	for p := range m.topics.replicas() {
 		if r := p.currentRole(); p.log != nil && p.log.HasOpenTxn() && p.disk.Online() && r.leading && !r.copiesSource() {

@@ -11,33 +11,37 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A follower gives up records on its leader's word. Below its own watermark they were committed, and it may have the last copy. So it
-// sets them aside (stray_logs.go), unless the leader has deleted them or the disk lacks space. It does the same above the watermark for a
-// leader in doubt (unverified_leader.go):
+// A follower truncates its log when its leader says that the logs diverge. Records below the follower's own high watermark were
+// committed, and the follower may have the last copy of them. So it keeps them as a stray log (stray_logs.go), unless the leader has
+// deleted them or the disk lacks space. It also keeps records above the high watermark if the leader is unverified, which means that
+// the leader may be running on an older copy of its disk (unverified_leader.go).
 //
-//	StepTruncate   the end is copied into a directory of its own                                           strayTruncated
+//	StepTruncate   the truncated tail is copied into a stray directory                                     strayTruncated
 //	StepRestart    the log's directory is renamed, and the replica gets an empty log                       strayFallback
-//	               elected uncleanly before the new log has as much: the replica takes the old one back
-//	               in sync again                                                                           strayTruncated
+//	               if elected uncleanly before the new log has caught up, the replica restores the old one
+//	               once the replica is in sync again                                                       strayTruncated
 
-// maxUsageForStrays is the used part of a disk from which nothing is kept for safety's sake. The balancer begins to relieve a disk there.
+// maxUsageForStrays is the disk usage, as a fraction, at which the broker stops keeping data as a precaution. The balancer begins
+// to move replicas off a disk at this usage.
 const maxUsageForStrays = 0.85
 
-// hasFreeSpace measures the disk, and reports whether that many more bytes leave it below scarce.
+// hasFreeSpace measures the disk, and reports whether its usage would stay below maxUsageForStrays with that many more bytes.
 func (d *logDir) hasFreeSpace(bytes int64) bool {
 	d.measureSpace()
 	u := d.space.get()
 	return !d.Full() && (u.Total == 0 || float64(u.Total-u.Free+bytes) < maxUsageForStrays*float64(u.Total))
 }
 
-// discardRecords carries out StepTruncate or StepRestart. The leader has deleted the records below leaderStart.
+// discardRecords carries out StepTruncate or StepRestart, and first saves the records that may be committed. It does not save records
+// below leaderStart, the leader's log start offset, because the leader has deleted those.
 func (p follower) discardRecords(epoch int32, do replication.FollowerAction, leaderStart int64, hint replication.DivergenceHint) error {
 	from, whole := max(p.log.StartOffset(), leaderStart), do.Step == replication.StepRestart
 	if !whole {
 		from = max(from, do.To)
 	}
 	high := p.highWatermark.Load()
-	// A replica gives up a seam one batch at a time, which the leader has saved (link.cut).
+	// After a mismatch of the last batch (boundary_batch.go), a follower truncates one batch at a time. These batches are not saved
+	// here, because the leader has saved them (link.cut).
 	if from < high && (whole || do.Cause != replication.BoundaryMismatch) {
 		hasSpace := p.dir.hasFreeSpace(p.bytesFrom(from)) && !p.dir.manager.hasPlantedBug(KeepsNoStrayLogs)
 		if hasSpace && whole && !p.electable() {
@@ -57,7 +61,8 @@ func (p follower) discardRecords(epoch int32, do replication.FollowerAction, lea
 	return p.truncate(epoch, do.To)
 }
 
-// saveUncommittedTail sets records above the watermark aside, before they are cut for a leader that may be on an older copy of its disk.
+// saveUncommittedTail saves records above the high watermark as a stray log, before they are truncated to follow a leader that may
+// be running on an older copy of its disk.
 func (p *Partition) saveUncommittedTail(from int64) {
 	kept := "no: the disk lacks space"
 	if p.dir.hasFreeSpace(p.bytesFrom(from)) && !p.dir.manager.hasPlantedBug(KeepsNoStrayLogs) {
@@ -77,6 +82,8 @@ func (p *Partition) bytesFrom(from int64) int64 {
 	return int64(float64(p.log.Size()) * float64(end-from) / float64(max(end-start, 1)))
 }
 
+// reportTruncation logs that the committed records from the offset from up to high are removed. Unless an operator has requested
+// that, it also counts the event, and unless it is a mere precaution, it calls Options.OnCut. kept says where the records were saved.
 func (p *Partition) reportTruncation(do replication.FollowerAction, from, high int64, kept string) {
 	if do.Cause == replication.Requested {
 		p.dir.log.Info("re-replicating a replica from its leader at an operator's request",
@@ -104,14 +111,15 @@ func (p *Partition) reportTruncation(do replication.FollowerAction, from, high i
 		"set_aside", kept)
 }
 
-// newTruncatedStray describes records of this replica that stay for strayRetention.
+// newTruncatedStray returns a list entry for records of this replica that are kept for strayRetention.
 func (p *Partition) newTruncatedStray() strayLog {
 	a := p.strayEntry()
 	a.Kind, a.UntilMs = strayTruncated, p.dir.manager.wall().Add(strayRetention).UnixMilli()
 	return a
 }
 
-// saveTailAsStray copies the records from an offset on, and returns their directory or the reason why there is none.
+// saveTailAsStray copies the records from an offset on into a stray directory. It returns the directory's path, or "no: " and the
+// reason why the records could not be saved.
 func (p *Partition) saveTailAsStray(from int64) string {
 	a, d := p.newTruncatedStray(), p.dir
 	a.Log = &logdir.StrayState{Start: from, End: p.log.EndOffset()}
@@ -126,10 +134,11 @@ func (p *Partition) saveTailAsStray(from int64) string {
 	return d.File(a.Directory)
 }
 
-// startReReplication sets the log aside, and replaces the replica by an empty one. The records below from are deleted.
+// startReReplication turns the log into a stray log, and replaces the replica by one with an empty log. The records below from need
+// not be kept.
 func (p follower) startReReplication(epoch int32, do replication.FollowerAction, from int64) error {
 	m, firstDirty := p.dir.manager, p.disk.FirstDirty()
-	release, err := p.prepareTruncation(-1) // or a crash would make the missing directory count as damage
+	release, err := p.prepareTruncation(-1) // otherwise, after a crash, the missing directory would count as corruption
 	if err != nil {
 		return err
 	}
@@ -137,10 +146,11 @@ func (p follower) startReReplication(epoch int32, do replication.FollowerAction,
 	m.changeReplicaSet(func(wake *wakeList) {
 		r, meta := p.currentRole(), m.image.Load().TopicByID(p.topic.id)
 		if r.removed || r.leading || r.epoch != epoch || p.electable() || meta.Partition(p.index) == nil {
-			return // the next answer decides again
+			return // the role has changed; the next fetch response decides again
 		}
 		a := p.newTruncatedStray()
-		// The leader of a copy or of a tiered partition gets its records elsewhere.
+		// The leader of a linked or tiered partition can get its records from the source cluster or from object storage, so it needs
+		// no fallback log.
 		if !r.linked() && !p.topic.settings.Load().Tier.Enabled && do.Cause != replication.BoundaryMismatch {
 			a.Kind, a.UntilMs, a.Generation = strayFallback, 0, r.linkCopy.Generation
 		}
@@ -152,7 +162,7 @@ func (p follower) startReReplication(epoch int32, do replication.FollowerAction,
 	return nil
 }
 
-// changeReplicaSet runs a change of the replicas that no image has caused, and waits for its files.
+// changeReplicaSet adds or removes replicas for a reason other than a new metadata image, and waits for the resulting disk jobs.
 func (m *Manager) changeReplicaSet(change func(*wakeList)) {
 	for _, job := range m.withReplicaSetLock(change) {
 		if job != nil {
@@ -164,7 +174,7 @@ func (m *Manager) changeReplicaSet(change func(*wakeList)) {
 	}
 }
 
-// closeAsStray sets a removed log aside.
+// closeAsStray closes a removed log and renames its directory to a stray directory. It deletes the segments below start.
 func (p *Partition) closeAsStray(a strayLog, start, firstDirty int64) {
 	s, err := p.disk.CloseAsStray(firstDirty)
 	if err != nil {
@@ -180,10 +190,11 @@ func (p *Partition) closeAsStray(a strayLog, start, firstDirty int64) {
 	}
 }
 
-// fallbackFor returns the log that a replica must take back before it leads, and its directory; nil for none.
+// fallbackFor returns the fallback log that a replica must restore before it leads, and the log directory that has it. It returns nil
+// if the replica should keep its current log.
 //
-// Only an unclean election picks a replica that has not been in sync since. After a clean one the new log has all committed records,
-// although the old one may be longer, on a branch that was dropped.
+// Only an unclean election picks a replica that has not been in sync since its re-replication began. After a clean election the new
+// log has all committed records, even if the old log is longer: its extra records belong to a history that was discarded.
 func (m *Manager) fallbackFor(p *Partition, part *metadata.Partition) (best *strayLog, in *logDir) {
 	if part.Leader != m.nodeID || part.RecoveryState == 0 || part.Link != metadata.LinkNone || m.hasPlantedBug(DropsOldLog) {
 		return nil, nil
@@ -203,8 +214,9 @@ func (m *Manager) fallbackFor(p *Partition, part *metadata.Partition) (best *str
 	return best, in
 }
 
-// hasMore compares two logs of a replica. One that ends below its basis lacks keys, however far it reaches, so it counts first up to
-// where each has all.
+// hasMore reports whether log a of a replica has more data than log b. A log that ends below its compaction basis (the offsets that
+// record what compaction has removed) lacks some keys, however long it is. So hasMore first compares up to which offset each log has
+// every key, and only then the log end offsets.
 func hasMore(a, b logdir.StrayState) bool {
 	whole := func(s logdir.StrayState) int64 {
 		if s.End < s.Basis.Offset {
@@ -223,8 +235,9 @@ func (m *Manager) mustRestoreFallback(p *Partition, part *metadata.Partition) bo
 	return a != nil
 }
 
-// restoreFallback replaces a replica that is not published by one with its standby, and reports whether there is one. The shorter log is set
-// aside in turn. The caller holds shape.
+// restoreFallback replaces a replica by one that has its fallback log, and reports whether there is such a log. The replica must not
+// be visible to requests. If its current, shorter log has committed records, that log becomes a stray log in turn. The caller holds
+// replicaSetMu.
 func (m *Manager) restoreFallback(p *Partition, meta *metadata.Topic) bool {
 	a, d := m.fallbackFor(p, meta.Partitions[p.index])
 	if a == nil {
@@ -232,7 +245,7 @@ func (m *Manager) restoreFallback(p *Partition, meta *metadata.Topic) bool {
 	}
 	saved := *a.Log
 	m.forgetCorrupt(p)
-	if p.log != nil { // what was deleted meanwhile stays deleted
+	if p.log != nil { // records that were deleted in the meantime stay deleted
 		saved.Start = max(saved.Start, p.log.StartOffset())
 	}
 	if p.log != nil && p.log.StartOffset() < p.highWatermark.Load() {
@@ -246,7 +259,8 @@ func (m *Manager) restoreFallback(p *Partition, meta *metadata.Topic) bool {
 	next.assignLog(d, d.NewLog(p.tp(), p.topic.id))
 	m.pendingLogs.add(p)
 	m.jobs = append(m.jobs, d.Queue(func() {
-		if removed != nil { // maybe in another directory. A start that found both logs would keep the longer one
+		// Wait for the removal, which may run in another log directory. If a restart found both logs, it would keep the longer one.
+		if removed != nil {
 			removed.Wait()
 		}
 		d.reopenStray(next, a.Directory, saved)
@@ -255,16 +269,16 @@ func (m *Manager) restoreFallback(p *Partition, meta *metadata.Topic) bool {
 	return true
 }
 
-// reopenStray gives a replica the log in a directory that was set aside, or an empty one if that cannot be opened.
+// reopenStray makes the log in a stray directory the replica's log. If that log cannot be opened, the replica gets an empty one.
 func (d *logDir) reopenStray(p *Partition, directory string, saved logdir.StrayState) {
-	d.updateStray(directory, func(a *strayLog) { a.Log = &saved }) // after a crash only the entry has the start
+	d.updateStray(directory, func(a *strayLog) { a.Log = &saved }) // after a crash, only the list has the log start offset
 	err := p.disk.RestoreStray(directory, saved, *p.LogConfig())
 	switch {
 	case err == nil:
 		d.forgetStray(directory)
 		d.log.Warn("a replica became leader before its re-replication finished. The broker has restored the log that the replica had "+
 			"before the re-replication. Check the partition with `millrace cluster verify`", "partition", p.tp(), "end", saved.End)
-	case !d.Active(): // the next start takes it back
+	case !d.Active(): // the next start of the node restores the log
 	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
 		d.Fail(err)
 	default:
@@ -277,19 +291,20 @@ func (d *logDir) reopenStray(p *Partition, directory string, saved logdir.StrayS
 	}
 }
 
-// strayRetention is how long records that a follower has cut stay. strayCheckInterval is how often their time, the disk, and their log's start are
-// checked.
+// strayRetention is how long the records that a follower has truncated are kept. strayCheckInterval is how often stray logs are
+// checked against that time, the free space of the disk, and the log start offset of their partition.
 const (
 	strayRetention     = 24 * time.Hour
 	strayCheckInterval = time.Minute
 )
 
-// endFallback lets a standby stay for strayRetention, without being taken back.
+// endFallback turns a fallback log into an ordinary truncated one: it is kept for strayRetention, but is never restored.
 func (a *strayLog) endFallback(now time.Time) {
 	a.Kind, a.UntilMs = strayTruncated, now.Add(strayRetention).UnixMilli()
 }
 
-// actionForTruncated decides about records that a follower has cut, by the newest image.
+// actionForTruncated is actionFor for fallback logs and truncated records. They are deleted when the replica leaves this node. A
+// fallback log is no longer needed once the replica is in the ISR and the partition is not recovering from an unclean election.
 func (a *strayLog) actionForTruncated(part *metadata.Partition, self int32) strayAction {
 	here := part != nil && part.HasReplica(self)
 	switch {
@@ -301,7 +316,8 @@ func (a *strayLog) actionForTruncated(part *metadata.Partition, self int32) stra
 	return strayRetain
 }
 
-// strayExpiryReason returns why records that a follower has cut must go, or "". It deletes those that the replica's log has deleted.
+// strayExpiryReason returns why a fallback log or truncated records must be deleted now, or "" if they are kept. In that case it
+// still deletes their segments below the replica's log start offset.
 func (d *logDir) strayExpiryReason(a *strayLog) string {
 	start := a.Log.Start
 	if p, err := d.manager.find("", a.TopicID, a.Partition); err == nil && p.log != nil {
@@ -319,7 +335,7 @@ func (d *logDir) strayExpiryReason(a *strayLog) string {
 	return ""
 }
 
-// trimStray deletes the segments of a log that was set aside that lie below a start.
+// trimStray deletes the segments of a stray log that lie below the offset start.
 func (d *logDir) trimStray(a *strayLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
 		d.log.Warn("deleted records could not be removed from a stray directory, which holds a saved copy of a corrupt or truncated "+
@@ -328,7 +344,8 @@ func (d *logDir) trimStray(a *strayLog, start int64) {
 	}
 }
 
-// watchStrays checks the logs that were set aside, again and again.
+// watchStrays runs every strayCheckInterval. It cleans up stray logs, forgets the differences of replicas that have left this node,
+// and flushes the summary of routine log messages.
 func (d *logDir) watchStrays() {
 	if len(d.strayLogs()) > 0 && !d.Offline() {
 		d.Queue(d.cleanUpStrays).Wait()

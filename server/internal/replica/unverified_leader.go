@@ -9,20 +9,27 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A replica whose log may be an older copy leads in doubt (replication/unverified_leader.go).
+// A broker may start on a copy of its disk from the last seconds before a crash, and nothing on the disk reveals that. So after a
+// start, each replica is "unverified" until it has been in sync with another leader. If it is elected before then, it cannot be sure
+// that a follower's extra records were never acknowledged. It says so in each response with a diverging epoch, and the follower then
+// either keeps a copy of the records or objects, which asks the controller for another leader. The rules are in
+// replication/unverified_leader.go.
 
-// unverifiedLeadership lasts from the election of an unproven replica until it takes an answer of another leader.
+// unverifiedLeadership is the state of a replica that was elected while it was unverified. It lasts until the replica applies a fetch
+// response of another leader, or rejoins the ISR under one.
 type unverifiedLeadership struct {
-	// since is the leader epoch of that election.
+	// since is the leader epoch in which the unverified replica was elected.
 	since int32
-	// yield is guarded by the partition's mu. alone is true once MayAckAlone has been, and spares appends that lock.
+	// yield decides whether this leader gives way to a follower with a longer log. It is guarded by the partition's mu. acksAlone is
+	// true once yield.MayAckAlone has returned true, which saves later appends from taking that lock.
 	yield     replication.LeaderYield
 	acksAlone atomic.Bool
-	// dispute is guarded by the partition's mu.
+	// dispute has the followers that may be objecting to this leader. It is guarded by the partition's mu.
 	dispute replication.LeaderDispute
 }
 
-// updateVerification precedes a change of the role. A leader takes a replica into the ISR only with all committed records. The caller holds mu.
+// updateVerification precedes a change of the role. If an unverified replica becomes the leader, it sets unverifiedLeader. If another
+// leader has added the replica to the ISR, the replica is verified, because that requires all committed records. The caller holds mu.
 func (p *Partition) updateVerification(old, r *role) {
 	self := p.dir.manager.nodeID
 	switch {
@@ -35,8 +42,9 @@ func (p *Partition) updateVerification(old, r *role) {
 	}
 }
 
-// verifyAgainstLeader follows an answer that has agreed with the log, or cut it. A log that has records of the leader's epoch and reaches
-// its watermark has all committed records. That proves a replica which has never left the ISR.
+// verifyAgainstLeader is called after a fetch response has matched an unverified follower's log (agrees), or has caused a truncation.
+// A matching log that has records of the leader's epoch and reaches the leader's high watermark has all committed records. This is
+// how a replica that never left the ISR becomes verified.
 func (p follower) verifyAgainstLeader(epoch int32, agrees bool, high int64) {
 	if !p.unverified.Load() {
 		return
@@ -50,8 +58,9 @@ func (p follower) verifyAgainstLeader(epoch int32, agrees bool, high int64) {
 	}
 }
 
-// damagedFrom checks the records from an offset on, before this follower asks to lead for their sake. Without it: 1. it objects, 2. the
-// intact leader leaves the ISR and the ELR, 3. no replica can fetch past the damage, so the ISR never grows again.
+// damagedFrom reads the records from an offset on, and reports whether they are corrupt. A follower calls it before it objects to its
+// leader for the sake of those records. That prevents this sequence: 1. the follower objects, 2. the intact leader leaves the ISR and
+// the ELR, 3. no replica can fetch past the corruption, so the ISR never grows again.
 func (p follower) damagedFrom(offset int64) bool {
 	for {
 		s, err := p.log.Read(offset, math.MaxInt32, math.MaxInt64, true)
@@ -64,7 +73,9 @@ func (p follower) damagedFrom(offset int64) bool {
 	}
 }
 
-// divergenceHint returns the doubt for a follower whose last epoch ends at an offset in this log.
+// divergenceHint returns what an unverified leader tells a diverging follower about its own log: that it may lack acknowledged
+// records, or that it also yields to the follower. end is where the follower's last epoch ends in this log. Any other leader sends no
+// hint.
 func (x *partitionRead) divergenceHint(q replication.FetchRequest, end int64) replication.DivergenceHint {
 	d, m := x.unverifiedLeader.Load(), x.dir.manager
 	if d == nil || x.req.ReplicaID < 0 || x.readRole.linked() || m.hasPlantedBug(TrustsOwnLog) {
@@ -80,7 +91,8 @@ func (x *partitionRead) divergenceHint(q replication.FetchRequest, end int64) re
 	return d.yield.Offer(x.req.ReplicaID, m.now())
 }
 
-// raiseDispute follows a fetch that shows records which this leader lacks.
+// raiseDispute records that an electable follower has records which this unverified leader lacks, so that it may object to this
+// leader.
 func (x *partitionRead) raiseDispute() {
 	d, m := x.unverifiedLeader.Load(), x.dir.manager
 	if d == nil || !x.readRole.electable(x.req.ReplicaID) {
@@ -89,7 +101,7 @@ func (x *partitionRead) raiseDispute() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	d.dispute.Raise(x.req.ReplicaID, m.now(), m.leaseTerm())
-	x.changed() // consumers get no watermark from now on
+	x.changed() // from now on, empty responses to consumers have no high watermark
 }
 
 // disputed reports whether a follower may be asking the controller to replace this leader.
@@ -103,7 +115,8 @@ func (p *Partition) disputed() bool {
 	return d.dispute.Open(p.dir.manager.now(), p.dir.manager.leaseTerm())
 }
 
-// noteFollowerAgreed follows a fetch that has agreed with this leader's log. The caller holds mu.
+// noteFollowerAgreed tells an unverified leader that a follower's log is a prefix of its own, so that this follower has no reason to
+// object. The caller holds mu.
 func (p *Partition) noteFollowerAgreed(follower int32) {
 	if d := p.unverifiedLeader.Load(); d != nil {
 		d.yield.Agreed(follower)
@@ -111,7 +124,8 @@ func (p *Partition) noteFollowerAgreed(follower int32) {
 	}
 }
 
-// mayAckAlone reports whether this leader may take records that it acknowledges without its followers.
+// mayAckAlone reports whether this leader may accept records that it acknowledges without its followers. An unverified leader may not
+// while it waits to be replaced by a follower with a longer log.
 func (p *Partition) mayAckAlone() bool {
 	d := p.unverifiedLeader.Load()
 	if d == nil || d.acksAlone.Load() {

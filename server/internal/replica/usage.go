@@ -8,7 +8,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/census"
 )
 
-// Usage returns the last use of a topic on this node; nil if the node has had no replica of it.
+// Each broker records when a topic was last produced to and consumed from, and by which clients (package census). This file exposes
+// that record, and counts consumers' fetches in it.
+
+// Usage returns the record of a topic's last use on this node, or nil if the node has had no replica of the topic.
 func (m *Manager) Usage(id kafka.TopicID) *census.Topic {
 	if t := m.topics.byID(id); t != nil {
 		return t.usage
@@ -16,13 +19,13 @@ func (m *Manager) Usage(id kafka.TopicID) *census.Topic {
 	return nil
 }
 
-// mayHaveMissedUsage reports whether a change of role leaves a use of the partition unknown to its replicas: this replica is new, or
-// another one has gone. A new leader or a new order of the same replicas does not.
+// mayHaveMissedUsage reports whether, after a change of role, the partition's replicas may be unaware of an earlier use by clients.
+// That is so if this replica is new, or if another one was removed. A new leader or a new order of the same replicas loses nothing.
 func mayHaveMissedUsage(old, next *role) bool {
 	return len(old.replicas) == 0 || slices.ContainsFunc(old.replicas, func(id int32) bool { return !slices.Contains(next.replicas, id) })
 }
 
-// notePolls counts a consumer's fetch as a use of each topic that it has tried to read. The fetches of followers are no use.
+// notePolls counts a consumer's fetch as a use of each topic that it has tried to read. The fetches of followers do not count.
 func (m *Manager) notePolls(req *FetchRequest, now time.Time) {
 	if req.ReplicaID >= 0 {
 		return

@@ -14,20 +14,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/compare"
 )
 
-// A leader compares the replicas of its partition. Package compare decides; this file carries its questions. verify_handlers.go has what
-// each replica answers, verify_jobs.go how work outlasts a request, and verify_scrub.go the scrubber's part.
+// The leader of a partition can compare the records of its replicas, for `millrace cluster verify` and for the background scrubber.
+// Package compare runs the algorithm, and this file delivers its queries to the brokers. verify_handlers.go computes a replica's
+// responses, verify_jobs.go lets that work outlast a single request, and verify_scrub.go has the scrubber's part.
 
-// VerifyTransport carries the value of verifyproto.Tag to another broker, and returns that of the response.
+// VerifyTransport sends an encoded verifyproto request to another broker, in the tagged field verifyproto.Tag, and returns the
+// encoded response.
 type VerifyTransport func(ctx context.Context, node int32, query []byte) ([]byte, error)
 
 const (
-	// pollTimeout is how long a broker may take to answer one request about a job.
+	// pollTimeout is how long a broker may take to respond to one request about a job.
 	pollTimeout = 10 * time.Second
-	// maxJobStall is how long a replica's job may read nothing.
+	// maxJobStall is how long a job on another broker may go without reading any bytes.
 	maxJobStall = 10 * time.Minute
 )
 
-// queryNode runs a job on another broker. wanted returns why its answer is no longer needed.
+// queryNode runs a verification job on another broker, and polls until it has the result. wanted is called before each poll, and
+// aborts the job by returning the reason why the result is no longer needed.
 func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.Ask, wanted func() error) (verifyproto.Answer, error) {
 	if c := m.simulation; c != nil {
 		return c.RunVerifyJob(node, query)
@@ -54,9 +57,10 @@ func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.A
 	})
 }
 
-// compare is the job of a verifyproto.CompareAsk.
+// compare compares the replicas of a partition that this node leads, as a verifyproto.CompareAsk requests. It adds the bytes that it
+// reads on this node to read.
 func (p *Partition) compare(ctx context.Context, query verifyproto.CompareAsk, read *atomic.Int64) (*verifyproto.Result, error) {
-	if query.Background { // the scrubbers of all replicas may ask at once
+	if query.Background { // the scrubbers of all replicas may request a comparison at the same time
 		done, err := p.dir.manager.verifier.takeTurn(ctx, p)
 		if err != nil {
 			return nil, err
@@ -68,14 +72,14 @@ func (p *Partition) compare(ctx context.Context, query verifyproto.CompareAsk, r
 		return nil, err
 	}
 	result.Topic, result.Partition = p.topic.name, p.index
-	if !query.Background && p.topic.settings.Load().Tier.Enabled { // a leader lists its objects daily by itself
+	if !query.Background && p.topic.settings.Load().Tier.Enabled { // the scrubber skips this: a leader lists its objects daily anyway
 		p.auditTier(ctx, query, read, result)
 		result.Judge()
 	}
 	return result, nil
 }
 
-// auditTier adds what is wrong in object storage to a result.
+// auditTier checks the partition's data in object storage, and adds any problem to the result of a comparison.
 func (p *Partition) auditTier(ctx context.Context, query verifyproto.CompareAsk, read *atomic.Int64, result *verifyproto.Result) {
 	leaveOut := func(why string) {
 		result.LeftOut = append(result.LeftOut, verifyproto.Omission{Node: kafka.NoNode, Text: "object storage was not checked: " + why})
@@ -99,7 +103,7 @@ func (p *Partition) auditTier(ctx context.Context, query verifyproto.CompareAsk,
 	}
 }
 
-// comparedPartition is a partition as a compare.Cluster.
+// comparedPartition adapts a Partition to compare.Cluster. read counts the bytes that the comparison reads on this node.
 type comparedPartition struct {
 	*Partition
 	read *atomic.Int64
@@ -140,7 +144,8 @@ func (c *comparedPartition) Each(n int, do func(int)) {
 	all.Wait()
 }
 
-// PauseCleaners ignores errors: a comparison sees by itself if a cleaner has gone on.
+// PauseCleaners implements compare.Cluster. It pauses compaction of the partition on the nodes, and renews the pause until resume is
+// called. It ignores errors, because the comparison itself notices if a cleaner has continued.
 func (c *comparedPartition) PauseCleaners(ctx context.Context, epoch int32, nodes []int32) (resume func()) {
 	name := rand.Uint64() | 1
 	tell := func(ctx context.Context, query verifyproto.StateAsk) {

@@ -17,7 +17,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/digest"
 )
 
-// RunVerifyJob does the job of an Ask on the caller's goroutine. The simulator calls it in place of Verify.
+// This file handles the queries that a replica gets during a comparison of replicas (verify.go). It reports the replica's offsets and
+// state, computes digests of its records, and stores the result.
+
+// RunVerifyJob runs the job that a verification request describes, on the caller's goroutine. The simulator calls it in place of
+// Verify.
 func (m *Manager) RunVerifyJob(query verifyproto.Ask) (verifyproto.Answer, error) {
 	return m.runVerifyJob(m.ctx, query, new(atomic.Int64))
 }
@@ -54,7 +58,8 @@ func (m *Manager) runVerifyJob(ctx context.Context, query verifyproto.Ask, read 
 	return response, err
 }
 
-// keepCold returns a function that makes the log cold again, if it is now.
+// keepCold returns a function that closes the log's files again if they are closed now (the log is "cold"). That keeps a comparison
+// from leaving idle logs open.
 func (p *Partition) keepCold() func() {
 	if p.log.Hot() {
 		return func() {}
@@ -62,6 +67,7 @@ func (p *Partition) keepCold() func() {
 	return func() { p.log.Cool() }
 }
 
+// handleStateQuery returns the replica's state for a comparison. It first pauses or resumes compaction if the query says so.
 func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.State, error) {
 	m := p.dir.manager
 	if query.Pause != 0 {
@@ -69,7 +75,7 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.
 	}
 	if query.Resume != 0 {
 		m.verifier.setPause(cleanerPause{p.disk, query.Resume}, 0)
-		m.verifier.paused(p.disk, m.now()) // drops the entry
+		m.verifier.paused(p.disk, m.now()) // called for its side effect: it removes the ended pause
 	}
 	if !query.Deep {
 		return new(p.state(nil)), nil
@@ -78,15 +84,15 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.
 	expired, err := p.expired()
 	s := p.state(p.openTransactions())
 	s.Expired, s.Expendable = expired, expired
-	// Compaction takes bytes and young records out of segments, so retention may reach further on another replica.
+	// Compaction removes bytes and recent records from segments, so retention may have deleted more on another replica.
 	if c := p.wholeConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
 		s.Expendable = s.High
 	}
 	return &s, err
 }
 
-// wholeConfig is the log's configuration with the retention of the whole partition. The local retention of a tiered topic deletes only
-// what object storage has.
+// wholeConfig returns the log's configuration, but with the retention of the whole partition instead of the local retention of a
+// tiered topic. Local retention deletes only records that object storage has.
 func (p *Partition) wholeConfig() commitlog.Config {
 	s := p.topic.settings.Load()
 	c := s.log
@@ -96,10 +102,12 @@ func (p *Partition) wholeConfig() commitlog.Config {
 	return c
 }
 
-// incarnationSeed tells the replicas of this process apart, and from those of any other.
+// incarnationSeed seeds the hash that identifies a Partition value in verifyproto.State.Life. The hash differs when a replica was
+// replaced, or when the process has restarted.
 var incarnationSeed = maphash.MakeSeed()
 
-// state reads no file. open was read before, so that its markers lie below End.
+// state returns the replica's offsets and flags for a comparison, without reading any file. The caller must have read open, the open
+// transactions, before this call, so that the markers of all other transactions lie below State.End.
 func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
 	m, c := p.dir.manager, p.wholeConfig()
 	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: c.Compact, High: p.highWatermark.Load()}
@@ -120,7 +128,7 @@ func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
 }
 
 func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
-	if _, undecided := p.log.FirstUnstable(); !undecided { // this wakes the log, which LateTransactions does not
+	if _, undecided := p.log.FirstUnstable(); !undecided { // this opens an idle log, which LateTransactions does not
 		return nil
 	}
 	for _, t := range p.log.LateTransactions(time.UnixMilli(math.MaxInt64)) {
@@ -130,10 +138,10 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 	return open[:min(len(open), verifyproto.MaxOpen)]
 }
 
-// clockSkew is how far the clock of another broker's retention may be ahead.
+// clockSkew is how far the clock by which another broker applies retention is assumed to be ahead at most.
 const clockSkew = 5 * time.Minute
 
-// expired returns verifyproto.State.Expired.
+// expired returns the offset below which the records are older than retention.ms, allowing for clockSkew (verifyproto.State.Expired).
 func (p *Partition) expired() (int64, error) {
 	c, high := p.wholeConfig(), p.highWatermark.Load()
 	if !c.Delete || c.RetentionMs < 0 {
@@ -146,6 +154,7 @@ func (p *Partition) expired() (int64, error) {
 	return kept.Offset, err
 }
 
+// digest reads a range of the log and computes its digest, which the leader compares with those of the other replicas.
 func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, read *atomic.Int64) (*verifyproto.Digest, error) {
 	m := p.dir.manager
 	defer p.keepCold()()
@@ -167,7 +176,8 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, re
 		source.MaxKeys = int(keys)
 	}
 	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
-		if _, err := p.log.History(); err != nil { // wakes the log, or the scrub would let it go cold before the rest is read
+		// Open the log first. Otherwise the scrub would close an idle log's files again before the rest of the digest is read.
+		if _, err := p.log.History(); err != nil {
 			return err
 		}
 		begun := m.now()
@@ -189,11 +199,12 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, re
 	return d, nil
 }
 
-// minTableKeys is how many keys a table may have when no memory is free.
+// minTableKeys is how many keys the table for the digest of a compacted log may have even when no memory is free.
 const minTableKeys = 1024
 
-// reserveKeys takes the memory for the table of so many offsets. It leaves clients three quarters of the budget, and does not wait: a
-// table with less memory takes more reads.
+// reserveKeys reserves memory for the table of keys with which the digest of a compacted log is computed, given the number of
+// offsets. It returns how many keys fit. It leaves three quarters of the memory budget to clients, and does not wait for memory: a
+// smaller table only needs more reads of the log.
 func (m *Manager) reserveKeys(offsets int64) (keys int64, release func()) {
 	keys = max(min(offsets, m.cleanerConfig().DedupeBytes/digest.KeyBytes), minTableKeys)
 	memory := m.verifier.memory

@@ -15,26 +15,31 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// maxVerifyJobs bounds the jobs of a broker, with those whose answer has not been fetched.
+// A comparison of replicas (verify.go) can take much longer than a request may. So each query runs as a job in the background, and
+// the sender repeats its request to poll for the result. A job that is no longer polled is cancelled. This file also has the state
+// that jobs share.
+
+// maxVerifyJobs bounds the jobs on a broker, including finished ones whose result has not been collected.
 const maxVerifyJobs = 256
 
-// verifier is what the comparisons on this node share.
+// verifier is the state that all comparisons of replicas on this node share. mu guards the maps.
 type verifier struct {
 	transport VerifyTransport
 	memory    *budget.Budget // may be nil
-	// tables holds a token while a table is in memory.
+	// tables is a semaphore that allows one table of keys, for the digest of a compacted log, in memory at a time.
 	tables chan struct{}
 
 	mu   sync.Mutex
 	jobs map[uint64]*verifyJob
-	// turns has a channel for each partition that a scrubber has this leader compare. It is closed at the end.
+	// turns has a channel for each partition that this leader is comparing for a scrubber. It is closed when that comparison ends.
 	turns map[*Partition]chan struct{}
-	// pauses has the time at which each pause of a cleaner ends.
+	// pauses has the time at which each pause of compaction expires.
 	pauses map[cleanerPause]time.Duration
-	// throttles are shared by all jobs with the same rate.
+	// throttles has one rate limiter for each rate, which all jobs with that rate share.
 	throttles map[int64]*sharedThrottle
 }
 
+// cleanerPause identifies one pause of a log's compaction. name is the random number that the comparison has chosen for it.
 type cleanerPause struct {
 	log  *logdir.Log
 	name uint64
@@ -51,16 +56,17 @@ func (v *verifier) init(transport VerifyTransport, memory *budget.Budget) {
 	v.pauses, v.throttles = map[cleanerPause]time.Duration{}, map[int64]*sharedThrottle{}
 }
 
-// verifyJob is work that may outlast a request.
+// verifyJob is the background work for one query of a comparison. read counts the bytes that it has read.
 type verifyJob struct {
-	// lease ends the job when no request asks for it.
+	// lease is a timer that cancels the job when no request has polled it for verifyproto.Lease.
 	lease    *time.Timer
 	read     atomic.Int64
 	done     chan struct{}
 	response verifyproto.Answer // may be read when done is closed
 }
 
-// Verify starts the job that an Ask names, unless it runs. It waits for the answer for up to verifyproto.PollWait.
+// Verify starts the job that a verification request describes, unless it is already running. It waits for the result for up to
+// verifyproto.PollWait, and otherwise reports the job's progress.
 func (m *Manager) Verify(ctx context.Context, query verifyproto.Ask) verifyproto.Answer {
 	job, err := m.jobOf(query)
 	if err != nil {
@@ -99,7 +105,7 @@ func (m *Manager) jobOf(query verifyproto.Ask) (*verifyJob, error) {
 	job := &verifyJob{done: make(chan struct{})}
 	job.lease = time.AfterFunc(verifyproto.Lease, func() {
 		cancel()
-		<-job.done // a job that hangs keeps its place
+		<-job.done // a job that hangs still counts towards maxVerifyJobs
 		v.forget(query.Job, job)
 	})
 	v.jobs[query.Job] = job
@@ -127,7 +133,7 @@ func (v *verifier) forget(id uint64, job *verifyJob) {
 	}
 }
 
-// takeTurn waits until no other caller has the turn of a partition.
+// takeTurn waits until no other background comparison of the partition is running. The caller must call done when its own has ended.
 func (v *verifier) takeTurn(ctx context.Context, p *Partition) (done func(), err error) {
 	for {
 		v.mu.Lock()
@@ -153,14 +159,14 @@ func (v *verifier) takeTurn(ctx context.Context, p *Partition) (done func(), err
 	}
 }
 
-// setPause begins, extends or ends a pause of a log's cleaner.
+// setPause begins, extends or ends a pause of a log's compaction, by setting the time at which it expires.
 func (v *verifier) setPause(p cleanerPause, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.pauses[p] = until
 }
 
-// paused reports whether the cleaner must leave a log alone.
+// paused reports whether a comparison has paused the compaction of a log. It also removes the pauses that have expired.
 func (v *verifier) paused(l *logdir.Log, now time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -173,7 +179,7 @@ func (v *verifier) paused(l *logdir.Log, now time.Duration) bool {
 	return false
 }
 
-// countingLimiter is a limiter that counts the bytes of one job.
+// countingLimiter is a rate limiter that also counts the bytes of one job, as the job's progress.
 type countingLimiter struct {
 	limiter commitlog.Limiter
 	read    *atomic.Int64
@@ -184,7 +190,8 @@ func (p countingLimiter) Wait(ctx context.Context, bytes int) error {
 	return p.limiter.Wait(ctx, bytes)
 }
 
-// limiterFor returns the pace for a rate, which is 0 for no limit.
+// limiterFor returns a limiter for a rate in bytes per second, which is 0 for no limit. Jobs with the same rate share the limit. The
+// caller must call done when the job ends.
 func (v *verifier) limiterFor(rate int64, read *atomic.Int64) (_ countingLimiter, done func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -18,20 +18,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir/scrub"
 )
 
-// The scrubber that comes to a partition first has its leader compare the replicas. That read is the scrub of each of them, so the
-// other scrubbers pass the partition by, and no byte is read twice. If the comparison is not due or fails, a scrubber reads its own log.
+// Each log directory has a scrubber, which reads its logs in the background to verify their checksums. When a scrubber reaches a
+// replicated partition, it first asks the leader to compare the replicas (verify.go). That comparison reads, and so scrubs, every
+// replica. The other brokers' scrubbers then skip the partition, and no byte is read twice. If the comparison is not due or fails, a
+// scrubber reads its own log.
 
-// maxScrubWait is how long a scrubber that has nothing to read waits for a leader's comparison.
+// maxScrubWait is how long a scrubber waits for a leader's comparison while that reads nothing from the scrubber's directory.
 const maxScrubWait = time.Hour
 
-// scrubPass is a scrub.Sharing.
+// scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.Sharing, and counts the partitions that were
+// compared and those that were left out.
 type scrubPass struct {
 	dir               *logDir
 	allowance         compare.Allowance
 	compared, leftOut int
 }
 
-// beginScrub sorts the logs: first those that differed, then those that the last pass has left out, then the youngest replicas.
+// beginScrub starts a pass of the scrubber, and sorts its logs by priority: first the replicas that differed from the others, then
+// those that the last pass could not compare, then the most recently created ones.
 func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 	type rank struct {
 		urgency   int
@@ -44,7 +48,7 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 			continue
 		}
 		bytes += p.log.Size()
-		r := rank{createdAt: max(p.createdAt, d.startedAt)} // the replicas that the start has found are equally old
+		r := rank{createdAt: max(p.createdAt, d.startedAt)} // all replicas that were found at startup count as equally old
 		switch {
 		case d.manager.differs(p.key()):
 			r.urgency = 2
@@ -62,6 +66,8 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 
 func (s *scrubPass) Counts() (compared, leftOut int) { return s.compared, s.leftOut }
 
+// Covers implements scrub.Sharing. It requests a comparison of the log's replicas if one is due, and reports whether the scrubber can
+// skip the log.
 func (s *scrubPass) Covers(l *logdir.Log) bool {
 	p, owned := l.Owner().(*Partition)
 	if !owned {
@@ -71,7 +77,8 @@ func (s *scrubPass) Covers(l *logdir.Log) bool {
 		return true
 	}
 	m, r := s.dir.manager, p.currentRole()
-	if len(r.replicas) < 2 || !slices.Contains(r.isr, m.nodeID) { // the scrubbers of the in-sync replicas name this one
+	// There is nothing to compare for a sole replica. An out-of-sync one is reported by the scrubbers of the in-sync replicas.
+	if len(r.replicas) < 2 || !slices.Contains(r.isr, m.nodeID) {
 		s.dir.omitted.set(p.key(), "")
 		return false
 	}
@@ -107,7 +114,7 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	if !s.allowance.Exchange() {
 		return nil, errors.New("the scrubber has spent its allowance on other partitions")
 	}
-	// A follower may be the only replica that has not compacted yet.
+	// Compare keys even if the topic is no longer compacted: a follower may be the only replica that has not compacted yet.
 	hasTable := p.LogConfig().Compact || p.wasCompacted()
 	query := verifyproto.CompareAsk{Background: true, SkipTable: !hasTable || !s.allowance.Table(p.log.Size())}
 	ctx, cancel := context.WithCancel(m.ctx)
@@ -138,7 +145,8 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	return response.Result, nil
 }
 
-// omissions has the reason for each partition that a directory's scrubber could not have compared in full, until a comparison is.
+// omissions has the partitions whose replicas a directory's scrubber could not have compared completely, each with the reason. An
+// entry stays until a complete comparison succeeds.
 type omissions struct {
 	mu  sync.Mutex
 	why map[kafka.TopicIDPartition]string
@@ -150,7 +158,7 @@ func (o *omissions) has(key kafka.TopicIDPartition) bool {
 	return o.why[key] != ""
 }
 
-// set forgets the partition for an empty reason.
+// set records why a partition was left out. An empty reason removes the entry.
 func (o *omissions) set(key kafka.TopicIDPartition, why string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -164,16 +172,18 @@ func (o *omissions) set(key kafka.TopicIDPartition, why string) {
 	o.why[key] = why
 }
 
-// Uncompared is a topic with partitions that this node's scrubbers have left out.
+// Uncompared is a topic with partitions whose replicas this node's scrubbers could not compare. Count is the number of those
+// partitions.
 type Uncompared struct {
 	Topic string
 	Count int
-	// First is the lowest of them, and Why the reason for it.
+	// First is the lowest of those partitions, and Why is the reason why it was left out.
 	First int32
 	Why   string
 }
 
-// Uncompared lists such topics, in no order. It reads memory only.
+// Uncompared lists the topics with partitions whose replicas the scrubbers could not compare, in no particular order. It reads memory
+// only.
 func (m *Manager) Uncompared() []Uncompared {
 	image, topics := m.image.Load(), map[kafka.TopicID]Uncompared{}
 	for _, d := range m.dirs {

@@ -8,15 +8,19 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// waitLists lists the requests that wait on a partition. It exists only while there are any, and one atomic load tells the hot path that there
-// are none.
+// This file has the data structures of requests that wait, which correspond to Kafka's purgatory. A waiting, or "parked", request has
+// no goroutine: it is on the wait lists of its partitions, and the goroutine that unblocks it also completes it. high_watermark.go
+// decides when.
+
+// waitLists has the requests that wait on one partition. It exists only while there are any, so one atomic load
+// (Partition.hasWaiters) tells the hot path that there are none. The partition's waitMu guards it.
 //
-// No wake-up is lost because of this order: a waiter joins the list and then checks the position again, while a writer stores the position
-// and then checks the list.
+// No wake-up is lost, because of this order: a waiter joins the list and then checks the offset again, while a writer stores the
+// offset and then checks the list.
 type waitLists struct {
 	acks    ackQueue
 	fetches watchQueue
-	// idle has a watch for each session in which the partition is idle (idle_partitions.go).
+	// idle has a watch for each fetch session in which the partition is idle (idle_partitions.go).
 	idle []*idleWatch
 }
 
@@ -26,8 +30,8 @@ func (w *waitLists) empty() bool {
 	return w.acks.head == nil && w.fetches.head == nil && len(w.idle) == 0
 }
 
-// wakeList collects the requests to answer once every lock is released. Answering encodes and writes to sockets, and answering a fetch reads
-// from the disk.
+// wakeList collects unblocked requests while locks are held, so that they are completed after every lock is released. Completing a
+// request encodes a response and writes to a socket, and completing a fetch also reads from the disk.
 type wakeList struct {
 	appends []*AppendRequest
 	fetches []*parkedFetch
@@ -39,7 +43,7 @@ func newWakeList() *wakeList { return wakeListPool.Get().(*wakeList) }
 
 func (w *wakeList) empty() bool { return len(w.appends) == 0 && len(w.fetches) == 0 }
 
-// add adds a fetch once, although many of its partitions may have moved.
+// add adds a fetch to the list, but only once, even if several of its partitions have changed.
 func (w *wakeList) add(f *parkedFetch) {
 	if f.due.Load() != w {
 		f.due.Store(w)
@@ -47,7 +51,7 @@ func (w *wakeList) add(f *parkedFetch) {
 	}
 }
 
-// run answers the requests, and returns w to its pool. The caller holds no lock.
+// run completes the appends in the list, checks its fetches, and returns w to its pool. The caller must hold no lock.
 func (w *wakeList) run() {
 	for i, req := range w.appends {
 		w.appends[i] = nil
@@ -59,30 +63,30 @@ func (w *wakeList) run() {
 	}
 	for i, f := range w.fetches {
 		w.fetches[i] = nil
-		f.due.CompareAndSwap(w, nil) // before the check, so that a later change triggers another
+		f.due.CompareAndSwap(w, nil) // clear this before the check, so that a later change triggers another one
 		f.wake()
 	}
 	w.appends, w.fetches = w.appends[:0], w.fetches[:0]
 	wakeListPool.Put(w)
 }
 
-// ackWaiter is the part of an AppendEntry that waits for its acknowledgement. It lies inside the entry, so that
-// waiting allocates nothing. All but partition is guarded by the partition's waitMu.
+// ackWaiter is the state of an AppendEntry while it waits for its acknowledgement. It is stored inside the entry, so that waiting
+// allocates nothing. The partition's waitMu guards all fields except partition.
 type ackWaiter struct {
-	// partition is where the entry waits, nil when it does not have to.
+	// partition is the replica on which the entry waits, or nil if it does not have to wait.
 	partition *Partition
 	owner     *AppendRequest
 	// epoch is the leader epoch that the records were appended in.
 	epoch int32
-	// position is the offset behind the last record: what must be flushed, or committed, first.
+	// position is the offset after the entry's last record. The entry waits until the log is flushed or committed up to there.
 	position   int64
-	committed  bool // waits for the high watermark, not only for what the leader itself keeps
+	committed  bool // true for acks=all, which always waits for the high watermark
 	queued     bool
 	next, prev *AppendEntry
 }
 
-// ackQueue is a list of entries in the order they came. Their positions mostly rise, but a duplicate waits for the
-// end of the batch it repeats, so every entry is looked at.
+// ackQueue is a linked list of waiting entries, in order of arrival. Their positions usually rise, but a duplicate batch waits for
+// the end of the original batch, so a scan must visit every entry.
 type ackQueue struct{ head, tail *AppendEntry }
 
 func (q *ackQueue) push(e *AppendEntry) {
@@ -111,27 +115,28 @@ func (q *ackQueue) remove(e *AppendEntry) {
 	w.queued, w.next, w.prev = false, nil, nil
 }
 
-// An AppendRequest counts what it waits for: one for each parked entry, one for the call of Append, and timerRef while the timer is armed.
-// The goroutine that takes the count to 0 calls Done. The one that leaves only timerRef stops the timer; if that is too late, the timer's
-// function takes the last count.
+// AppendRequest.pending is a reference count of what the request waits for: one for each waiting entry, one for the running call of
+// Append, and timerRef while the timer is armed. The goroutine that takes the count to 0 calls Done. The goroutine that leaves only
+// timerRef stops the timer. If it is too late for that, the timer's function removes timerRef.
 const timerRef = 1 << 30
 
-// release takes one off the count and reports whether Done is now due.
+// release decrements the request's reference count, and reports whether the caller must now complete the request.
 func (req *AppendRequest) release() bool {
 	switch req.pending.Add(-1) {
 	case 0:
 		return true
 	case timerRef:
-		// Append has released its own count, so the timer is set, and no other goroutine stops it.
+		// Only timerRef is left. Append has released its own reference, so the timer has been set, and no other goroutine stops it.
 		return req.timer.Stop() && req.pending.Add(-timerRef) == 0
 	}
 	return false
 }
 
-// arm starts the timer that ends the wait, if it is to end. The caller still holds the count of Append.
+// arm starts the request's timeout timer, unless it has no timeout. The caller still holds the reference of Append.
 //
-// In Kafka a client's timeout applies to other replicas: the leader's own write never times out, and some clients send a timeout of 0. So if
-// no other replica is awaited, the local disk gets as long as a sync may take.
+// In Kafka, a client's timeout applies only to the other replicas: the leader's own write never times out, and some clients send a
+// timeout of 0. So if the request waits for no other replica, its timeout is at least sync, the time that an fsync of the local disk
+// may take.
 func (req *AppendRequest) arm(sync time.Duration) {
 	if req.Timeout == noTimeout {
 		return
@@ -148,7 +153,7 @@ func (req *AppendRequest) arm(sync time.Duration) {
 	req.timer.Reset(timeout)
 }
 
-// expire answers what still waits with REQUEST_TIMED_OUT. The records stay appended, and may yet be committed.
+// expire fails the entries that still wait with REQUEST_TIMED_OUT. Their records stay in the log, and may still be committed.
 func (req *AppendRequest) expire() {
 	for i := range req.Entries {
 		e := &req.Entries[i]
@@ -171,15 +176,15 @@ func (req *AppendRequest) expire() {
 	}
 }
 
-// fetchInterest is what a reader waits for in a partition.
+// fetchInterest is what a fetch waits for in one partition.
 type fetchInterest struct {
 	partition *Partition
-	// offset is where the fetch wants to read next: it is woken when the limit of what it may see is past it.
+	// offset is where the fetch reads next. The fetch is woken when records that it may see exist at or beyond this offset.
 	offset   int64
 	maxBytes int32
-	// start is the log start that a follower has reported.
+	// start is the log start offset that a follower has reported.
 	start int64
-	// epoch is the leader epoch that the fetch found: another one ends the wait.
+	// epoch is the leader epoch at the time of the read. A different epoch ends the wait.
 	epoch int32
 	view  visibility
 }
@@ -190,15 +195,16 @@ func (p *Partition) interest(req *FetchRequest, it *FetchPartition, r *FetchedPa
 	}
 }
 
-// watcher is one partition that a parked fetch watches. Guarded by the partition's waitMu.
+// watcher is the entry of a waiting fetch in the wait list of one partition. Guarded by the partition's waitMu.
 type watcher struct {
 	fetchInterest
 	fetch *parkedFetch
-	// throttled says that the leader's throttle holds the partition back from the follower that fetches.
+	// throttled is true if the leader's replication throttle withholds the partition's records from the follower that fetches.
 	throttled bool
-	// awaitsRemote says that the records are on their way from object storage, and wake the fetch.
+	// awaitsRemote is true while the records are being loaded from object storage. The end of that load wakes the fetch.
 	awaitsRemote atomic.Bool
-	// found is how many bytes the fetch found up to the limit seen. Only the goroutine that checks the fetch touches them.
+	// found is how many bytes were available at the last check, when the readable records ended at the offset seen. Only the
+	// goroutine that checks the fetch uses them.
 	found, seen int64
 	queued      bool
 	next, prev  *watcher
@@ -230,28 +236,28 @@ func (q *watchQueue) remove(w *watcher) {
 	w.queued, w.next, w.prev = false, nil, nil
 }
 
-// parkedFetch is a fetch that waits. There is one for each wait, never used twice, so that a wake-up that comes
-// late finds an old one and does nothing.
+// parkedFetch is a fetch that waits for records, like Kafka's DelayedFetch. Each wait gets a new value that is never reused, so that
+// a late wake-up finds an ended one and does nothing.
 type parkedFetch struct {
 	manager  *Manager
 	req      *FetchRequest
 	minBytes int32
-	follower bool // the fetch is another replica's; req says so, too, but is not to be read once the fetch is over
-	// mu guards watchers, which only grows: a partition joins when it stops being idle.
+	follower bool // the fetch is a follower's; copied from req, which must not be read once the wait has ended
+	// mu guards watchers, which only grows: a partition is added when it stops being idle in the fetch's session.
 	mu       sync.Mutex
 	watchers []*watcher
 	timer    atomic.Pointer[time.Timer]
-	// due is the last wakes that this fetch was added to.
+	// due is the wakeList that this fetch was last added to, until that list checks it.
 	due atomic.Pointer[wakeList]
-	// postponedBy is the group of the commit delay that the fetch has waited for, or 0. Guarded by commitDelay.mu.
+	// postponedBy is the number of the commitDelay group that this fetch has waited for, or 0. Guarded by commitDelay.mu.
 	postponedBy uint64
-	// wakeups counts the wake-ups since a goroutine began to check the fetch. It is 0 while none does.
+	// wakeups counts the wake-ups since a goroutine began to check the fetch. It is 0 while no goroutine is checking.
 	wakeups atomic.Int32
-	// ended is set by what ends the wait: an event, the timer, or the end of the connection. Only that goroutine may still touch req.
+	// ended is set by whatever ends the wait: an event, the timer, or a closed connection. Only that goroutine may still use req.
 	ended atomic.Bool
 }
 
-// watch puts the fetch on the list of a partition, unless the wait is over.
+// watch adds the fetch to the wait list of a partition, unless its wait has ended.
 func (f *parkedFetch) watch(w *watcher) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -267,8 +273,8 @@ func (f *parkedFetch) watched() []*watcher {
 	return f.watchers
 }
 
-// wake checks whether the fetch has enough, and answers it if so. One goroutine checks at a time, and repeats the check for wake-ups that
-// came meanwhile.
+// wake checks whether the fetch can complete, and sends its response if so. Only one goroutine checks at a time, and it repeats the
+// check if further wake-ups have arrived in the meantime.
 func (f *parkedFetch) wake() {
 	if f.ended.Load() || f.manager.commitDelay.postpones(f) || f.wakeups.Add(1) > 1 {
 		return
@@ -288,7 +294,7 @@ func (f *parkedFetch) wake() {
 	}
 }
 
-// expire answers with what there is.
+// expire completes a fetch whose maximum wait has passed, with the records that exist.
 func (f *parkedFetch) expire() {
 	if f.ended.CompareAndSwap(false, true) {
 		f.end()
@@ -296,7 +302,8 @@ func (f *parkedFetch) expire() {
 	}
 }
 
-// Overtaken implements fetchsession.Waiter. It reads nothing, so no throttle counts records that the client would drop.
+// Overtaken implements fetchsession.Waiter. The client has already sent the session's next request, so this fetch ends without
+// reading. That way no throttle counts records that the client would drop.
 func (f *parkedFetch) Overtaken() {
 	if f.ended.CompareAndSwap(false, true) {
 		f.end()
@@ -304,7 +311,7 @@ func (f *parkedFetch) Overtaken() {
 	}
 }
 
-// end stops the timer and takes the fetch off the lists of its partitions.
+// end stops the fetch's timer, and removes it from the wait lists of its partitions.
 func (f *parkedFetch) end() {
 	if t := f.timer.Load(); t != nil {
 		t.Stop()

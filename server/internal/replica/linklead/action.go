@@ -6,14 +6,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Attempt numbers the attempts of a leader.
+// Attempt numbers the attempts of a Leader. It increases with each new role, stop or failure, so that late results of an earlier
+// attempt can be ignored.
 type Attempt uint32
 
-// Role is what the image asks of a leader.
+// Role is what the cluster metadata says about the leader of a linked partition: its leader epoch, and the state of its link.
 type Role struct {
 	Epoch int32
 	State metadata.LinkState
-	// Link and Paused count only in the state LinkCopying. Link is "" until the settings of the topic have arrived.
+	// Link is the name of the link, and is "" until the topic's settings have arrived. Link and Paused matter only in the state
+	// LinkCopying.
 	Link   string
 	Paused bool
 }
@@ -21,20 +23,35 @@ type Role struct {
 // Step is a kind of action.
 type Step uint8
 
-// The steps. Each names the event that reports its result. Failed reports a failure of any of them.
+// The steps that a Leader can request. Each comment says what the caller must do, with which fields of Action, and which method
+// reports the result. Failed reports the failure of any step.
 const (
-	StepNone           Step = iota
-	StepEvaluate            // Evaluate, after the time After
-	StepAlterPartition      // send Request to the controller; Answered
-	StepWatch               // after the time After, look for a hole at Offset if Hole is set, and move the log start to Start; Watched
-	StepLookup              // forget a leader epoch without records, and ask the source about its log; Found
-	StepFollow              // fetch from Offset at the broker that was found; Done, and Fetched for each answer
-	StepStore               // restart the log at Offset unless that is -1, append Batches, and move the log start to Start; Done
-	StepSkip                // empty the log, which ends at From and continues at Offset; Done
-	StepTruncate            // save the records from From on, and cut the log at Offset; Done
-	StepSave                // save the records from From on, before a new generation empties the log; Done
-	StepEmpty               // empty the log; Done
-	StepOpen                // abort open transactions, and append the opened record at Offset; Done
+	StepNone Step = iota
+	// StepEvaluate waits for the time After, and then calls Evaluate.
+	StepEvaluate
+	// StepAlterPartition sends Request to the controller. Report the result with HandleAlterResponse.
+	StepAlterPartition
+	// StepWatch waits for the time After. It then checks, if Hole is set, whether the source has any records from Offset on, and
+	// advances the log start offset to Start. Report the result with Watched.
+	StepWatch
+	// StepLookup removes a last leader epoch that has no records from the log, and queries the source about its own log. Report the
+	// result with Found.
+	StepLookup
+	// StepFollow begins to fetch from Offset at the source's leader. Report that with Done, and each response with Fetched.
+	StepFollow
+	// StepStore restarts the log at Offset unless that is -1, appends Batches, and advances the log start offset to Start. Report the
+	// result of this and the following steps with Done.
+	StepStore
+	// StepSkip empties the log, which ends at From, and continues it at Offset.
+	StepSkip
+	// StepTruncate saves a copy of the records from From on, and truncates the log to Offset.
+	StepTruncate
+	// StepSave saves a copy of the records from From on, before the controller has all replicas emptied.
+	StepSave
+	// StepEmpty empties the log.
+	StepEmpty
+	// StepOpen promotes the partition: it aborts open transactions, and appends the "opened" control record at Offset.
+	StepOpen
 )
 
 // Action is a step with its arguments.
@@ -50,7 +67,8 @@ type Action struct {
 	Request             Request
 }
 
-// Request is what a leader asks of the controller: the fields of AlterPartition that begin with link.
+// Request is what the leader of a linked partition asks of the controller. It has the fields of AlterPartition whose names begin with
+// "link".
 type Request struct {
 	Raise                   int32
 	Open, Restart, Stale    bool

@@ -1,16 +1,18 @@
-// Package linklead decides what the leader of a linked partition does. Lead is a pure state machine: it has no lock, reads no clock and
-// does no I/O. Each method is an event, and returns the next Action. Package replica carries that out, and reports the result.
+// Package linklead decides what the leader of a linked partition does. A linked partition replicates a partition of another cluster,
+// the source, and is also called a copy. Its leader acts as one more follower of the source's partition, with the permissions of a
+// consumer.
 //
-// The leader is one more follower of the source's partition, with the rights of a consumer:
+// Leader is a pure state machine: it has no lock, reads no clock and does no I/O. Each method is an event, and returns the next
+// Action. Package replica performs that action, and reports the result as the next event:
 //
-//	Image ──► Look ──┬─► StepLookup ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
-//	           ▲     │                          └─► StepSkip, StepTruncate, StepSave
+//	ApplyRole ──► Evaluate ──┬─► StepLookup ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
+//	                 ▲       │                          └─► StepSkip, StepTruncate, StepSave
 //	           │     ├─► StepOpen, StepEmpty
-//	           │     └─► StepAlterPartition ──► Answered
+//	                 │       └─► StepAlterPartition ──► HandleAlterResponse
 //	           └── every stop and failure, after a pause
 //
-// Each way back to Evaluate begins a new Attempt. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy
-// that is up to date has no pending action, and so needs no timer.
+// Each stop, failure or new role begins a new Attempt. Results of an earlier attempt are ignored, and the fetcher of an earlier
+// attempt must stop. A partition that is up to date has no pending action, and so needs no timer.
 //
-// What the next leader must know is stored in the metadata (metadata.LinkCopy). ProposeSave says when.
+// What the next leader must know is stored in the metadata (metadata.LinkCopy). ProposeSave decides when.
 package linklead

@@ -10,39 +10,43 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// fetchState is the part of the state that ends with a turn.
+// This file has the events of a linked partition that replicates from its source cluster. It compares the local log with the
+// source's, decides what to do where they diverge, and checks each fetch response before its records are stored.
+
+// fetchState is the part of a Leader's state that is reset with each new attempt.
 type fetchState struct {
-	active bool // a fetcher has the partition
-	// offset is where the next fetch begins, and start where the source's log does.
+	active bool // a fetcher is fetching the partition
+	// offset is where the next fetch begins, and start is the source's log start offset.
 	offset, start int64
-	// boundary is the last batch of the log until the source has sent the same. Nothing is changed before.
+	// boundary is the header of the log's last batch, until the source has sent the same batch. The log is not changed before then.
 	boundary *record.Header
 	watching bool
-	// truncating is the number of records in a StepTruncate or StepSave.
+	// truncating is the number of records that the current StepTruncate or StepSave removes.
 	truncating int64
 }
 
-// SourceLog is what the source says about its log.
+// SourceLog is what a lookup has found out about the source's log of the partition.
 type SourceLog struct {
-	// Epoch is the leader epoch there, or -1.
+	// Epoch is the partition's leader epoch at the source, or -1. Start and High are its log start offset and high watermark.
 	Epoch       int32
 	Start, High int64
-	// Common is how far the logs can agree. Compared is true if the source has said where an epoch ended.
+	// Common is the offset up to which the two logs can agree. Compared is true if the source has said where a leader epoch ended.
 	Common   int64
 	Compared bool
-	// Ahead is true in a planned swap, while the source is still a copy of this partition.
+	// Ahead is true during a planned swap of the two clusters' roles, while the source is still a linked copy of this partition.
 	Ahead bool
 }
 
-// Tail describes the end of a log that has records.
+// Tail describes the end of the local log, if that has records.
 type Tail struct {
 	// Last is the header of the last batch, or nil if compaction has removed that.
 	Last *record.Header
-	// Written is the time of the last append. A replica that has just been moved has just been written.
+	// Written is the time of the last append. For a replica that was moved recently, that is the time of the move.
 	Written time.Time
 }
 
-// Found acts on what the source has said.
+// Found takes the result of StepLookup. It compares the local log with the source's, and decides whether to fetch, truncate, skip
+// ahead or stop.
 func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now time.Time) Action {
 	if attempt != l.attempt {
 		return Action{}
@@ -60,20 +64,22 @@ func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now tim
 	g.differs = f.Common < log.End && !f.Ahead
 	g.recordSourceEnd(f.High, log.High, now)
 	switch {
-	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.ledWholeGeneration: // after an unclean election
+	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.ledWholeGeneration: // only an unclean election causes this
 		return l.handleMissedTombstones(&log)
-	case f.Ahead && (f.Common < log.End || f.Start > log.End): // the other side may have records of its own that it has yet to cut
+		// During a swap, the other cluster may have records of its own that it has yet to truncate, so nothing is deleted here.
+	case f.Ahead && (f.Common < log.End || f.Start > log.End):
 		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
-	case f.Start > log.End: // the source has deleted all of these records, and the ones that would come next
+	case f.Start > log.End: // the source has deleted all records of this log, and also the ones that would come next
 		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
 	case f.Common < log.End && l.sourceLeaderMayBeStale(f.Epoch, log.LastEpoch, now):
 		return l.stopAt(WaitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.Epoch, log.LastEpoch))
 	case f.Common < log.End:
 		return l.handleDivergence(f.Common, "the source lacks", &log)
 	case f.Epoch/linkproto.PromotedEpoch > l.role.Epoch/linkproto.PromotedEpoch:
-		// A promotion here must jump beyond the source's range of epochs, of which no record may be left.
+		// A later promotion here must choose a leader epoch above the source's range of epochs, even if no record of that range is
+		// left.
 		return l.raiseTo(f.Epoch)
-	case inHole: // a fetch would return at once, and empty
+	case inHole: // the source has no records in the remaining offsets, so a fetch would return at once, and empty
 		return l.stopAt(Stop{})
 	}
 	l.staleLeaderDeadline, l.fetch = time.Time{}, fetchState{active: true, offset: log.End, start: f.Start}
@@ -91,10 +97,12 @@ func (l *Leader) raiseTo(epoch int32) Action {
 	return l.stopBy(l.fetch.active, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", epoch))
 }
 
-// staleLeaderTimeout is how long a source may name a leader that has been replaced.
+// staleLeaderTimeout is how long the source's metadata is expected to name a leader that has been replaced.
 const staleLeaderTimeout = 10 * time.Second
 
-// sourceLeaderMayBeStale reports whether the source's leader may have been replaced without knowing it, and lacks records for that reason alone.
+// sourceLeaderMayBeStale reports whether the source's leader may have been replaced without knowing it, and lacks records only for
+// that reason. That is assumed for up to staleLeaderTimeout if its leader epoch, theirs, is below ours, the last epoch in the local
+// log.
 func (l *Leader) sourceLeaderMayBeStale(theirs, ours int32, now time.Time) bool {
 	if theirs < 0 || theirs >= ours {
 		return false
@@ -105,14 +113,16 @@ func (l *Leader) sourceLeaderMayBeStale(theirs, ours int32, now time.Time) bool 
 	return now.Before(l.staleLeaderDeadline)
 }
 
-// handleDivergence handles a log that agrees with the source's only below an offset. A copy may have the last records that exist, so it cuts no more
-// than link.cut allows. A compacted log is emptied: the cleaner of any replica may have removed an earlier value of a key because of a
-// record that goes now.
+// handleDivergence handles a log that agrees with the source's only below the offset common. This log may have the last copy of the
+// later records, so no more are truncated than link.cut allows. A compacted log is emptied completely, because the cleaner of any
+// replica may have removed an earlier value of a key in favor of a record that is now truncated.
 //
-// The controller empties a log, by a new generation: after a crash, nothing else would tell a replica that is down. Only if the controller
-// is of an earlier release, and has merely raised the epoch, does the leader cut all records itself.
+// To empty a log, the leader asks the controller for a new link generation, a number in the metadata that marks all existing logs of
+// the partition as outdated. After a crash, nothing else would inform a replica that is down. The leader truncates all records itself
+// only if the controller is of an earlier release, and has merely raised the leader epoch.
 //
-// A tiered copy is never cut: this leader or a former one may be storing the records in its generation's objects.
+// A tiered partition is never truncated, because this leader or a former one may be uploading the records to object storage under the
+// current generation.
 func (l *Leader) handleDivergence(common int64, how string, log *Log) Action {
 	from := max(common, log.Start)
 	n := max(1, log.ClientEnd-from)
@@ -121,7 +131,7 @@ func (l *Leader) handleDivergence(common int64, how string, log *Log) Action {
 		reason := fmt.Sprintf("%s %d records that are here, and a tiered copy cannot be cut: `millrace link restart` copies it anew", how, n)
 		return l.stopBy(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: n, Reason: reason})
 	}
-	if from < log.End && log.ClientEnd <= from { // nothing was written after a promotion, so only its opened record goes
+	if from < log.End && log.ClientEnd <= from { // nothing was written after a promotion, so only its control record is removed
 		n = 0
 	}
 	if n > l.config.TruncateLimit {
@@ -138,14 +148,15 @@ func (l *Leader) handleDivergence(common int64, how string, log *Log) Action {
 	return l.shorten(a)
 }
 
-// FetchResponse is a response of the source without an error.
+// FetchResponse is the source's fetch response for the partition, after its batches were validated. It has no error.
 type FetchResponse struct {
 	replication.ValidatedBatches
-	// Start and High are those of the source's log. A leader in doubt names no High: it is -1 then.
+	// Start and High are the source's log start offset and high watermark. High is -1 if the source's leader cannot confirm that it
+	// still leads.
 	Start, High int64
 }
 
-// Fetched decides what an answer means for the log.
+// Fetched takes a fetch response of the source, and decides whether to store its batches, or to stop because the logs diverge.
 func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.Time) Action {
 	if attempt != l.attempt {
 		return Action{}
@@ -171,12 +182,12 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 			a.Batches, f.boundary = rest, nil
 		case !log.empty():
 			return l.handleDivergence(0, "a batch of the source spans the end of the log, so the source may lack all", &log)
-		default: // DeleteRecords has put the source's start inside this batch
+		default: // DeleteRecords has put the source's log start offset inside this batch
 			a.Offset, l.progress.holeEnd = got.First.BaseOffset, 0
 		}
 	}
 	switch {
-	case f.boundary != nil: // compaction may have removed that batch, and then no other answer comes until the next write
+	case f.boundary != nil: // compaction may have removed the boundary batch, and then no other response comes until the next write
 		if l.stop.Cause == Waiting {
 			l.stop, l.byFetch = Stop{}, false
 		}
@@ -189,9 +200,9 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 	return l.stampAction(a)
 }
 
-// missesTombstones reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after
-// the log's end. The key's old value would stay here for ever. It remembers a gap that it accepts, since the settings here may be
-// older than the source's.
+// missesTombstones is called when compaction at the source has left a gap after the local log's end. It reports whether the source
+// may have removed a tombstone that was never replicated, in which case the key's old value would stay here forever. If it accepts
+// the gap, it remembers the lag for a later check, because the topic's settings here may be older than the source's.
 func (l *Leader) missesTombstones(log *Log, now time.Time) bool {
 	if log.empty() && l.ledWholeGeneration {
 		return false
@@ -204,14 +215,15 @@ func (l *Leader) missesTombstones(log *Log, now time.Time) bool {
 	return false
 }
 
-// outlastsTombstones reports whether a copy with that lag can miss a tombstone. One lasts for delete.retention.ms after its first
-// compaction.
+// outlastsTombstones reports whether a linked partition with that lag can miss a tombstone. The source keeps a tombstone for
+// delete.retention.ms after its first compaction.
 func (c *Config) outlastsTombstones(lag time.Duration) bool {
 	return c.Compact && lag.Milliseconds() > c.TombstoneMs
 }
 
-// handleMissedTombstones handles tombstones that may be missing. An empty log needs none. But a replica outside the ISR may have uncommitted records of an
-// earlier leader, and would keep them, since their epochs are the source's. A new generation removes them.
+// handleMissedTombstones stops the replication because tombstones may be missing, unless the log is empty. An empty log needs no
+// tombstones. But a replica outside the ISR may still have uncommitted records of an earlier leader, and would keep them because
+// their epochs are the source's. So the leader then asks for a new link generation, which empties all replicas.
 func (l *Leader) handleMissedTombstones(log *Log) Action {
 	if !log.empty() {
 		return l.stopBy(true, staleStop)
@@ -220,11 +232,12 @@ func (l *Leader) handleMissedTombstones(log *Log) Action {
 	return l.stopAt(WaitsFor("the copy is empty, and begins anew on all replicas"))
 }
 
-// watchInterval is the pause of StepWatch.
+// watchInterval is the pause before each StepWatch.
 const watchInterval = 200 * time.Millisecond
 
-// watch returns StepWatch if something is left that no answer of the source will prompt: a log start that waits for the watermark, or
-// offsets at the source's end from which compaction may have removed all records.
+// watch returns StepWatch if there is work that no fetch response of the source will trigger. That is either a new log start offset
+// that has to wait for the high watermark, or a range at the end of the source's log from which compaction may have removed all
+// records.
 func (l *Leader) watch(log *Log) Action {
 	a := Action{Step: StepWatch, After: watchInterval, Offset: log.End, Hole: l.config.Compact && l.progress.sourceEnd > log.End}
 	if l.fetch.boundary == nil {
@@ -237,7 +250,8 @@ func (l *Leader) watch(log *Log) Action {
 	return l.stampAction(a)
 }
 
-// Watched reports the end of a StepWatch. holeEnd is the source's high watermark if it has no record from a.Offset on, and otherwise 0.
+// Watched takes the result of a StepWatch. holeEnd is the source's high watermark if the source has no record from a.Offset on, and
+// otherwise 0.
 func (l *Leader) Watched(a Action, holeEnd int64, log Log, now time.Time) Action {
 	if a.Attempt != l.attempt {
 		return Action{}

@@ -8,29 +8,35 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Leader is the state of a replica for as long as it leads a linked partition.
+// Leader is the state machine of a replica for as long as it leads a linked partition. The package comment shows its events and
+// steps.
 type Leader struct {
 	role    Role
 	config  Config
 	attempt Attempt
 
 	stop Stop
-	// byFetch says that an answer to a fetch has caused the stop, so only another such answer ends it.
+	// byFetch is true if a fetch response has caused the stop. Only another fetch response then ends it, and a successful lookup
+	// does not.
 	byFetch bool
-	// stale is set once the copy may have missed tombstones. Invariant: it stays set while the state is LinkCopying.
+	// stale is set once the partition may have missed tombstones. Invariant: it stays set while the state is LinkCopying.
 	stale bool
-	// pause is the last one before a Evaluate.
+	// pause is the last backoff before a StepEvaluate.
 	pause time.Duration
 
-	// raise is the leader epoch to ask for, or 0. done is the end of the log after it was opened or emptied, and -1 before.
+	// raise is the leader epoch to request from the controller, or 0. doneAt is the log end offset after StepOpen or StepEmpty, and
+	// -1 before that step.
 	raise  int32
 	doneAt int64
-	// truncatedInEpoch is the leader epoch of the last cut. renew says that all replicas must be emptied.
+	// truncatedInEpoch is the leader epoch of the last truncation. needsNewGeneration is true if all replicas must be emptied, which
+	// the controller does by starting a new link generation (metadata.LinkCopy).
 	truncatedInEpoch   int32
 	needsNewGeneration bool
-	// ledWholeGeneration says that this replica has led since the generation began, so that no other one has records that it never had.
+	// ledWholeGeneration is true if this replica has led since the link generation began, so that no other replica has records that
+	// this one never had.
 	ledWholeGeneration bool
-	// staleLeaderDeadline is set by doubts, or zero.
+	// staleLeaderDeadline is when sourceLeaderMayBeStale stops assuming that the source's leader is stale. It is zero if no such
+	// wait has begun.
 	staleLeaderDeadline time.Time
 
 	fetch    fetchState
@@ -39,21 +45,22 @@ type Leader struct {
 	saving bool
 }
 
-// Config is what the image says beside the role.
+// Config is what the cluster metadata says about a linked partition besides its Role. Stored is what ProposeSave has stored there.
 type Config struct {
 	Stored metadata.LinkCopy
-	// Compact and TombstoneMs are the topic's cleanup.policy and delete.retention.ms, and TruncateLimit its link.cut.
+	// Compact is true if cleanup.policy includes compact. TombstoneMs is the topic's delete.retention.ms. TruncateLimit is its
+	// link.cut: how many records may be truncated to agree with the source.
 	Compact       bool
 	TombstoneMs   int64
 	TruncateLimit int64
-	// Tiered says that object storage may have any committed record.
+	// Tiered is true for a tiered topic, in which any committed record may already be in object storage.
 	Tiered bool
 }
 
-// Log is the state of the leader's log at an event.
+// Log has the offsets of the leader's local log at the time of an event.
 type Log struct {
 	Start, End int64
-	// ClientEnd is End without the opened records directly before it.
+	// ClientEnd is the end offset that consumers see: End without the control records of promotions directly before it.
 	ClientEnd     int64
 	High, Flushed int64
 	LastEpoch     int32
@@ -66,13 +73,13 @@ func New() *Leader {
 	return &Leader{truncatedInEpoch: kafka.NoEpoch, progress: progress{sourceEnd: -1}}
 }
 
-// Attempt returns the current turn.
+// Attempt returns the number of the current attempt.
 func (l *Leader) Attempt() Attempt { return l.attempt }
 
-// Stop returns why the leader does not advance.
+// Stop returns why the replication does not advance, or the zero Stop if it is running.
 func (l *Leader) Stop() Stop { return l.stop }
 
-// ApplyRole adopts a role and the settings. The zero Role ends the leadership.
+// ApplyRole adopts the role and the settings from a metadata image. The zero Role ends the leadership.
 func (l *Leader) ApplyRole(role Role, config Config) Action {
 	copying := role.State == metadata.LinkCopying
 	if !copying {
@@ -82,7 +89,8 @@ func (l *Leader) ApplyRole(role Role, config Config) Action {
 	l.ledWholeGeneration = l.ledWholeGeneration || role.State == metadata.LinkRestarting || copying && role.Epoch == 0
 	wasStale := l.stale
 	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale || config.outlastsTombstones(l.progress.recentGapLag()))
-	if role == l.role && l.stale == wasStale && l.stop.Cause <= Waiting { // a changed setting may be what a stopped copy needs
+	// Nothing restarts if the role is unchanged, unless the partition needs an operator: a changed setting may be what it needs.
+	if role == l.role && l.stale == wasStale && l.stop.Cause <= Waiting {
 		return Action{}
 	}
 	l.role, l.pause, l.raise, l.doneAt = role, 0, 0, -1
@@ -116,8 +124,8 @@ func (l *Leader) stampAction(a Action) Action {
 	return a
 }
 
-// Evaluate decides what is due. agreed says that no in-sync follower has records that the log lacks, and undecided that the log has an open
-// transaction.
+// Evaluate chooses the next step from the link's state and the log. agreed says that no in-sync follower has records that the log
+// lacks, and undecided that the log has an open transaction.
 func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Action {
 	if attempt != l.attempt {
 		return Action{}
@@ -132,19 +140,21 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Acti
 	case state == metadata.LinkRestarting:
 		return l.reportIf(agreed, "the in-sync replicas have yet to delete their records")
 	case state == metadata.LinkClosing && undecided:
-		// A commit is acknowledged before its marker is written, and the other cluster would abort the transaction at its promotion.
+		// The partition is about to become a copy, and must get its markers first. A commit is acknowledged before its marker is
+		// written, and the other cluster would abort a transaction that is still open at its promotion.
 		return l.stopAt(WaitsFor("open transactions have to end"))
 	case state == metadata.LinkClosing:
 		return l.reportIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
-	case l.truncatedInEpoch == l.role.Epoch, l.needsNewGeneration && l.config.Stored.Generation != 0: // without one, the controller may only raise the epoch
-		// In a new epoch, consumers ask whether the records that they have read still exist. A replica that is down may not see from the
-		// epochs that all its records must go, so that needs a new generation.
+		// This case follows a truncation. Without a link generation in the metadata, the controller may only raise the leader epoch.
+	case l.truncatedInEpoch == l.role.Epoch, l.needsNewGeneration && l.config.Stored.Generation != 0:
+		// A new leader epoch makes consumers check whether the records that they have read still exist. A replica that is down may
+		// be unable to tell from the epochs that all its records must be removed, so that needs a new link generation.
 		return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Raise: l.role.Epoch + 1, Restart: l.needsNewGeneration}})
 	case l.raise > 0:
 		return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Raise: l.raise}})
 	case !agreed:
-		// Followers find records that their leader lacks by leader epochs. This leader appends in the source's epochs, so it would hide
-		// such records if it copied others to their offsets first.
+		// Followers detect records that their leader lacks by comparing leader epochs. This leader appends with the source's epochs,
+		// so it would hide such records if it first replicated other records to the same offsets.
 		return l.stopAt(WaitsFor("an in-sync replica has not caught up with this leader's epoch yet"))
 	}
 	return l.stampAction(Action{Step: StepLookup})
@@ -157,13 +167,14 @@ func (l *Leader) reportIf(ready bool, otherwise string) Action {
 	return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Open: true}})
 }
 
-// shorten returns an action that takes records out of the log.
+// shorten returns an action that removes records from the log. It forgets any known hole at the end of the source's log.
 func (l *Leader) shorten(a Action) Action {
 	l.progress.holeEnd = 0
 	return l.stampAction(a)
 }
 
-// HandleAlterResponse takes the controller's answer to StepAlterPartition. The request is repeated until an image shows its result.
+// HandleAlterResponse takes the controller's result for StepAlterPartition. The request is repeated until a metadata image shows its
+// effect.
 func (l *Leader) HandleAlterResponse(attempt Attempt, err error) Action {
 	switch {
 	case attempt != l.attempt:
@@ -175,9 +186,9 @@ func (l *Leader) HandleAlterResponse(attempt Attempt, err error) Action {
 	return l.retryLater()
 }
 
-// Done reports that an action was carried out. log is the state after it.
+// Done reports that an action was carried out, and returns the next one. log is the state of the log after the action.
 func (l *Leader) Done(a Action, log Log) Action {
-	switch { // the log has changed, also if the turn is over
+	switch { // record a change of the log even if the attempt has ended
 	case a.Step == StepTruncate, a.Step == StepSave:
 		l.truncatedInEpoch, l.needsNewGeneration = a.Role.Epoch, a.Step == StepSave || log.empty()
 	case a.Step == StepSkip && a.From > 0:
@@ -189,7 +200,9 @@ func (l *Leader) Done(a Action, log Log) Action {
 	switch a.Step {
 	case StepOpen, StepEmpty:
 		l.doneAt = log.End
-	case StepTruncate, StepSave: // it counts as diverged until the source has answered again, so that link.cut stays for what that may show
+		// The partition counts as diverged until the source has responded again. That keeps link.cut set, in case the response shows
+		// further records to truncate.
+	case StepTruncate, StepSave:
 		l.pause = 0
 		reason := fmt.Sprintf("%d records were cut, and the copy is about to continue", l.fetch.truncating)
 		return l.stopBy(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: l.fetch.truncating, Reason: reason})
@@ -202,7 +215,7 @@ func (l *Leader) Done(a Action, log Log) Action {
 	return l.stampAction(Action{Step: StepEvaluate})
 }
 
-// Failed reports that an action could not be carried out, or that the fetcher has lost its broker.
+// Failed reports that an action could not be carried out, or that a fetch from the source's broker has failed.
 func (l *Leader) Failed(attempt Attempt, step Step, s Stop) Action {
 	if attempt != l.attempt {
 		return Action{}
@@ -212,8 +225,9 @@ func (l *Leader) Failed(attempt Attempt, step Step, s Stop) Action {
 
 func (l *Leader) stopAt(s Stop) Action { return l.stopBy(false, s) }
 
-// stopBy records why the copy does not advance. One that needs an operator stays so while the source is away: only the source's answer can
-// show that the cause is gone.
+// stopBy records why the replication does not advance, and schedules the next attempt. fetch says that a fetch response has caused
+// the stop. A cause that needs an operator is not replaced by Waiting while the source is unavailable, because only a response of the
+// source can show that the cause is gone.
 func (l *Leader) stopBy(fetch bool, s Stop) Action {
 	if s.Cause != Waiting || l.stop.Cause <= Waiting {
 		l.stop, l.byFetch = s, fetch
@@ -222,15 +236,16 @@ func (l *Leader) stopBy(fetch bool, s Stop) Action {
 	return l.retryLater()
 }
 
-// The pauses before a Evaluate.
+// The limits of the backoff before a StepEvaluate.
 const (
 	minPause = 10 * time.Millisecond
-	// MaxPause is also the least time between two saves.
+	// MaxPause is also the minimum time between two requests of ProposeSave.
 	MaxPause        = time.Second
-	maxStoppedPause = 2 * time.Second // for a copy that will hardly continue by itself
+	maxStoppedPause = 2 * time.Second // for a partition that is unlikely to continue without an operator
 )
 
-// retryLater ends the turn. The next one begins after a pause, which is longer each time.
+// retryLater ends the current attempt, and schedules the next one with exponential backoff. A partition that may have missed
+// tombstones is not retried.
 func (l *Leader) retryLater() Action {
 	if l.nextAttempt(); l.stale {
 		return Action{}

@@ -6,29 +6,33 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// progress is what a leader has heard from the source.
+// This file measures how far a linked partition is behind its source cluster, in offsets and in time. The lag in time is reported to
+// operators, and also decides whether a compacted partition may have missed tombstones.
+
+// progress is what the leader of a linked partition knows about its lag behind the source.
 type progress struct {
-	sourceEnd int64 // -1: nothing was heard
+	sourceEnd int64 // the source's high watermark as of heardAt; -1 until the source has responded
 	heardAt   time.Time
-	// completeAt is the last time whose records are known to be all copied, zero until the source has answered. That will be goalAt once
-	// the copy reaches goal.
+	// completeAt is the latest time for which all of the source's records are known to be replicated. It is zero until the source has
+	// responded. goal is the source's high watermark at the time goalAt, so completeAt advances to goalAt when this log reaches goal.
 	completeAt, goalAt time.Time
 	goal               int64
-	// differs says that the log has records that the source lacks, so that its offsets say nothing about what is copied.
+	// differs is true if the log has records that the source lacks. Its offsets then say nothing about what is replicated.
 	differs bool
-	// The source has no records from holeFrom to holeEnd, its high watermark. holeEnd is 0 without such a hole.
+	// Compaction has left the source no records from holeFrom to holeEnd, its high watermark. holeEnd is 0 if there is no such hole.
 	holeFrom, holeEnd int64
 	missed            int64
-	// gapLag is the longest lag with which a gap was copied lately, and gapAt the time of the last gap.
+	// gapLag is the longest lag at which a compaction gap of the source was replicated recently. gapAt is the time of the last gap.
 	gapLag time.Duration
 	gapAt  time.Time
 }
 
-// settingsSyncDelay is how long the source may answer before a link has copied its settings. After a pause or an outage, the records
-// arrive first.
+// settingsSyncDelay is for how long the source may be sending records before the link has also copied the topic's current settings.
+// After a pause or an outage, the records arrive first.
 const settingsSyncDelay = 5 * time.Minute
 
-// recentGapLag returns gapLag while the settings that were in force at the source may still be on their way, and otherwise 0.
+// recentGapLag returns gapLag while the settings that were in force at the source at that time may not have arrived yet, and
+// otherwise 0.
 func (g *progress) recentGapLag() time.Duration {
 	if g.heardAt.Sub(g.gapAt) > settingsSyncDelay {
 		return 0
@@ -36,7 +40,8 @@ func (g *progress) recentGapLag() time.Duration {
 	return g.gapLag
 }
 
-// reached returns how far a copy is that has all records below an offset.
+// reached returns how far the replication has got if the log has all records below an offset. That is the end of the source's hole,
+// if the offset has reached that hole.
 func (g *progress) reached(offset int64) int64 {
 	if offset >= g.holeFrom {
 		return max(offset, g.holeEnd)
@@ -50,7 +55,7 @@ func advance(t *time.Time, to time.Time) {
 	}
 }
 
-// updateCompleteAt moves completeAt for a watermark.
+// updateCompleteAt advances completeAt as far as the local high watermark allows.
 func (g *progress) updateCompleteAt(high int64) {
 	switch high = g.reached(high); {
 	case g.sourceEnd < 0 || g.differs:
@@ -61,7 +66,7 @@ func (g *progress) updateCompleteAt(high int64) {
 	}
 }
 
-// recordSourceEnd records the source's high watermark.
+// recordSourceEnd records the source's high watermark, sourceEnd. high is the local high watermark.
 func (g *progress) recordSourceEnd(sourceEnd, high int64, now time.Time) {
 	g.updateCompleteAt(high)
 	if g.sourceEnd < 0 || g.reached(high) >= g.goal || sourceEnd < g.goal {
@@ -71,11 +76,12 @@ func (g *progress) recordSourceEnd(sourceEnd, high int64, now time.Time) {
 	g.updateCompleteAt(high)
 }
 
-// Heard reports the time of the fetcher's last response: a partition that was not in it has not changed.
+// Heard reports the time of the fetcher's last response. A partition that this response has omitted was unchanged at that time.
 func (l *Leader) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
 
-// beginProgress sets since when the copy may be behind: one that is empty on all replicas from now on, and one that this leader has taken
-// over since the stored time. Without that, as after a link back or an unclean election, it is the time of the last record.
+// beginProgress initializes completeAt, the time since which the partition may be behind its source. For a partition that is empty on
+// all replicas, that is now. For one that this leader has taken over, it is the time stored in the metadata. If no stored time
+// applies, as after linking a topic back or after an unclean election, it is the time of the last record.
 func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 	since, stored := tail.Written, l.config.Stored
 	switch {
@@ -91,8 +97,9 @@ func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 	l.progress.completeAt = now.Add(-max(0, now.Sub(since))) // on the monotonic clock, if now has one
 }
 
-// ProposeSave returns a request that stores what the metadata lacks, or StepNone. Call it after every event. It returns no further one
-// before SaveEnded. The stored time of a compacted copy may lag by an eighth of delete.retention.ms.
+// ProposeSave returns a request that stores the partition's progress in the metadata, or StepNone if none is due. It stores that the
+// partition is stale or, for a compacted topic, completeAt. The stored time may lag by an eighth of delete.retention.ms. Call
+// ProposeSave after every event. It returns no further request before SaveEnded is called.
 func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.stale}
 	if l.saving || l.role.State != metadata.LinkCopying || stored.Stale {
@@ -111,19 +118,20 @@ func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 	return l.stampAction(Action{Step: StepAlterPartition, Request: request})
 }
 
-// SaveEnded reports that MaxPause has passed since the request of ProposeSave was answered, or has failed.
+// SaveEnded reports that the request of ProposeSave has succeeded or failed, and that MaxPause has passed since.
 func (l *Leader) SaveEnded() { l.saving = false }
 
-// Status is how far a leader is.
+// Status is the replication progress of a linked partition, as its leader sees it.
 type Status struct {
 	State metadata.LinkState
-	// SourceEnd is the source's high watermark, and Heard how long ago that was known to be true. Both are -1 until the source has answered.
+	// SourceEnd is the source's high watermark, and Heard is how long ago that was last confirmed. Both are -1 until the source has
+	// responded.
 	SourceEnd int64
 	Heard     time.Duration
-	// High is the high watermark here. Where compaction has left the source no record after it, it is the source's.
+	// High is the local high watermark. If compaction has left the source no record after that, High is the source's high watermark.
 	High int64
-	// Behind is how many offsets are not copied, -1 if unknown. BehindFor is the age of the newest state of the source that is all copied.
-	// It is 0 for a running copy that is up to date.
+	// Behind is how many offsets are not replicated yet, or -1 if unknown. BehindFor is the age of the newest state of the source
+	// that is completely replicated. It is 0 for a running partition that is up to date.
 	Behind    int64
 	BehindFor time.Duration
 	// Missed counts the offsets that the source deleted before this leader had copied them.
@@ -131,7 +139,7 @@ type Status struct {
 	Stop
 }
 
-// Status describes the leader at a high watermark.
+// Status returns the partition's progress, given its local high watermark.
 func (l *Leader) Status(high int64, now time.Time) Status {
 	g := &l.progress
 	g.updateCompleteAt(high)

@@ -6,21 +6,21 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// StopCause says why a linked partition does not advance. The numbers are sent in DescribeLogDirs.
+// StopCause says why a linked partition does not advance. The numeric values are sent in DescribeLogDirs.
 type StopCause int8
 
-// The reasons. After Waiting come those that need an operator.
+// The causes. Those after Waiting need an operator, so code compares with Waiting to tell the two kinds apart.
 const (
 	Running   StopCause = iota
-	Paused              // by link.paused
-	Waiting             // for the source, the controller, a follower or the disk; it continues by itself
-	Diverged            // the source lacks records that are here; link.cut deletes them
+	Paused              // the topic setting link.paused is true
+	Waiting             // waiting for the source, the controller, a follower or the disk; the partition continues by itself
+	Diverged            // the source lacks records that this log has; link.cut allows truncating them
 	Recreated           // the source's topic has another id
-	Stale               // the source may have removed tombstones that were never copied; a restart copies anew
+	Stale               // the source may have removed tombstones that were never replicated; a restart re-replicates the topic
 	Corrupt             // the source sends bytes that cannot be stored
 )
 
-// String returns one word.
+// String returns the cause as one word.
 func (w StopCause) String() string {
 	words := [...]string{"copying", "paused", "waiting", "diverged", "recreated", "stale", "corrupt"}
 	if w < 0 || int(w) >= len(words) {
@@ -29,19 +29,19 @@ func (w StopCause) String() string {
 	return words[w]
 }
 
-// Stop describes why a leader does not advance.
+// Stop describes why a linked partition does not advance. The zero value means that it is running.
 type Stop struct {
 	Cause         StopCause
-	RequiredLimit int64  // with Diverged, the value that link.cut needs
-	Reason        string // for people; "" with Running
+	RequiredLimit int64  // with Diverged, the value of link.cut that would let the partition continue
+	Reason        string // an explanation for operators; "" with Running
 }
 
-// WaitsFor describes a stop that ends by itself.
+// WaitsFor returns a Stop that ends without an operator, with a formatted reason.
 func WaitsFor(format string, args ...any) Stop {
 	return Stop{Cause: Waiting, Reason: fmt.Sprintf(format, args...)}
 }
 
-// Refused describes an error in an answer of the source.
+// Refused returns the Stop for an error in a response of the source.
 func Refused(err error) Stop {
 	if kafka.CodeOf(err) == kafka.TopicAuthorizationFailed {
 		return WaitsFor("the link's user lacks the right READ on the topic at the source")
@@ -49,7 +49,7 @@ func Refused(err error) Stop {
 	return WaitsFor("the source answers: %v", err)
 }
 
-// Damaged describes records of the source that cannot be stored.
+// Damaged returns the Stop for corrupt records that the source has sent.
 func Damaged(err error) Stop {
 	return Stop{Cause: Corrupt, Reason: "the source sends damaged records: " + err.Error()}
 }
