@@ -73,7 +73,7 @@ func (s *source) failed(err error) {
 	switch format.StateOf(err) {
 	case format.Lost, format.Archived:
 		s.loss.CompareAndSwap(nil, &err)
-	case format.Unreadable: // the brokers ask again until the restore's patience ends
+	case format.Unreadable: // the brokers ask again until the restore's timeout ends
 		s.trouble.Store(new(fmt.Errorf("%w; %s", err, pastDamage(err))))
 	default:
 		s.trouble.Store(&err)

@@ -38,7 +38,7 @@ type Examiner struct {
 	seen   history
 }
 
-// NewExaminer returns an examiner that connects as a client does. A broker has the time of timeout to answer.
+// NewExaminer returns an examiner that connects as a client does. A broker must respond within timeout.
 func NewExaminer(client *kgo.Client, timeout time.Duration) *Examiner {
 	return &Examiner{client: client, timeout: timeout, busy: make(chan struct{}, 1), probes: make(map[string]*probe)}
 }

@@ -104,7 +104,7 @@ func (all nodeSet) get(id int32, state string) *Node {
 	return all[id]
 }
 
-// Read asks the cluster about the nodes, and compares them with its metadata. A broker has the time of timeout to answer, and the quorum
+// Read asks the cluster about the nodes, and compares them with its metadata. A broker must respond within timeout, and the quorum
 // twice as long. If only the quorum cannot be described, Read returns the rest together with the error.
 func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, timeout time.Duration) (*Status, error) {
 	return read(ctx, AnyBroker{client}, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, metadata, timeout)

@@ -106,7 +106,7 @@ func (n *nodeRig) expectFailure(t *testing.T, want error) {
 	expectError(t, "failure", <-n.failures, want)
 }
 
-// ask is an Ask that this node answers, as a controller's listener does.
+// ask is a CallFunc that this node answers, as a controller's listener does.
 func (n *nodeRig) ask(ctx context.Context, _ int32, request wire.Message) (wire.Message, error) {
 	switch r := request.(type) {
 	case *wire.FetchRequest:

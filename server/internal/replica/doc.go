@@ -66,7 +66,7 @@
 //
 //	leader                               follower
 //	Append, collect ──── records ──────► logDir.Store, QueueSync
-//	Lead.Fetched ◄── position ────────── a round of logdir, fetcher.Slot.Flushed
+//	LeaderState.Fetched ◄── position ─── a round of logdir, fetcher.Slot.Flushed
 //	LeaderState.HighWatermark, collect: acknowledged
 //
 // A damaged replica is rebuilt from its leader (rebuild.go). Its old log is kept, and listed in the file millrace-set-aside, until the
