@@ -82,7 +82,7 @@ func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (decision, error) {
 		filter := auth.Filter{ResourceType: f.ResourceTypeFilter, PatternType: f.PatternTypeFilter, Operation: f.Operation, Permission: f.PermissionType, Name: f.ResourceNameFilter, Principal: f.PrincipalFilter, Host: f.HostFilter}
 		var result wire.DeleteAclsResponseFilterResults
 		candidates := v.image.ACLs()
-		if filter.Name != nil && filter.PatternType != auth.Match { // tools delete many entries with one exact filter for each
+		if filter.Name != nil && filter.PatternType != auth.Match { // tools send one exact filter per ACL, so avoid a full scan for each
 			candidates = v.image.ACLsNamed(*filter.Name)
 		}
 		for a := range candidates {

@@ -28,8 +28,9 @@ type balancerState struct {
 	// cancelled and manual are the partitions whose reassignments clients have cancelled or started since the last round.
 	cancelled, manual []kafka.TopicIDPartition
 
-	// changes counts the changes of brokers, broker configs and manual reassignments. seen is its value when the load reports were
-	// last requested. due is true if a round should run as soon as the reports are in.
+	// changes counts the events that outdate the balancer's input: changes of brokers and of broker configs, and manual
+	// reassignments. seen is its value when the load reports were last requested. due is true if a round should run as soon as the
+	// reports are in.
 	changes, seen int
 	due           bool
 	// restUntil is the time before which no round begins. interval is the time between two requests for load reports.
@@ -47,7 +48,8 @@ const (
 	reportIntervalIdle   = time.Minute
 	reportIntervalUrgent = 10 * time.Second // a disk is more than 75 % full, or moves are blocked
 	reportIntervalBusy   = 2 * time.Second  // replicas or leaders are moving
-	// reportIntervalPerPartition, times the number of partitions, is a lower bound, because a large cluster has long reports.
+	// reportIntervalPerPartition, times the number of partitions, is a lower bound of the interval, because a large cluster has long
+	// reports.
 	reportIntervalPerPartition = 100 * time.Microsecond
 )
 
@@ -162,8 +164,8 @@ func (r *balancerRound) decide() {
 // restFactor limits the CPU time of the balancer: after a round, it pauses for this multiple of the round's duration.
 const restFactor = 3
 
-// endRound stores the outcome of a round and proposes its moves. It returns the moves that it proposed, or nil if the
-// round was discarded.
+// endRound stores the outcome of a round and proposes its moves. It returns the moves that it proposed, or nil if the round was
+// discarded or the proposal failed.
 func (c *Controller) endRound(r *balancerRound, now time.Time) (made *balance.Decision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,9 +11,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// Brokers can have different configuration files, so moving a partition could change its retention or its access rules. This file
+// keeps the balancer from moving a partition to such a broker. It compares the settings that the brokers send in their periodic load
+// reports.
+
 // compatChecker checks whether a broker's settings are compatible with those of a partition's leader, by the rules in
 // config_compatibility.go. Brokers with identical settings share a class, and results are cached by class. Most clusters have only
-// one. A nil compatChecker treats all brokers as compatible.
+// one class. A nil compatChecker treats all brokers as compatible.
 type compatChecker struct {
 	image   *metadata.Image
 	classes []brokerSettings // the first class is that of the brokers that have reported no settings

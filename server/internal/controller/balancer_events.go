@@ -11,8 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// This file has the events that trigger a round of the balancer (balancer.go). It also tracks the reassignments that clients start or
-// cancel, so that the balancer does not work against them.
+// The balancer moves replicas and leaders between brokers, in runs that are called rounds (balancer.go). This file has the events
+// that trigger a round. It also tracks the reassignments that clients start or cancel, so that the balancer does not work against
+// them.
 
 // notifyBalancer tells the balancer of a record that the controller has proposed, and wakes it if the record may give it work. The
 // caller holds c.mu.
@@ -41,7 +42,7 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 		delete(s.fencedSince, r.BrokerID)
 		delete(s.reports.newest, r.BrokerID)
 	case *wire.BrokerRegistrationChangeRecord:
-		if len(r.Stamps) > 0 { // a record that saves directory stamps changes nothing else
+		if len(r.Stamps) > 0 { // this record only saves when the log directories were last in use
 			return
 		}
 	case *wire.UnfenceBrokerRecord:
@@ -52,8 +53,8 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	signal(c.wakeBalancer)
 }
 
-// cancellationTTL is how long a controller remembers that a client cancelled a reassignment, for the next time that
-// it becomes active.
+// cancellationTTL is how long a controller remembers that a client cancelled a reassignment. If the controller becomes active within
+// that time, its balancer is told of the cancellation, and does not start the move again.
 const cancellationTTL = 24 * time.Hour
 
 // newBalancerState returns the balancer's state for a controller that is becoming active. The caller holds c.mu.

@@ -11,6 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
+// This file builds the input of the balancer, which moves replicas and leaders between brokers. It combines the metadata image with
+// the brokers' load reports (disk usage and traffic) into the model that package balance works on. A round is one run of the
+// balancer.
+
 // clusterSnapshot is the input of one round of the balancer. It is taken under the controller's lock in O(brokers),
 // and read without it.
 type clusterSnapshot struct {

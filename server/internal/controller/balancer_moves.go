@@ -9,6 +9,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// The balancer (package balance) chooses which replicas and leaders should move, in runs that are called rounds. This file turns the
+// moves of a round into ordinary partition reassignments and leader elections. A working leader is not replaced at once, but is
+// requested to hand its partition over when its followers have caught up (handover.go).
+
 // proposeMoves turns the moves of a balancer round into records and proposes them. It returns the moves that were started, or nil
 // if the proposal failed. The caller holds c.mu.
 func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Decision {

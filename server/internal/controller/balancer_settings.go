@@ -11,8 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// The config keys of the balancer. They are its only persistent state: a new controller continues from them and from the ongoing
-// reassignments.
+// The config keys of the balancer, which moves replicas and leaders between brokers. These configs are its only persistent state: a
+// new controller continues from them and from the ongoing reassignments.
 const (
 	BalanceModeKey   = "balance.mode"
 	BalanceBrokerKey = "balance.broker"
@@ -130,8 +130,9 @@ func (v *view) initialMode() []record {
 	return []record{configRecord(kafka.ResourceBroker, "", BalanceModeKey, config.Value(mode.String()))}
 }
 
-// newBrokerRecords returns the record that sets balance.broker when an unregistered broker without replicas registers. The value is
-// fill if the balancer is on and the cluster has partitions. Otherwise any old value is deleted.
+// newBrokerRecords returns the record that sets balance.broker when an unregistered broker without replicas registers. If the
+// balancer is on and the cluster has partitions, the value is "fill", which makes the balancer move replicas to the broker.
+// Otherwise any old value is deleted.
 func (v *view) newBrokerRecords(id int32) []record {
 	if v.index.hasReplicas(id) {
 		return nil

@@ -17,6 +17,7 @@ import (
 )
 
 // This file reports what the balancer does: as a status in ListPartitionReassignments responses, in the server log, and as metrics.
+// The balancer moves replicas and leaders between brokers, and one run of it is called a round.
 
 // moveRow is one row of the balancer's status: a replica move that is running, planned or blocked.
 type moveRow = wire.ListPartitionReassignmentsResponseMoves
@@ -30,7 +31,8 @@ type roundOutcome struct {
 	moving       map[kafka.TopicIDPartition]balance.Move
 	completed    []balance.Move
 	movesLeaders bool // the round chose to move a leader
-	// transfers are the leader moves that were decided and have not ended, and transferred those that have succeeded since the round before.
+	// transfers are the leader moves that were decided and have not ended, and transferred are those that have succeeded since the
+	// previous round.
 	transfers   map[kafka.TopicIDPartition]leaderTransfer
 	transferred []balance.Move
 
@@ -48,7 +50,8 @@ type roundOutcome struct {
 	held []int32
 }
 
-// leaderTransfer is a leader move with the leader that it replaces. That leader may take long to hand over, or never do so.
+// leaderTransfer is a leader move of the balancer, together with the leader that it replaces (from). It is tracked across rounds,
+// because that leader may take long to hand the partition over, or may never do so.
 type leaderTransfer struct {
 	move balance.Move
 	from int32
@@ -200,8 +203,8 @@ func missingNote(brokers []int32, waits bool) string {
 	return fmt.Sprintf("only drains are carried out, because these brokers send no load reports, as earlier releases do not: %s", strings.Join(names, ", "))
 }
 
-// balancerStatus returns the balancer's status for a ListPartitionReassignments response. It scans all partitions, so
-// it releases the lock first.
+// balancerStatus returns the balancer's status for a ListPartitionReassignments response. It scans all partitions, so it releases
+// c.mu before the scan.
 func (c *Controller) balancerStatus() (*wire.ListPartitionReassignmentsResponseBalance, error) {
 	c.mu.Lock()
 	if c.active == nil {
@@ -290,7 +293,7 @@ func (c *Controller) logOutcome(r *balancerRound) {
 	}
 }
 
-// logMoves logs the moves that were proposed.
+// logMoves logs the moves that a round of the balancer has proposed.
 func (c *Controller) logMoves(r *balancerRound, made *balance.Decision) {
 	var leaders []balance.Move
 	for _, move := range made.Moves {

@@ -25,8 +25,9 @@ const (
 	defaultHeartbeatIntervalMs = 250
 	// defaultSuspectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
 	defaultSuspectTimeout = 500 * time.Millisecond
-	// minLeaderSilence is the minimum time for which the active controller must be silent before the quorum elects another one.
-	// Leases (lease.go) depend on it, so it ignores this node's fetch timeout: another voter may be configured with a lower one.
+	// minLeaderSilence is the minimum time for which the active controller must be silent before the quorum elects another one. A
+	// broker's lease, the time for which it is promised not to be fenced (lease.go), depends on this value. So it is a constant and
+	// not this node's controller.quorum.fetch.timeout.ms, because another voter may be configured with a lower timeout.
 	minLeaderSilence = quorum.MinFetchTimeout
 )
 
@@ -39,7 +40,8 @@ const (
 //   - After a crash, the replica keeps it only in topics with durability=disk, and only if the broker does not report that the log
 //     may lack its tail, as it may after a change of the topic's durability.
 //
-// A replica whose log directory is missing, or was restored from an older copy (restored_dirs.go), loses its membership.
+// A replica whose log directory is missing loses its membership. So does one whose directory was restored from an older copy
+// (restored_dirs.go), unless it is the only replica of its partition.
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
 	fail := func(err error) (decision, error) {
 		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
@@ -54,8 +56,9 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		// The broker of the controller's own node shares the controller's process. If this controller has never heard its previous
 		// incarnation, that incarnation cannot still be running.
 		(r.BrokerID != v.nodeID || v.sessions[r.BrokerID].heard) &&
-		// A running broker sends a new controller a heartbeat soon, so an inherited session blocks the registration only for
-		// suspectTimeout. After a power failure of the whole cluster, none of the previous incarnations sends one.
+		// A running broker sends a new controller a heartbeat soon, so a session that was inherited from the previous controller
+		// blocks the registration only for suspectTimeout. A longer wait would delay the restart after a power failure of the whole
+		// cluster, when no previous incarnation is left to send one.
 		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].lastContact) < v.suspectTimeout) {
 		if s := v.sessions[r.BrokerID]; !s.heard { // normal after a restart of the whole cluster, so no warning is logged
 			v.log.Info("delaying a broker's registration, because its previous process may still be running", "broker", r.BrokerID)
@@ -434,8 +437,9 @@ type session struct {
 	runningAt time.Time
 	// unreachable is true if the last heartbeat reported that the broker's followers cannot reach it (demote.go).
 	unreachable bool
-	// stamps are the reported usage timestamps of the broker's log directories, and logEnds are the log end positions in its last
-	// heartbeat. restored_dirs.go uses both.
+	// stamps say when each of the broker's log directories was last in use, which reveals a later start on an older copy of one.
+	// logEnds are the log ends of leaderless partitions in the last heartbeat, from which the longest log is elected
+	// (restored_dirs.go).
 	stamps  []metadata.DirectoryStamp
 	logEnds map[kafka.TopicIDPartition]logEnd
 }
@@ -527,7 +531,8 @@ func (s sessions) othersSawShutdown(image *metadata.Image, id int32) bool {
 	return true
 }
 
-// staleBroker returns an unfenced broker whose session has expired, if there is one. It drops other expired sessions that it passes.
+// staleBroker returns an unfenced broker whose session has expired, if there is one. While it searches, it drops the expired
+// sessions of brokers that are already fenced or unregistered.
 func (v *view) staleBroker() (int32, bool) {
 	for _, id := range slices.Sorted(maps.Keys(v.sessions)) {
 		if v.sessions.valid(id, v.now, v.sessionTimeout) {

@@ -94,8 +94,9 @@ func (c Caller) LoggedClientID() string {
 	return strings.ToValidUTF8(c.ClientID[:maxLoggedClientID], "")
 }
 
-// logTopicChanges logs each topic that a committed batch creates or deletes. It reads the records and not the request, so it also covers
-// automatic creations and those of links, and never reports a request that was refused. A broker that acts for itself has no address.
+// logTopicChanges logs each topic that a committed batch creates or deletes. It reads the records and not the request, so it also
+// covers automatic creations and those of links, and never reports a request that was refused. The client address is empty if a
+// broker made the request on its own behalf.
 func (c *Controller) logTopicChanges(caller Caller, before *metadata.Image, batch []record) {
 	log := func(message, name string, id kafka.TopicID) {
 		c.log.Info(message, "topic", name, "topic_id", id, "principal", caller.Principal, "client", caller.Host, "client_id", caller.LoggedClientID())

@@ -37,9 +37,9 @@ type topicTraits struct {
 	tiered, compacted bool
 }
 
-// The keys of the rules whose values CompatSettings computes instead of looking them up. objectStorage and listenerNames each
-// summarize several configs, and no config table declares allowEveryoneKey. schemaRegistry only says whether registryKey is set,
-// because its URLs may contain a password.
+// These are the keys of the rules whose values CompatSettings computes instead of looking them up. objectStorage and listenerNames
+// each summarize several configs, and no config table declares allowEveryoneKey. schemaRegistry only says whether registryKey is
+// set, because its URLs may contain a password.
 const (
 	objectStorage    = "object storage"
 	listenerNames    = "listener names"

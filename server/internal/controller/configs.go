@@ -86,7 +86,7 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (decisio
 }
 
 // countConfigRecords counts the records that maxRecordsPerRequest applies to. It skips PartitionRecords: promoting a linked topic
-// writes one for each partition, and must work however many partitions the topic has.
+// (making a replicated copy writable) writes one for each partition, and must work however many partitions the topic has.
 func countConfigRecords(records []record) (n int) {
 	for _, r := range records {
 		if _, partition := r.message.(*wire.PartitionRecord); !partition {
@@ -356,8 +356,8 @@ func (v *view) alterResource(caller Caller, who configResource, wanted map[strin
 	return records, nil
 }
 
-// alterTopic adds the controller-managed keys for tiering and links to the wanted configs of a topic. It returns the records that
-// must precede the topic's ConfigRecords, and those that must follow them.
+// alterTopic adds the keys that the controller maintains for tiered storage and for links (replication from another cluster) to the
+// wanted configs of a topic. It returns the records that must precede the topic's ConfigRecords, and those that must follow them.
 func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
 	levelRecords, err := v.countTierPeriod(t.Name, old, wanted)
 	if err != nil {
@@ -536,7 +536,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 			return kafka.InvalidRequest.Errorf("Cannot update these configs at default cluster level: Set(%s)", key)
 		}
 		if !known || !set || !caller.ViaBroker {
-			continue // the broker that receives the settings validates their values
+			continue // a value that was sent directly to a controller is validated by the broker that applies it
 		}
 		switch {
 		case k.Update == config.ReadOnly:

@@ -24,7 +24,7 @@ type Proposer interface {
 	// EndOffset is the offset that the next record will get.
 	EndOffset() int64
 	// CheckFreeSpace returns KAFKA_STORAGE_ERROR if the disk is too full for changes that add data, such as new topics. ProposeAsync
-	// accepts records for longer than that, so that a topic can still be deleted to free space.
+	// needs less free space than this check, so that a topic can still be deleted to free space.
 	CheckFreeSpace() error
 	// KRaftVersion returns the level of kraft.version, which the quorum stores with its voters instead of in the metadata image.
 	KRaftVersion() int16

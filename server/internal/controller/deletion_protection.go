@@ -28,9 +28,9 @@ func (v *view) checkDeletable(topic string) error {
 }
 
 // checkProtection validates the records that change a topic against its deletion protection. It refuses to add the config while a
-// broker's release would ignore it, with the error code that such a release returns. A broker has already checked the voters that are
-// not brokers. It also refuses to restart the replication of a protected linked topic, because that deletes the topic if it was
-// recreated at the source.
+// broker's release would ignore it, with the error code that such a release returns. (The broker that forwards the request checks
+// the controller-only nodes.) It also refuses to restart the replication of a protected linked topic, because that deletes the topic
+// if it was recreated at the source.
 func (a *policyAdmission) checkProtection(topic string, records []record) error {
 	const key = topicpolicy.DeletionProtection
 	if !setsConfig(records, key) && !setsConfig(records, kafka.TopicLinkRestart) {

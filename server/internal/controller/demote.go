@@ -7,16 +7,18 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A broker is elected leader only as a last resort in three cases: an operator has demoted it (balance.broker=demote), an operator is
-// draining it (balance.broker=drain), or it has resigned its leaderships and its followers still cannot reach it (replica/resign.go).
-// Such a broker stays in the ISRs and the replica order is unchanged, so a preferred leader election later restores its leaderships.
+// A broker is elected leader only as a last resort in three cases: an operator has demoted it (balance.broker=demote), an operator
+// is draining it (balance.broker=drain), or it has given up its leaderships because its followers could not reach it, and they still
+// cannot (replica/resign.go). This status removes the broker from no ISR and leaves the replica order unchanged, so a preferred
+// leader election later restores its leaderships.
 
 // resortRank orders the candidates of an election. The lowest rank wins.
 type resortRank uint8
 
 const (
 	notLastResort resortRank = iota
-	// drainingResort also covers a broker that was demoted before its drain, because both states share the setting balance.broker.
+	// drainingResort is the rank of a broker that is being drained. That includes one that was demoted before its drain, because
+	// both states share the setting balance.broker.
 	drainingResort
 	// impairedResort is the rank of a demoted or unreachable broker. A draining broker ranks better, because it is usually healthy.
 	impairedResort
@@ -93,7 +95,8 @@ func (c *Controller) demote(l *activeState, now time.Time) {
 }
 
 // moveLeadersOff requests a handover for each partition that a broker leads and that another suitable replica can lead, up to
-// maxElectionsPerStep. If the broker does not support handovers, it returns the records that elect the successors at once.
+// maxElectionsPerStep. In a handover, the leader lets its followers catch up before it is replaced. If the broker does not support
+// handovers, it returns the records that elect the successors at once.
 func (v *view) moveLeadersOff(leader int32) (records []record, requested int) {
 	compat := v.compatChecker()
 	for at := range v.index.partitions(leader) {

@@ -1,9 +1,8 @@
 // Package controller implements the KRaft controller: it turns (request, metadata image, time) into (metadata records, response).
 //
-// Every request that changes the cluster comes here. A decider is a method of view that handles one kind of request,
-// with one file for each subject (topics.go, brokers.go, configs.go and so on). It is a function of the request and
-// the view of the cluster, and returns the records that make the change together with the response. It owns no
-// goroutine, clock or lock. run.go drives the deciders:
+// Every request that changes the cluster comes here. A decider is a method of view that handles one kind of request, with one file
+// for each subject (topics.go, brokers.go, configs.go and so on). It takes the request and the view of the cluster, and returns the
+// records that make the change together with the response. It owns no goroutine, clock or lock. run.go drives the deciders:
 //
 //	request ──► decide on the speculative image ──► propose the records ──► committed ──► response
 //	                       ▲                             │

@@ -57,8 +57,8 @@ func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decisio
 	return decision{records: records, response: response}, nil
 }
 
-// electLeader runs a preferred or unclean election for one partition. It returns errHandoverPending if it has requested a handover
-// from the current leader instead of electing at once (elect_wait.go).
+// electLeader runs a preferred or unclean election for one partition. It returns errHandoverPending if, instead of electing at once,
+// it has requested that the current leader hand the partition over when its followers have caught up (elect_wait.go).
 func (v *view) electLeader(kind int8, name string, partition int32) (*record, error) {
 	if kind != electionPreferred && kind != electionUnclean {
 		return nil, kafka.InvalidRequest.Errorf("%d is no type of election", kind)

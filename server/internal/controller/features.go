@@ -100,9 +100,9 @@ func (v *view) level(feature string) int16 {
 	return v.image.Feature(feature)
 }
 
-// finalizeLevel returns the record that raises metadata.LinkFeature (millrace.version) to a level, or nothing if it is already there.
-// It fails if a broker does not support the level, and deficiency then completes the error message "broker N runs a release ...".
-// Voters that are not brokers have already been checked by a broker.
+// finalizeLevel returns the record that raises Millrace's own feature flag millrace.version (metadata.LinkFeature) to a level, or
+// nothing if it is already there. It fails if a broker does not support the level, and deficiency then completes the error message
+// "broker N runs a release ...". Controller-only nodes are not checked here: the broker that forwards the request checks them.
 func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
 	if v.image.Feature(metadata.LinkFeature) >= level {
 		return nil, nil

@@ -51,7 +51,9 @@ func (v *view) requestHandoverFor(ttl time.Duration, at kafka.TopicIDPartition, 
 	return true
 }
 
-// heartbeatWithHandovers handles a heartbeat, and adds the broker's pending handovers and the brokers to probe to the response.
+// heartbeatWithHandovers handles a heartbeat, and adds two lists to the response: the partitions that the broker should hand over,
+// and the brokers that report being unreachable, which it should probe. It also stores the object storage location that the broker
+// reports.
 func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	decided, err := v.heartbeat(r)
 	if response, ok := decided.response.(*wire.BrokerHeartbeatResponse); ok && response.ErrorCode == kafka.None {
@@ -85,8 +87,8 @@ func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatRespon
 }
 
 // awaitsHandover reports whether the completion of a reassignment must wait, because it would remove a working leader that will hand
-// over by itself. That state is visible in the metadata, so it survives a controller failover. A change that sets the replicas or the
-// leader explicitly does not wait.
+// over by itself. The metadata shows the wait, as an ISR that contains the whole target of an unfinished reassignment, so it
+// survives a controller failover. A change that sets the replicas or the leader explicitly does not wait.
 func (c *partitionChange) awaitsHandover(to *assignment, isr []int32) bool {
 	if c.assignment != nil || c.election == electPreferred || c.election == electSuccessor {
 		return false

@@ -66,11 +66,12 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 		// The broker has newer metadata than this node, so a newer controller must exist.
 		return nil, kafka.NotController
 	case r.Unreachable && r.PartitionEpoch < p.PartitionEpoch:
-		// The request was delayed, and the leader may have acknowledged records alone since.
+		// The leader offers to resign because its followers cannot reach it, but the request is outdated. The leader may since have
+		// shrunk the ISR, and acknowledged records that only it has.
 		return nil, kafka.InvalidUpdateVersion
 	case (r.HandedOver || r.Unreachable) && from.BrokerID == p.Leader && !slices.Contains(isr, p.Leader):
-		// The leader resigns (resign.go). The epochs are not compared, because a leader with a full disk may be unable to store the
-		// metadata that has the current ones.
+		// The leader resigns: it gives up the leadership and leaves the ISR (resign.go). Outdated epochs are accepted, because a
+		// leader with a full disk may be unable to store the metadata that has the current ones.
 		return v.resign(kafka.TopicIDPartition{TopicID: topic.ID, Partition: r.PartitionIndex}, p, r.Successor)
 	case r.LeaderEpoch < p.LeaderEpoch:
 		return nil, kafka.FencedLeaderEpoch

@@ -59,10 +59,10 @@ func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 	return followed, followed.After(c.active.resumedAt.Add(staleAfterPause))
 }
 
-// extendSessionsWithoutQuorum stops the brokers' sessions from running down while this controller hears no majority
-// of the voters. The cause is then most likely this node's own network. No fencing could be committed during the
-// outage, and afterwards every broker would be fenced at once. late is the time that sessions.extendAfterPause has
-// just added, which must not count twice. The caller holds c.mu.
+// extendSessionsWithoutQuorum stops the brokers' sessions from running down while this controller hears no majority of the voters.
+// The cause is then most likely this node's own network. No fencing could be committed during the outage, and afterwards every
+// broker would be fenced at once. late is the time that sessions.extendAfterPause has just added to the sessions for a pause of this
+// process, which must not count twice. The caller holds c.mu.
 func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Duration) {
 	l := c.active
 	followed, _ := c.lastMajorityContact(now)

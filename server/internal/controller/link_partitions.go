@@ -17,12 +17,14 @@ import (
 // A copy stores the source's leader epochs in its log. Its own leader epoch must never be lower than those, because clients would
 // then ignore its metadata as stale.
 const (
-	// raiseStep is the multiple to which a raised leader epoch is rounded up, so that few elections at the source need a change here.
+	// raiseStep is the multiple to which a copy's leader epoch is rounded up when the source's epoch has passed it. Most later
+	// elections at the source then need no metadata change in this cluster.
 	raiseStep = 64
 	// promotionStep is the size of a range of leader epochs. A promotion jumps into the next range, at a position that is derived
 	// from the cluster id, so that neither the source nor another promoted copy uses the same epoch for different records.
 	promotionStep = linkproto.PromotedEpoch
-	// maxLeaderEpoch is the highest epoch that a jump may reach. It leaves enough epochs below MaxInt32 for later elections.
+	// maxLeaderEpoch is the highest leader epoch that a promotion may assign. It leaves enough epochs below MaxInt32 for later
+	// elections.
 	maxLeaderEpoch = math.MaxInt32 - promotionStep
 )
 

@@ -10,8 +10,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A link can replicate the ACLs and client quotas of its source cluster (link.sync). This file calls both rules. For each replicated
-// rule, the link's configs hold a mark (metadata.LinkRuleMark), which distinguishes it from rules that users created locally.
+// A link replicates topics from another cluster, and can also replicate the ACLs and client quotas of its source cluster
+// (link.sync). In this file, "rule" means an ACL or a quota. For each replicated rule, the link's configs hold a mark
+// (metadata.LinkRuleMark), which distinguishes it from rules that users created locally.
 
 // maxRulesPerRequest is the maximum number of rules that one request of a link changes. Their records fit into one batch, so a rule
 // and its mark are committed atomically.
@@ -62,7 +63,8 @@ func (v *view) ruleRecord(r metadata.Rule) (one record, text string, err error) 
 	return v.aclRecord(r.ACL), text, checkACL(&r.ACL)
 }
 
-// keepSharedRules returns the records that keep other links from removing the rules of a link that is being deleted.
+// keepSharedRules returns the records that update the marks of the other links when a link is deleted, so that those links do not
+// remove the ACLs and quotas that the deleted link has replicated.
 func (v *view) keepSharedRules(deleted string) (records []record) {
 	for _, other := range slices.Sorted(v.image.ConfigResources(kafka.ResourceLink)) {
 		if other != deleted {

@@ -10,9 +10,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// This file has the rules for a linked topic (a copy) that uses tiered storage. The objects of a tiered copy are stored under its
-// link generation, which changes whenever replication restarts from an empty log (metadata.LinkCopy). Within one generation a
-// tiered copy is never truncated, so object storage never holds records that a user has chosen to discard.
+// A link replicates topics from another cluster. The local read-only topic is called a copy, and a promotion makes it writable. This
+// file has the rules for a copy that uses tiered storage. The objects of a tiered copy are stored under its link generation, which
+// changes whenever replication restarts from an empty log (metadata.LinkCopy). Within one generation a tiered copy is never
+// truncated, so object storage never holds records that a user has chosen to discard.
 
 // LinkTiered is the link config that enables tiered storage for the topics that the link creates from then on.
 const LinkTiered = "link.tiered"
@@ -56,7 +57,8 @@ func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Generation < since })
 }
 
-// allowTieredCopies returns the record that finalizes metadata.TieredLevel, unless that has been done.
+// allowTieredCopies returns the record that raises millrace.version to the level that tiered copies need, or nothing if it is
+// already there.
 func (v *view) allowTieredCopies() ([]record, error) {
 	return v.finalizeLevel(metadata.TieredLevel, "without tiered copies")
 }

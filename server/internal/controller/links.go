@@ -68,8 +68,8 @@ func (v *view) alterLink(name string, wanted map[string]string, named []string) 
 		}
 		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: 1}, 0})
 	}
-	// Finalize the feature level now: a broker has just checked that the voters support it, and the first tiered topic may be created
-	// much later.
+	// Finalize the feature level for tiered copies now: the forwarding broker has just checked that the controllers support it, and
+	// the first tiered topic may be created much later.
 	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) {
 		level, err := v.allowTieredCopies()
 		if err != nil {
@@ -104,7 +104,8 @@ func (v *view) deleteLink(name string, old map[string]string, named []string) ([
 	if len(topics) > 0 {
 		return nil, kafka.PolicyViolation.Errorf("the link %s copies %s; promote or delete them first", name, kafka.SomeOf(topics))
 	}
-	// The records may need several batches. The first one removes the address and the login, so no secret is left if the controller fails.
+	// The records may need several batches. The first one removes the address and the credentials, so no secret is left if the
+	// controller fails.
 	rest := maps.Clone(old)
 	maps.DeleteFunc(rest, func(key, _ string) bool { return !strings.HasPrefix(key, "link.") })
 	return slices.Concat(configChanges(kafka.ResourceLink, name, old, rest), v.keepSharedRules(name),
@@ -156,7 +157,9 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 	return v.checkSecrets(old, wanted, named)
 }
 
-// checkMode checks link.standby and link.sync.hold.
+// checkMode validates the configs of a link's standby mode, in which the source decides the ACLs, and link.sync.hold, which exempts
+// topics from the replication of ACLs. It rejects combinations that contradict each other, and configs that a broker does not
+// support.
 func (v *view) checkMode(old, wanted map[string]string) error {
 	switch hold := wanted[linkproto.HoldKey]; {
 	case linkproto.IsStandby(wanted) && hold != "":

@@ -70,10 +70,10 @@ type partitionChange struct {
 	minISR     int
 	elr        bool
 	version    int16
-	// lost are the brokers whose replicas have lost records, and loss says how many.
+	// lost are the brokers whose replicas have lost records, and loss says which part of the log.
 	lost []int32
 	loss replicaLoss
-	// longest is the replica that an unclean election prefers, or empty.
+	// longest holds the replica with the longest log, which an unclean election prefers. It is empty if the logs were not compared.
 	longest []int32
 	// bumpEpoch requests a new leader epoch even if the leader does not change.
 	bumpEpoch bool
@@ -87,7 +87,7 @@ type partitionChange struct {
 	directoryFor func(broker int32) kafka.DirectoryID
 }
 
-// markLost records that the replica on a broker has lost records, and how many.
+// markLost records that the replica on a broker has lost records, and which part of its log.
 func (c *partitionChange) markLost(broker int32, what replicaLoss) {
 	c.lost, c.loss = []int32{broker}, what
 }

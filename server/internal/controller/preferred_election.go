@@ -11,8 +11,8 @@ import (
 // cluster do not all have to move at the same moment.
 const maxElectionsPerStep = 1000
 
-// electPreferredLeaders runs the periodic preferred leader election (auto.leader.rebalance.enable) if it is due. If the step was
-// full, the next one follows after a second. The caller holds c.mu.
+// electPreferredLeaders runs the periodic preferred leader election (auto.leader.rebalance.enable) if it is due. If it reaches
+// maxElectionsPerStep, it runs again after a second. The caller holds c.mu.
 func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 	if l.preferredElectionAt.IsZero() || now.Before(l.preferredElectionAt) {
 		return
@@ -37,8 +37,8 @@ func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 }
 
 // preferredLeaders finds up to maxElections partitions whose preferred (first) replica could lead but does not. It requests a
-// handover from their current leaders (handover.go) and counts these in requested. For leaders that do not support handovers, it
-// returns the records that elect the preferred replica at once.
+// handover from their current leaders, which first let their followers catch up (handover.go), and counts these partitions in
+// requested. For leaders that do not support handovers, it returns the records that elect the preferred replica at once.
 func (v *view) preferredLeaders(maxElections int) (records []record, requested int) {
 	elr, version, compat := v.elr(), v.partitionVersion(), v.compatChecker()
 	skipped, reason := 0, ""

@@ -29,8 +29,8 @@ import (
 //     (deposeLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a prefix
 //     of its own (replication/unverified_leader.go).
 
-// stampInterval is how often the directory stamps from heartbeats are written to the metadata. Fencing a broker writes them at
-// once, so the interval matters only if the controller fails together with the broker.
+// stampInterval is how often the directory stamps from heartbeats, which say when each log directory was last in use, are written to
+// the metadata. Fencing a broker writes them at once, so the interval matters only if the controller fails together with the broker.
 const stampInterval = time.Minute
 
 // logEnd is a replica's report of where its log ends, made while the partition had no leader. The report is valid only as long as the
@@ -69,7 +69,7 @@ func (s sessions) storeLogReports(r *wire.BrokerHeartbeatRequest) {
 	}
 }
 
-// stampOf returns the stamp of a directory, or 0.
+// stampOf returns the stamp of a log directory, the time at which it was last in use, or 0 if the list lacks the directory.
 func stampOf(stamps []metadata.DirectoryStamp, dir kafka.DirectoryID) int64 {
 	for _, s := range stamps {
 		if s.Directory == dir {
@@ -79,8 +79,8 @@ func stampOf(stamps []metadata.DirectoryStamp, dir kafka.DirectoryID) int64 {
 	return 0
 }
 
-// mergeStamps returns the reported directory stamps, plus the known stamps of directories that were not reported. A failed
-// directory is no longer reported, but it is the one that is most likely to be replaced by an older copy.
+// mergeStamps returns the reported directory stamps (times of last use), plus the known stamps of directories that were not
+// reported. A failed directory is no longer reported, but it is the one that is most likely to be replaced by an older copy.
 func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.DirectoryStamp {
 	all := slices.Clone(reported)
 	for _, s := range known {
@@ -91,7 +91,8 @@ func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.Directory
 	return all
 }
 
-// saveStamps returns the record that writes the directory stamps in a broker's session to the metadata, if any of them has risen.
+// saveStamps returns the record that writes the directory stamps (times of last use) in a broker's session to the metadata, if any
+// of them has risen.
 func (v *view) saveStamps(id int32) []record {
 	b, s := v.image.Broker(id), v.sessions[id]
 	risen := func(now metadata.DirectoryStamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
@@ -105,8 +106,8 @@ func (v *view) saveStamps(id int32) []record {
 	return []record{{r, v.registrationChangeVersion()}}
 }
 
-// saveStamps writes the directory stamps that have risen to the metadata, at most once in stampInterval. Heartbeats
-// do not write them, because the response would wait for the commit, and a slow controller disk would make the broker
+// saveStamps writes the directory stamps (times of last use) that have risen to the metadata, at most once in stampInterval.
+// Heartbeats do not write them, because the response would wait for the commit, and a slow controller disk would make the broker
 // appear silent. The caller holds c.mu.
 func (c *Controller) saveStamps(l *activeState, now time.Time) {
 	if c.active != l || l.proposalFailed || now.Sub(l.stampsSavedAt) < stampInterval {

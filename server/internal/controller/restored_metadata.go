@@ -14,8 +14,8 @@ import (
 const (
 	// epochsSkipped is added to the last leader epoch in a leader's log, to get past the epochs that its followers' logs may have.
 	epochsSkipped = 1000
-	// producerIDsPerSecond is the rate at which producer ids are skipped, and exceeds the average rate of new producers in a cluster.
-	// A partition would drop the batches of a reused id as duplicates.
+	// producerIDsPerSecond converts the clock into a producer id (skipProducerIDs). It exceeds the average rate of new producers in
+	// a cluster, so the result is above the ids in use. A partition would drop the batches of a reused id as duplicates.
 	producerIDsPerSecond = 256
 	// maxSkippedProducerID keeps a wrong clock from reaching the ids of linked clusters, which begin at 2⁴⁰.
 	maxSkippedProducerID = 1 << 39

@@ -479,7 +479,7 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	if isHeartbeat && decided.updateSessions != nil {
 		l.noteRunning(heartbeat.BrokerID, now)
 	}
-	if isHeartbeat && wait == nil { // a lease must not wait for a slow commit
+	if isHeartbeat && wait == nil { // the broker must apply this offset to use its lease, so name no uncommitted one
 		return decided.response, c.committed.Offset(), nil, nil
 	}
 	return decided.response, l.image.Offset(), wait, nil

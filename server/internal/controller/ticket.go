@@ -124,8 +124,8 @@ func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 	return nil
 }
 
-// checkLate rejects the records of a late request (LateAfter) if they affect something that was changed after the request arrived.
-// They could otherwise bring back a deleted topic or ACL, or an old config or password. The caller holds c.mu.
+// checkLate rejects the records of a request that is older than LateAfter if they affect something that was changed after the
+// request arrived. They could otherwise bring back a deleted topic or ACL, or an old config or password. The caller holds c.mu.
 func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error {
 	if t == nil || t.EndOffset <= 0 || t.WaitedMs+now.Sub(c.createdAt).Milliseconds()-t.IssuedMs < LateAfter.Milliseconds() {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Tiered storage can be disabled for a topic and enabled again. Each time that it is enabled begins a new period, whose objects
-// have their own directory, so a former leader that is still deleting the objects of one period cannot delete those of the next.
+// Tiered storage can be disabled for a topic and enabled again. Each enabling begins a new period, whose objects have their own
+// directory in object storage. So a former leader that is still deleting the objects of one period cannot delete those of the next.
 
 // countTierPeriod maintains the period counter metadata.TierPeriodKey in the wanted configs of a topic, and returns the records
 // that must precede the topic's ConfigRecords. Disabling tiered storage adds no key to the topic's configs, so the cluster can
