@@ -25,7 +25,8 @@ type Config struct {
 	Timeouts Timeouts
 }
 
-// DefaultConfig returns Kafka's defaults.
+// DefaultConfig returns the defaults of BrokerKeys. Those for the log are Kafka's, while the fetch and election timeouts are
+// shorter.
 func DefaultConfig() Config {
 	table := config.NewTable(BrokerKeys()...)
 	return ParseConfig(func(key string) int64 {

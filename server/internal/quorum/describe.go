@@ -61,7 +61,7 @@ func (n *Node) Following() (leader int32, reached bool) {
 	return n.leader.Node, n.step.reachedBy == raftID(n.leader.Node)
 }
 
-// describeVoters returns what this node knows of the voters. mu is held.
+// describeVoters returns what this node knows of the voters. The caller holds n.mu.
 func (n *Node) describeVoters(now time.Time) (all []Replica) {
 	stamp := func(at time.Duration) int64 {
 		if at == 0 {

@@ -10,6 +10,7 @@
 //	  millrace-quorum                    state that only Raft needs: see state.go
 //	  millrace-quorum-reserve            disk space that is released when the disk is full: see disk_reserve.go
 //	  millrace-quorum-voters             the voters of the last election: see membership.go
+//	  millrace-quorum-joined             marks a node that got its first metadata from others: see observer_fetch.go
 //
 // One Raft entry is one record batch. Its Raft index is the ordinal of the batch, and its term is the batch's leader
 // epoch. The empty entry that begins a term is stored as Kafka's LeaderChange control batch. An offset always counts
@@ -24,7 +25,8 @@
 // Raft assumes that no voter loses its state, and that all nodes belong to one cluster. history.go, epoch_starts.go and
 // election_safety.go handle the replaced disks and changed settings that break these assumptions.
 //
-// All writes that arrive during an fsync share the next one, and no fsync delays a heartbeat. A leader with a hung disk would
-// therefore keep its leadership, so a leader whose disk finishes no write for some seconds transfers the leadership to another
-// voter. server/internal/sim/cluster runs Steps and Stores on disks that lose unsynced writes and on a network that drops messages.
+// All writes that arrive during an fsync share the next one, and no fsync delays a heartbeat. So the heartbeats of a leader with a
+// hung disk continue, and nobody would replace it. A leader whose disk finishes no write for some seconds therefore transfers the
+// leadership to another voter. server/internal/sim/cluster runs Steps and Stores on disks that lose unsynced writes and on a network
+// that drops messages.
 package quorum

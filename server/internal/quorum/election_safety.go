@@ -54,8 +54,9 @@ type electorsAt struct {
 // logEmpty reports whether this node has nothing but the snapshot that it was formatted with.
 func (s *Step) logEmpty() bool { return s.end == 0 }
 
-// withhold keeps a message from Raft if it supports this node's election, and reports whether it did. The message is stored in the
-// current electionRound, and releaseWithheld passes it to Raft later.
+// withhold keeps a message from Raft if it supports this node's election, because Raft would accept a simple majority of such
+// messages. It reports whether it kept the message. The message is stored in the current electionRound, and releaseWithheld passes
+// it to Raft later.
 func (s *Step) withhold(sender Sender, m Message) bool {
 	state, _, term := s.state()
 	switch kind := m.GetType(); {
@@ -79,8 +80,9 @@ func (s *Step) withhold(sender Sender, m Message) bool {
 	return true
 }
 
-// releaseWithheld passes the withheld responses of the current electionRound to Raft, if they satisfy all three conditions at the top
-// of this file.
+// releaseWithheld passes the withheld responses of the current electionRound to Raft, once it is safe to count them: the former
+// voters agree if controller.quorum.voters has changed, the votes of empty logs may count, and no voter that may have a longer log
+// is still awaited.
 func (s *Step) releaseWithheld() {
 	if len(s.round.responses) == 0 || !s.formerVotersAgree() || !s.mayCountEmptyVoters() || s.awaitsNewerVoter() {
 		return
@@ -129,8 +131,8 @@ func (s *Step) awaitsNewerVoter() bool {
 // mayCountEmptyVoters reports whether the current electionRound may proceed although voters with empty logs may be part of it. It
 // may if it has a majority without them, if all voters agree, or if it has waited long enough for the missing voters.
 func (s *Step) mayCountEmptyVoters() bool {
-	// An empty candidate has already waited in the pre-vote. If the vote needed all voters too, two competing
-	// candidates would both lose.
+	// A candidate with an empty log has already waited for the other voters in the pre-vote. If the vote needed all voters too, two
+	// competing candidates would both lose.
 	if s.round.kind == pb.MsgAppResp || s.round.kind == pb.MsgVoteResp && s.logEmpty() || s.o.PlantedBugs.has(TrustsEmptyVoters) {
 		return true
 	}
@@ -190,7 +192,8 @@ func (s *Step) formerVotersAgree() bool {
 	return true
 }
 
-// mayCampaign reports whether the voters of the configuration can elect a leader safely.
+// mayCampaign reports whether this node may start an election. It must not if controller.quorum.voters differs so much from the
+// former voters that both sets could elect a leader.
 func (s *Step) mayCampaign() bool {
 	for _, former := range s.formerVoters() {
 		if RisksSplitBrain(s.voters, former) {

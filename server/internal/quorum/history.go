@@ -11,9 +11,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Raft assumes that two logs are equal if they have the same term at an index. That holds within one history: one sequence of
-// batches, of which no voter loses its part. But two clusters can have the same cluster id, and voters that start on older copies
-// of their disks reuse terms. Three checks keep such histories apart:
+// Raft assumes that two logs are equal if they have the same term at an index. That holds within one history, which means the
+// metadata log of one cluster as long as no voter loses what it has stored. But two clusters can have the same cluster id, and
+// voters that start on older copies of their disks reuse terms. Three checks keep such histories apart:
 //
 //   - The history id, a UUID that the state machine holds. Nodes with different ids ignore each other. A node without an id is new,
 //     or runs an earlier release.
@@ -44,10 +44,11 @@ func differ[T comparable](a, b T) bool {
 	return a != unknown && b != unknown && a != b
 }
 
-// SetHistory tells the Step the history id that the state machine has, or zero if it has none.
+// SetHistory tells the Step the history id in the state machine, or zero if it has none. The id distinguishes clusters that have the
+// same cluster id.
 func (s *Step) SetHistory(id kafka.UUID) { s.history = id }
 
-// markAt returns the mark of the batch at a Raft index, whether that batch is durable or not. It returns false if the log ends
+// markAt returns the batchMark of the batch at a Raft index, whether that batch is durable or not. It returns false if the log ends
 // before the index, or if the batch is no longer in memory.
 func (s *Step) markAt(index uint64) (batchMark, bool) {
 	if index == s.base.index {
@@ -152,8 +153,8 @@ func fromLeader(m Message) bool {
 	return t == pb.MsgApp || t == pb.MsgHeartbeat || t == pb.MsgSnap || t == pb.MsgTimeoutNow
 }
 
-// fromOtherHistory reports whether a message must be ignored because its sender has a different history. If the sender is a leader
-// whose log diverges, this node also stops following it.
+// fromOtherHistory reports whether a message must be ignored because its sender has a different history: it belongs to another
+// cluster, or its log diverges from this node's. If the sender is a leader whose log diverges, this node also stops following it.
 func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	from := Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	switch {

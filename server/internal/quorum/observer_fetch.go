@@ -144,7 +144,8 @@ func (g *leaderFinder) failed(queried int32, err error) bool {
 	return false
 }
 
-// joinedFile marks the directory of a node that got its metadata from others. Such a node never assumes that it is the only voter.
+// joinedFile marks the directory of a node that got its metadata from others. Such a node does not default to being the only voter
+// when controller.quorum.voters is empty.
 const joinedFile = "millrace-quorum-joined"
 
 func joined(fsys vfs.FS, dir string) bool {

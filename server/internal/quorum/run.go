@@ -44,8 +44,8 @@ type Options struct {
 	Observer bool
 	// StateMachine receives the committed records.
 	StateMachine StateMachine
-	// History returns the history id that the state machine has (history.go), or zero if it has none. It is called
-	// between batches, and may be nil.
+	// History returns the history id in the state machine, or zero if it has none. The id distinguishes clusters that have the same
+	// cluster id (history.go). It is called between batches, and may be nil.
 	History func() kafka.UUID
 	// Send sends a message to another voter, or drops it. It must not block.
 	Send func(from Sender, to int32, messages []Message)

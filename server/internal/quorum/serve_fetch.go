@@ -107,9 +107,9 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 }
 
 // checkMajorityContact returns an error if this leader has not heard from a majority recently, so that the other voters may have
-// elected another leader. An observer then queries the other controllers, and keeps this leader meanwhile. Raft itself takes up to
-// twice the fetch timeout to step down. If that timeout is raised, the next controller would fence the brokers that are still
-// fetching from this node.
+// elected another leader. An observer then queries the other controllers, and keeps this leader meanwhile. The check applies only if
+// the fetch timeout is above its default. Raft takes up to twice that timeout to step down. Brokers that kept fetching from this
+// node for so long would not find the next controller, which would fence them.
 func (n *Node) checkMajorityContact() error {
 	if n.o.Config.Timeouts.slack() == 0 {
 		return nil
@@ -144,7 +144,7 @@ func (n *Node) noteObserverFetch(f Fetch, high int64) {
 	}
 }
 
-// dropOldestObserver forgets the observer whose last fetch is the oldest. mu is held.
+// dropOldestObserver forgets the observer whose last fetch is the oldest. The caller holds n.mu.
 func (n *Node) dropOldestObserver() {
 	var oldest *observer
 	var node int32
@@ -235,7 +235,7 @@ func (n *Node) noteVoterDirectory(node int32, directory kafka.DirectoryID) {
 	n.directories[node] = directory
 }
 
-// describeObservers lists the observers that have fetched recently. mu is held.
+// describeObservers lists the observers that have fetched recently. The caller holds n.mu.
 func (n *Node) describeObservers(now time.Time) (all []Replica) {
 	for id, o := range n.observers {
 		v := voter(n.step.latest().voters, id)

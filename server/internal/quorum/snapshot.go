@@ -21,8 +21,9 @@ import (
 // SnapshotID identifies a snapshot by its end offset (exclusive) and the epoch of its last record. The file is named
 // <20 digits>-<10 digits>.checkpoint, and contains record batches like a log whose offsets begin at 0:
 //
-//	control batch: SnapshotHeader | control batches: KRaftVersion, Voters (kraft.version 1) | data batches … | control
-//	batch: SnapshotFooter
+//	control batch   SnapshotHeader; with kraft.version 1 also KRaftVersion and Voters, which may be in further control batches
+//	data batches    the metadata records
+//	control batch   SnapshotFooter
 //
 // A snapshot without its footer was not written completely, and is ignored.
 type SnapshotID struct {

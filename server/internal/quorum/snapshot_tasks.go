@@ -160,8 +160,8 @@ func (n *Node) SnapshotStats() (age time.Duration, bytes int64) {
 	return time.Since(time.UnixMilli(n.snapshotAt.Load())), n.snapshotSize.Load()
 }
 
-// installTimeout limits the time to fetch a whole snapshot from another voter, and chunkTimeout the time for one chunk of at most 1
-// MiB. The shorter limit lets the node soon give up on a voter that hangs, and try another.
+// installTimeout limits the time to fetch a whole snapshot from another voter, and chunkTimeout limits the time for one chunk of at
+// most 1 MiB. The shorter limit lets the node soon give up on a voter that hangs, and try another.
 const (
 	installTimeout = time.Minute
 	chunkTimeout   = 5 * time.Second

@@ -23,9 +23,9 @@ import (
 const (
 	heartbeatInterval    = 100 * time.Millisecond
 	firstCampaignBackoff = 100 * time.Millisecond
-	// hungDiskTimeout is how long a write may be pending without any write finishing. After that, a leader transfers
-	// its leadership and a follower does not campaign. A disk that needs a second for each fsync is fast enough,
-	// because a leader's write needs at most two.
+	// hungDiskTimeout is how long a write may be pending without any write finishing. After that, a leader transfers its leadership
+	// and a follower does not campaign. A disk that needs a second for each fsync is fast enough, because a leader's write needs at
+	// most two fsyncs.
 	hungDiskTimeout = 4 * time.Second
 	// snapshotOfferTimeout is how long a voter may take to fetch a snapshot before the leader offers it again.
 	snapshotOfferTimeout = 10 * time.Second
@@ -227,8 +227,8 @@ type SnapshotPosition struct {
 	Index uint64
 }
 
-// Leadership is an epoch and its leader. Node reports its own leadership only once the first batch of the epoch is
-// committed and applied.
+// Leadership is an epoch and its leader. A running node (run.go) reports its own leadership only once the first batch of the epoch
+// is committed and applied.
 type Leadership struct {
 	Node  int32 // NoNode while there is no leader
 	Epoch int32
@@ -380,8 +380,8 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	}
 }
 
-// diskHangs reports whether a write is pending and the disk has finished none for hungDiskTimeout, plus the slack of
-// a raised fetch timeout.
+// diskHangs reports whether a write is pending and the disk has finished none for hungDiskTimeout, plus the amount by which the
+// fetch timeout is set above its default.
 func (s *Step) diskHangs() bool {
 	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hungDiskTimeout+s.o.Timeouts.slack() && !s.o.PlantedBugs.has(LeadsHung)
 }
@@ -450,7 +450,8 @@ func (s *Step) Suspect(node int32) {
 	}
 }
 
-// Receive processes a Raft message from another voter. It drops messages from a different history or from a replaced disk.
+// Receive processes a Raft message from another voter. It drops messages from another cluster or from a divergent log (history.go),
+// and responses from a voter whose disk was replaced.
 func (s *Step) Receive(sender Sender, m Message) {
 	// The previous message may have elected this node. The empty entry that begins its term must get its LeaderChange
 	// batch now, before a message of the next leader can replace the entry. Otherwise the append messages that Raft
@@ -511,7 +512,9 @@ func (s *Step) Receive(sender Sender, m Message) {
 	} else if status.RaftState == raft.StateCandidate && before != raft.StateCandidate {
 		s.awaitElection()
 	}
-	if kind := m.GetType(); kind != pb.MsgPreVote && kind != pb.MsgVote { // leases count from heard, and a candidate follows no leader
+	// The controller derives the brokers' leases from when the voters last followed this leader. A request for votes shows that its
+	// sender follows no leader, so it does not count as contact.
+	if kind := m.GetType(); kind != pb.MsgPreVote && kind != pb.MsgVote {
 		c := s.peers[m.GetFrom()]
 		c.heard = s.now
 		s.peers[m.GetFrom()] = c
@@ -844,8 +847,8 @@ func (s *Step) write(m Message) {
 	}
 	for _, e := range m.GetEntries() {
 		w.Entries = append(w.Entries, Entry{e.GetIndex(), e.GetData()})
-		// Entries can be committed when they arrive, as all fetched ones are. That must be stored with them, or another history could
-		// replace them after a restart.
+		// Entries can be committed when they arrive, as all fetched ones are. The commit offset must be stored with them. Otherwise
+		// a leader with a divergent log could replace them after this node restarts.
 		if e.GetIndex() <= m.GetCommit() {
 			w.Committed = record.Batch(e.GetData()).NextOffset()
 		}

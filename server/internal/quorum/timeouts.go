@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 )
 
-// MinFetchTimeout is the default of Timeouts.Fetch, and its lowest value.
+// MinFetchTimeout is the default of controller.quorum.fetch.timeout.ms (Timeouts.Fetch), and its lowest value.
 const MinFetchTimeout = 800 * time.Millisecond
 
 // Timeouts are the timeouts of the metadata quorum (controller.quorum.*). The zero value means the defaults.

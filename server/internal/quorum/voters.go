@@ -100,8 +100,9 @@ const (
 )
 
 // formerDisk reports whether a voter has this node's id but another directory id. The disk was then replaced, and the votes and
-// entries on it are lost. alone says that v is the only voter. This node then counts as that voter with any directory, unless it
-// has joined from other nodes, because its first snapshot may then predate the addition of the other voters.
+// entries on it are lost. alone says that v is the only voter, in which case this node counts as v whatever its directory is. That
+// exception does not apply to a node that got its metadata from others (Join), because its snapshot may predate the addition of
+// further voters.
 func (s *Step) formerDisk(v *wire.VotersRecordVoters, alone bool) bool {
 	return v.VoterID == s.o.NodeID && otherDisk(v, s.o.DirectoryID) && (!alone || s.o.Joined)
 }
@@ -342,8 +343,8 @@ func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head Snaps
 		Snapshot: &pb.Snapshot{Data: p.ID.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(p.Index), Term: ptr(uint64(p.ID.epoch))}}}, head)
 }
 
-// restore passes the MsgSnap for a snapshot that is already in the Store's directory to Raft, unless the snapshot has
-// a different history.
+// restore passes the MsgSnap for a snapshot that is already in the Store's directory to Raft, unless the snapshot diverges from this
+// node's log.
 func (s *Step) restore(m Message, head SnapshotHead) {
 	m.Vote = ptr(uint64(head.Timestamp))
 	if s.fromOtherHistory(Sender{}, m) {
