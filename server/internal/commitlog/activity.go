@@ -56,7 +56,7 @@ func (l *Log) FirstDamage() *Damage {
 func (d *Damage) deletedBy(start int64) bool { return start >= d.To || d.endUnknown && start > d.From }
 
 // ClosedAt returns the end offset of the closed segment that contains offset, and the total size of all newer segments. ok is false
-// if the offset is in the active segment, or if the log is cold. It does no I/O.
+// if the offset is in the active segment, or if the log is cold (not loaded in memory). It does no I/O.
 func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
 	l.viewMu.Lock()
 	h := l.hot
@@ -75,7 +75,8 @@ func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
 	return newer[0].Base, newerBytes, true
 }
 
-// HasOpenTxnBelow reports whether an open transaction began below offset. It does no I/O, so it does not load a cold log to find out.
+// HasOpenTxnBelow reports whether an open transaction began below offset. It does no I/O: a log whose state is not in memory is not
+// loaded to find out.
 func (l *Log) HasOpenTxnBelow(offset int64) bool {
 	first := l.firstOpenTxn.Load()
 	return 0 <= first && first < offset

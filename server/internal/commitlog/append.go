@@ -237,7 +237,8 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 }
 
 // write appends batches that already have their offsets to the active segment, after a roll if one is due. It then updates the
-// producer state and publishes the new log end offset. producer says that some batch affects the producer state. The caller holds mu.
+// producer state and publishes the new log end offset. producer says that some batch affects the producer state, and hold that the
+// batches may be buffered in memory. The caller holds mu.
 func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
 	l.assertEpochs(h, batches)
 	l.writes.Add(1)
@@ -305,8 +306,8 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 	return nil
 }
 
-// failPermanently is like fail, for an error that has left the files in a state that only recovery can repair. Unlike fail, it stops
-// all further writes even if the disk was only full, since free space would not repair the files.
+// failPermanently stops all further writes to the log, after an error that has left the files in a state that only recovery can
+// repair. Unlike fail, it does so even if the disk was only full, since free space would not repair the files.
 func (l *Log) failPermanently(doing string, err error) error {
 	if err = fmt.Errorf("%s: %s: %w", l.tp, doing, err); IsFull(err) {
 		err = errors.New(err.Error())
@@ -340,11 +341,12 @@ func (l *Log) updateProducers(h *hotState, seg *segment.Segment, batches []byte)
 }
 
 // affectsProducers reports whether a batch may change the producer state: it has a producer id, or it is a control batch, which may
-// be the opened record that clears that state (linked.go).
+// be the record that marks the promotion of a linked partition and clears that state (linked.go).
 func affectsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Control() }
 
 // applyProducerBatch applies one batch to the producer state. bytes is needed only for a control batch. If the batch aborts a
-// transaction, and its offset is at or above unindexed, the transaction is added to the transaction index of seg.
+// transaction, and its offset is at or above unindexed, the transaction is added to the transaction index of seg. Below that offset
+// the index has its entries already.
 func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
 	if header.ProducerID < 0 {
 		if record.Batch(bytes).IsOpened() {

@@ -10,7 +10,7 @@ import (
 // batch that is out of order, and the batch's true offsets are unknown. Reads are then refused for all offsets between its
 // neighbours, and also at its position in the file.
 
-// offsetOrderCheck finds batches with a corrupt base offset during the scrub of one segment.
+// offsetOrderCheck finds batches with a corrupt base offset while a scrub (the background verification of a log) reads one segment.
 type offsetOrderCheck struct {
 	log   *Log
 	seg   *segment.Segment
@@ -22,7 +22,8 @@ type offsetOrderCheck struct {
 	open *Damage
 }
 
-// step checks the order of the next batch, before ch sees it. If it returns damage, the caller must not pass the batch to ch.
+// step checks that the offsets of the next batch follow those of the previous one, whose end ch has. If it returns a Damage, the base
+// offset is corrupt, and the caller must not advance ch over the batch.
 func (o *offsetOrderCheck) step(b *segment.Batch, ch *batchChain) *Damage {
 	previous, open := o.jump, o.open
 	o.jump, o.open = offsetJump{}, nil

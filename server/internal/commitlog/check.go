@@ -27,7 +27,7 @@ const (
 	// Rebuilt marks a problem in a file that the next startup rebuilds from the batches, if the last shutdown was not clean.
 	Rebuilt Severity = iota
 	// Torn marks a problem at the end of the log: an incomplete write, or a corrupt last batch. The next startup truncates it if it
-	// lies above the durable floor (CheckOptions.Floor).
+	// lies above the durable floor, the offset up to which the log is known to have been fsynced.
 	Torn
 	// Damaged marks corrupt or missing records, or a wrong partition.metadata.
 	Damaged
@@ -82,7 +82,7 @@ type CheckOptions struct {
 	Compacted bool // the topic is compacted, so gaps between offsets are normal
 	// CompactedTo is the offset up to which the log was once compacted. Gaps below it are normal even if Compacted is false.
 	CompactedTo int64
-	CopiedGaps  int64         // as in Options
+	CopiedGaps  int64         // gaps inside a segment below this offset were replicated from a compacted log, and are normal
 	Deep        bool          // decompress and parse every record, too
 	TopicID     kafka.TopicID // the id that partition.metadata must have; zero accepts any
 	// Floor is the durable floor: all records below it were once fsynced, so bad or missing batches there are damage. 0 means
@@ -224,8 +224,9 @@ func (c *checker) run() error {
 	return nil
 }
 
-// voteOnEpochs is called when a batch contradicts the epoch file. It uses epochsByVote to decide whether the file is wrong rather
-// than the batch. If so, it reports a finding, and returns the epochs of the batches and true.
+// voteOnEpochs is called when the leader epoch of a batch contradicts the epoch file. It compares all batches with the file to decide
+// whether the file is wrong rather than the batch (epochsByVote). If so, it reports a finding, and returns the epochs of the batches
+// and true.
 func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
 	var segs []*segment.Segment
 	for _, base := range logs {
@@ -259,7 +260,8 @@ func epochText(entries []EpochEntry) string {
 	return strings.Join(parts, ", ")
 }
 
-// loadOpenTxns loads the transactions that were open at the log start offset, from the newest producer snapshot at or below it.
+// loadOpenTxns loads the transactions that were open at start, the base offset of the first segment, from the newest producer
+// snapshot at or below that offset.
 func (c *checker) loadOpenTxns(snapshots []int64, start int64) error {
 	newest := int64(-1)
 	for _, offset := range snapshots {

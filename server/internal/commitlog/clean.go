@@ -43,26 +43,28 @@ type CleanOptions struct {
 	// CheckSpace is called before an output segment of about that many bytes is written, and fails if the disk lacks the space. It
 	// may be nil.
 	CheckSpace func(bytes int64) error
-	// PrepareRewrite is called before segments are replaced. Until release is called, the owner must make sure that recovery from a
-	// crash replays nothing from the journal (its write-ahead log) into the log's files, because their names will belong to other
-	// files. It may be nil.
+	// PrepareRewrite is called before segments are replaced. Until release is called, the caller must make sure that recovery from a
+	// crash replays nothing from the journal (the log directory's write-ahead log) into the log's files, because their names will
+	// belong to other files. It may be nil.
 	PrepareRewrite func() (release func(), err error)
 	// MayPurge reports whether the tombstones or the marker of a batch may be removed. It gets the batch's last offset and its delete
 	// horizon, which has passed. If it is nil, all of them may be removed.
 	MayPurge func(lastOffset, horizon int64) bool
-	// BeforeReplace is called before segments are replaced, so that the owner can first save what the log is about to lose. An error
-	// cancels the replacement. It may be nil.
+	// BeforeReplace is called before segments are replaced, so that the caller can first record durably how far the removals reach.
+	// An error cancels the replacement. It may be nil.
 	BeforeReplace func(Removals) error
 	// Progress is called with the size of each batch that was read. It may be nil.
 	Progress func(bytes int64)
 }
 
-// Removals describes the records that a compaction pass is about to remove, by the later records that justify their removal.
+// Removals says on which part of the log the removals of a compaction pass depend. A record is removed because a later one with the
+// same key supersedes it, so a log that loses the later record has no value for that key any more.
 type Removals struct {
 	// Covered is the offset up to which the pass has collected keys. Each record that supersedes a removed one lies below it.
 	Covered int64
-	// Decided equals Covered, unless transactions are open at Covered: then it is the offset after the last of their markers. A
-	// record supersedes another only if its transaction commits, so the removal depends on the log up to Decided.
+	// Decided is the offset after the last marker of the transactions that the pass has found open at Covered, or Covered if there
+	// are none. A transactional record supersedes another only if its transaction commits, so the removals depend on these markers
+	// too.
 	Decided int64
 	// Purged says that this pass has removed a tombstone or a marker because its delete horizon has passed.
 	Purged bool
@@ -98,7 +100,8 @@ func (c *Cleanable) Ratio() float64 {
 // ErrReplaced says that the segments which an operation has read are no longer those of the log. The caller may start over.
 var ErrReplaced = errors.New("the log's segments have changed meanwhile")
 
-// Cleanable measures the clean and the dirty part of the log. firstDirty and limit are as in CleanOptions.
+// Cleanable measures the clean and the dirty part of the log. firstDirty is the offset up to which earlier passes have compacted it,
+// and limit is the last stable offset.
 func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, error) {
 	c := Cleanable{Since: -1}
 	segs, config, _, err := l.segmentsToClean()
@@ -146,8 +149,8 @@ func (l *Log) CompactedBelow(known int64) int64 {
 	return known
 }
 
-// segmentsToClean returns the segments that do not lie wholly below the log start offset, the configuration, and the truncation
-// generation at which the segments were listed.
+// segmentsToClean returns the segments that do not lie wholly below the log start offset, the configuration, and the value that the
+// counter of truncations (TruncationGeneration) had when the segments were listed.
 func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 	c := l.Config()
 	h, err := l.wake()
@@ -402,8 +405,8 @@ func (p *cleanerPass) throttle(bytes int) error {
 	return p.ctx.Err()
 }
 
-// readKeys puts the keys of the dirty part into the KeyMap, from the offset from on, until the map is full. It sets covered and
-// openAtCovered.
+// readKeys puts the keys of the dirty part into the KeyMap, from the offset from on, until the map is full. It sets p.covered to the
+// offset that it has reached, and p.openAtCovered to the transactions that are open there.
 func (p *cleanerPass) readKeys(from int64) error {
 	txns := newCleanTxns(p.aborts)
 	full := false
@@ -442,7 +445,8 @@ func (p *cleanerPass) readKeys(from int64) error {
 	return nil
 }
 
-// findMarkers reads on from covered until the transactions that are open there have ended, and sets decided.
+// findMarkers reads on from p.covered, the offset up to which the keys were collected, until the transactions that are open there
+// have ended. It sets p.decided to the offset after the last of their markers.
 func (p *cleanerPass) findMarkers() error {
 	p.decided = p.covered
 	segs, end := p.all, p.end

@@ -44,8 +44,8 @@ func (p *cleanerPass) verifyAborts() error {
 	return p.audit(to)
 }
 
-// audit checks the transaction indexes up to the offset to. If it has rebuilt one, it returns ErrReplaced, since the pass has listed
-// its aborted transactions from the wrong index.
+// audit compares the transaction indexes with the markers in the log, up to the offset to. If it has rebuilt one, it returns
+// ErrReplaced, since the pass has listed its aborted transactions from the wrong index.
 func (p *cleanerPass) audit(to int64) error {
 	rebuilt, err := p.auditOnce(to)
 	if err == nil && rebuilt {
@@ -65,8 +65,8 @@ func (p *cleanerPass) audit(to int64) error {
 	return nil
 }
 
-// auditOnce audits the batches up to the offset to, and at least until all transactions of the segments to be rewritten have ended.
-// It reports whether it has rebuilt an index.
+// auditOnce compares the transaction indexes with the batches up to the offset to, and at least until all transactions of the
+// segments to be rewritten have ended. It reports whether it has rebuilt an index.
 func (p *cleanerPass) auditOnce(to int64) (rebuilt bool, err error) {
 	version, segs := p.log.version(), p.all
 	rewritten := nextBase(segs, find(segs, p.covered-1), p.end)

@@ -126,8 +126,8 @@ func (p *cleanerPass) isLastOfProducer(b *segment.Batch) bool {
 	return b.Control() && b.ProducerEpoch == last.epoch
 }
 
-// filterLegacy is filterBatch for a message of magic 0 or 1. It converts the message to a batch, so that its tombstones get a delete
-// horizon too.
+// filterLegacy compacts a message of magic 0 or 1. Unless the whole message is dropped, it is converted to a batch and appended to
+// dst, so that its tombstones get a delete horizon too.
 func (p *cleanerPass) filterLegacy(dst []byte, b *segment.Batch, bytes []byte) ([]byte, batchDecision, error) {
 	p.keep = p.keep[:0]
 	staying, tombstones := 0, false

@@ -44,7 +44,7 @@ func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
 		o.seen = true
 		t.open[b.ProducerID] = o
 		return o.aborted
-	case b.Count == 0 && o.aborted && b.BaseOffset < o.txn.LastOffset: // consumers ignore an emptied marker too
+	case b.Count == 0 && o.aborted && b.BaseOffset < o.txn.LastOffset: // an emptied marker ends no transaction for consumers either
 		return true
 	}
 	delete(t.open, b.ProducerID)

@@ -11,8 +11,8 @@ import (
 // was last in use. The functions here detect that by comparing the number, total size and end offset of the segments with the
 // summary.
 
-// OpenIfChanged loads a cold log whose segment files differ in number or total size from its summary, so that the log finds out which
-// records are missing. For any other log it opens no file.
+// OpenIfChanged loads a cold log (one whose state is not in memory) if its segment files differ in number or total size from its
+// Summary, so that the log finds out which records are missing. For any other log it opens no file.
 func (l *Log) OpenIfChanged() error {
 	if l.end.Load() == 0 || !l.isColdAndUsable() || l.filesMatchSummary() {
 		return nil
@@ -74,9 +74,9 @@ func (l *Log) EndsEarly() bool {
 	return l.hot != nil && l.hot.missingEnd != nil
 }
 
-// deletedSegments returns the gaps between the segments of a compacted log that has shrunk while it was cold. Millrace's compaction
-// leaves no gap between segments. Apache Kafka's does, and the files do not say which of the two wrote them. So the loss of size is
-// the only evidence that a segment was deleted, and scrubs and the summary must preserve that evidence.
+// deletedSegments returns the gaps between the segments of a compacted log that has shrunk while it was cold (not in use). Millrace's
+// compaction leaves no gap between segments. Apache Kafka's does, and the files do not say which of the two wrote them. So the loss
+// of size is the only evidence that a segment was deleted, and scrubs and the summary must preserve that evidence.
 func (l *Log) deletedSegments() (gaps []*Damage) {
 	known := l.damages.Load()
 	if known == nil {

@@ -307,7 +307,8 @@ func BrokerKeys() []config.Key {
 	return keys
 }
 
-// relative returns the synonym of with its factor converted to the unit of the synonym to, such as hours to minutes.
+// relative converts the factor of one synonym (of) from milliseconds to the unit of another (to). For example, log.retention.hours
+// has the factor 60 as a synonym of log.retention.minutes.
 func relative(of, to config.Synonym) config.Synonym {
 	if to.Factor > 1 && of.Factor > 1 {
 		of.Factor /= to.Factor

@@ -15,8 +15,8 @@ type fileLayout struct {
 
 func (l *Log) layout() fileLayout { return fileLayout{l.version(), l.start.Load()} }
 
-// changedSince reports whether records at or above the offset from may have been removed or replaced since the log had the layout
-// was. It waits for a removal that is in progress.
+// changedSince reports whether records at or above the offset from may have been removed or replaced since Log.layout returned was.
+// It waits for a removal that is in progress.
 func (l *Log) changedSince(was fileLayout, from int64) bool {
 	if l.removals.Load() > 0 {
 		l.mu.Lock()
@@ -28,15 +28,16 @@ func (l *Log) changedSince(was fileLayout, from int64) bool {
 		now.start != was.start && from < now.start
 }
 
-// beginRemoval announces a change that removes or truncates files before it increments the generation. Until done is called,
-// changedSince waits for mu, which the caller must hold for that long.
+// beginRemoval tells readers that files are about to be removed or truncated. Readers detect such a change by Log.generation, which
+// is incremented only afterwards. So until done is called, changedSince waits for mu, which the caller must hold for that long.
 func (l *Log) beginRemoval() (done func()) {
 	l.removals.Add(1)
 	return func() { l.removals.Add(-1) }
 }
 
 // readConsistently runs read, which uses the offsets at or above from, and repeats it until that part of the log has not changed
-// during a run. It also retries the errors that shouldRetryRead accepts. The caller must not hold mu.
+// during a run. It also retries, at most three times, after an error from a removed file or from a corrupt index that could be
+// rebuilt. The caller must not hold mu.
 func (l *Log) readConsistently(from int64, read func() error) error {
 	for attempt := 0; ; {
 		was := l.layout()

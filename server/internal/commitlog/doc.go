@@ -12,22 +12,23 @@
 // Invariant: recovery point <= flushed <= end, start <= end. Records between flushed and end may be lost in a power loss. Package
 // replica decides whether they may be shown to consumers or acknowledged.
 //
-// Three terms come from package logdir, which owns the logs. The journal is the write-ahead log of a log directory: it makes the
-// appends of many logs durable with one fsync. The durable floor is the offset up to which a log is known to have been fsynced.
-// Damage is the corruption or loss of records that were once durable (errors.go).
+// The owner of a log is the code that has opened it, normally package logdir. Three more terms recur. The journal is the write-ahead
+// log of a log directory: it makes the appends of many logs durable with one fsync. The durable floor is the offset up to which a log
+// is known to have been fsynced. Damage is the corruption or loss of records that were once durable (errors.go).
 //
 // A partition's directory is byte-compatible with Kafka's:
 //
 //	00000000000000000000.log ...         segments, see package segment
 //	00000000000000004711.snapshot        producers before offset 4711 (producer_snapshot.go)
-//	00000000000000004711.gaps            only in a copy with gaps: they are no damage below offset 4711 (gaps.go)
-//	00000000000000004711.unflushed       only until a clean stop: a hole from offset 4711 on is a torn tail (unflushed.go)
-//	00000001800000000000.generation      only in a linked or promoted partition: which copy this is (linked.go)
+//	00000000000000004711.gaps            replicated batches below offset 4711 may have gaps, which are not damage (gaps.go)
+//	00000000000000004711.unflushed       a gap between segments from offset 4711 on is from a power loss (unflushed.go)
+//	00000001800000000000.generation      only in a linked or promoted partition: which copy of its source this is (linked.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
-//	producerTable.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
+//	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
 //	00000000000000004711.timeindex.tmp   a time index while it is rebuilt (segment/rebuild.go)
 //	snapshot.tmp                         a snapshot of many producers while appends write it (producer_snapshotting.go)
+//	restart.tmp                          the new empty segment during a full truncation (truncate.go)
 //
 // # Hot and cold
 //
@@ -74,9 +75,10 @@
 //
 // # Locks
 //
-// Log.mu serializes changes of the log. It is held across writes to files. It is held across an fsync only when retention makes the
-// snapshots durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a
-// truncation, and in the rebuild of a transaction index. Activity shows a watchdog what the holder of mu is doing.
+// Log.mu serializes changes of the log. It is held across writes to files. Flushes and checkpoints fsync without it. It is held
+// across an fsync where the order of changes matters, for example when retention makes the snapshots durable that replace what it
+// deletes, at the first roll of unflushed records, before the append of copied gaps, in a truncation, and in the rebuild of an index.
+// Activity shows a watchdog what the holder of mu is doing.
 //
 // Log.viewMu guards what readers see, and is held for a few instructions. A reader takes only viewMu, and checks afterwards that the
 // files which it has read are still those of the log (consistent_read.go). It waits for mu while a truncation removes files.

@@ -163,8 +163,8 @@ func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 }
 
 // DropUntieredPast drops the epochs below the log start offset, unless the log is tiered. The owner calls it after Open, once the
-// topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch file is older than the
-// log start offset.
+// topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch file was last written
+// before the log start offset advanced.
 func (l *Log) DropUntieredPast() {
 	tiered := l.Config().Tiered
 	l.viewMu.Lock()
@@ -227,7 +227,8 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
-// epochVote returns the function for batchChain.vote. It runs epochsByVote, and corrects the log's epochs if the file is outvoted.
+// epochVote returns the function that a batchChain calls when the leader epoch of a batch contradicts known, the entries of the epoch
+// file. That function compares all flushed batches with the file (epochsByVote), and corrects the log's epochs if the file is wrong.
 func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
 		right, outvoted := epochsByVote(segs, known, start, flushed)
@@ -238,8 +239,9 @@ func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment,
 	}
 }
 
-// correctEpochs replaces the epochs below the offset below by right, those of the batches, after the epoch file was found to be
-// wrong. The next flush saves them. It does nothing if the log was truncated or has become cold meanwhile.
+// correctEpochs repairs the epoch cache after the epoch file was found to be wrong. The epochs that begin before the given offset are
+// replaced by right, the epochs that the batches have. The next flush saves them. It does nothing if the log was truncated or has
+// become cold meanwhile.
 func (l *Log) correctEpochs(h *hotState, generation uint32, right []EpochEntry, below int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -24,8 +24,8 @@ var (
 // truncated because of it. It wraps ErrDamaged.
 type Damage struct {
 	Partition kafka.TopicPartition
-	// The offsets [From, To) are corrupt or missing, and To is -1 if the end is not known. For a bad batch that recovery finds, To is
-	// the durable floor, the offset up to which the log is known to have been fsynced.
+	// The offsets [From, To) are corrupt or missing, and To is -1 if the end is not known. For a bad batch that recovery after a
+	// crash finds above the recovery point, To is the durable floor, the offset up to which the log is known to have been fsynced.
 	From, To int64
 	File     string // the file or directory in which the damage was found
 	Position int64  // the byte position in File

@@ -41,7 +41,8 @@ type Flush struct {
 }
 
 // flushPart is one segment file that a flush must make durable. size is its length when the flush began. The bytes from the position
-// from on are durable neither in the file nor in the journal. See Segment.SyncState and Segment.Rollbacks for the other fields.
+// from on are durable neither in the file nor in the journal. journalable says that the journal may make them durable instead of an
+// fsync. rollbacks is the segment's count of failed writes when the flush began: a later one needs another fsync.
 type flushPart struct {
 	seg         *segment.Segment
 	size, from  int64
@@ -139,8 +140,9 @@ type Run struct {
 	Length         int
 }
 
-// JournalBytes returns how many bytes the journal must store to make the flush durable without Sync. ok is false if only Sync can do
-// that: there are new files, the log was truncated, or an epoch began.
+// JournalBytes returns how many bytes the journal (the log directory's write-ahead log) must store to make the flush durable without
+// an fsync of the log's files (Sync). ok is false if only Sync can do that: there are new files, the log was truncated, or an epoch
+// began.
 func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	if f.syncDir || f.created || f.epochs || f.n == 0 {
 		return 0, false
@@ -155,7 +157,8 @@ func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	return bytes, true
 }
 
-// JournalRuns yields the byte ranges that JournalBytes counts. Pass both values to ReadRun to get the bytes.
+// JournalRuns yields the byte ranges of the segment files that the journal must store to make the flush durable. Pass both values to
+// ReadRun to get the bytes.
 func (f *Flush) JournalRuns(yield func(i int, r Run) bool) {
 	for i := range f.n {
 		p := f.part(i)
@@ -170,8 +173,8 @@ func (f *Flush) ReadRun(i int, r Run, into []byte) error {
 	return f.part(i).seg.Log.ReadAt(into[:r.Length], r.Position)
 }
 
-// MarkJournaled records that the bytes of JournalRuns are durable in the journal. The journal must keep them until a flush that
-// begins later has fsynced the files. The caller calls EndFlush next, without Sync.
+// MarkJournaled records that the bytes of the flush (JournalRuns) are durable in the journal, the log directory's write-ahead log.
+// The journal must keep them until a flush that begins later has fsynced the files. The caller calls EndFlush next, without Sync.
 func (f *Flush) MarkJournaled() { f.journaled = true }
 
 // End is the offset below which the log is durable once the flush has succeeded.
@@ -281,7 +284,7 @@ func (f *Flush) filesSynced(h *hotState) {
 	}
 }
 
-// needsJournal reports whether some bytes of the log are durable only in a journal.
+// needsJournal reports whether some bytes of the log are durable only in the journal, the log directory's write-ahead log.
 func (l *Log) needsJournal() bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
@@ -304,7 +307,8 @@ func (l *Log) WriteHeld() error {
 	return active.Log.WriteHeld()
 }
 
-// WriteBack starts writing the files that SyncFiles would fsync, and does not wait for the disk.
+// WriteBack starts writing the log's files to the disk if some of their bytes are durable only in the journal. It does not wait for
+// the disk; a later SyncFiles does.
 func (l *Log) WriteBack() {
 	if !l.needsJournal() {
 		return
@@ -314,8 +318,9 @@ func (l *Log) WriteBack() {
 	}
 }
 
-// SyncFiles fsyncs the log's files if some of their bytes are durable only in the journal. When it returns, the earlier journal
-// entries of the log are no longer needed. It does not advance Flushed; only a flush does. It also works on a log that has failed.
+// SyncFiles fsyncs the log's files if some of their bytes are durable only in the journal, the log directory's write-ahead log. When
+// it returns, the earlier journal entries of the log are no longer needed. It does not advance Flushed; only a flush does. It also
+// works on a log that has failed.
 func (l *Log) SyncFiles() error {
 	if !l.needsJournal() {
 		return nil

@@ -18,8 +18,8 @@ import (
 // creates an empty file <offset>.gaps. Below that offset, gaps inside a segment are not damage. Gaps between segments still are,
 // since a copy begins each segment where the previous one ended.
 //
-// This is not the offset up to which the log is compacted: records before a gap may have been copied before the source compacted
-// them, and the local cleaner has yet to process those. Apache Kafka ignores the file.
+// The offset in the name is not one up to which the log is compacted: records before a gap may have been copied before the source
+// compacted them, and the local cleaner has yet to process those. Apache Kafka ignores the file.
 //
 // Release 0.6.0 writes no such file for a compacted topic. The owner passes what it knows of those gaps in Options.CopiedGaps.
 const gapsSuffix = ".gaps"
@@ -39,14 +39,14 @@ func offsetInName(name, suffix string) (offset int64, ok bool) {
 	return 0, false
 }
 
-// allowGaps makes sure that a durable .gaps file covers the offsets below the given one. It must precede the append of batches with
-// gaps. The caller holds mu.
+// allowGaps records durably, in a .gaps file, that gaps between the offsets below the given one are not lost records. It must precede
+// the append of batches with gaps. The caller holds mu.
 func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 	was := l.copiedGapsBelow.Load()
 	if below <= was {
 		return nil
 	}
-	if c.Compact && below < math.MaxInt64/2 { // more gaps will come, and the policy allows them anyway, so save fsyncs
+	if c.Compact && below < math.MaxInt64/2 { // the policy allows gaps anyway, so cover future ones too, which saves fsyncs
 		below *= 2
 	}
 	err := vfs.WriteFile(l.fs(), l.path(segment.FileName(below, gapsSuffix)), nil)
@@ -56,8 +56,7 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 	l.viewMu.Lock()
 	created := h.created
 	l.viewMu.Unlock()
-	// The directory is new, so make its own entry durable too. After a crash, the replay of the journal (the log directory's
-	// write-ahead log) could otherwise restore the batches without the .gaps file.
+	// A file in a new directory is durable only once the directory's own entry in its parent is.
 	if err == nil && created {
 		err = l.fs().SyncDir(path.Dir(l.Dir()))
 	}

@@ -35,8 +35,8 @@ func (l *Log) rebuildCorruptIndex(err error) bool {
 	return rebuilt
 }
 
-// rebuildCorruptIndexLocked is rebuildCorruptIndex for a caller that holds mu. transient is an error if no file descriptor or no disk
-// space was free; nothing was changed then.
+// rebuildCorruptIndexLocked rebuilds the indexes of the segment that err names as corrupt, and reports whether it has. transient is
+// an error if no file descriptor or no disk space was free; the call may then be repeated. The caller holds mu.
 func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, transient error) {
 	var corrupt *segment.CorruptIndexError
 	if !errors.As(err, &corrupt) {
@@ -78,7 +78,8 @@ func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) err
 	return err
 }
 
-// finishIndexRebuild writes rebuilt indexes. On a full disk the entries stay in memory, so that retention can still free space.
+// finishIndexRebuild writes rebuilt indexes, and renames the time index back from the temporary name that it has during a rebuild. On
+// a full disk the entries stay in memory, so that retention can still free space.
 func finishIndexRebuild(seg *segment.Segment, active bool) error {
 	if !active {
 		if err := seg.Seal(); err != nil && !IsFull(err) {
@@ -106,7 +107,8 @@ func checkBatch(seg *segment.Segment, badCRC *error) func(b *segment.Batch, byte
 	}
 }
 
-// segmentTimes are the results of a segment's MaxTime and LargestTimestamp.
+// segmentTimes has the greatest timestamp of a segment in two forms. max has it with its offset, and is -1 if the records have no
+// timestamps. largest is what retention uses: the same timestamp, or else the time of the last write.
 type segmentTimes struct {
 	max     segment.TimeEntry
 	largest int64
@@ -133,7 +135,7 @@ func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 	return times, err
 }
 
-// timesOfLocked is timesOf for a caller that holds mu.
+// timesOfLocked returns the greatest timestamp of a segment, and first rebuilds its indexes if they are corrupt. The caller holds mu.
 func (l *Log) timesOfLocked(h *hotState, seg *segment.Segment) (segmentTimes, error) {
 	times, err := readTimes(seg)
 	if !errors.Is(err, segment.ErrIndexCorrupt) {

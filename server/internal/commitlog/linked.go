@@ -14,13 +14,15 @@ import (
 // the copying and opens the partition for writes. The log marks that point with a control record, the opened record. The producer ids
 // before it were assigned by the source cluster, so the record clears the producer state.
 
-// Link returns the handle through which the leader of a linked partition changes the log. That leader appends and truncates as a
-// follower does, and never calls BeginEpoch, because the epochs in the log are the source's.
+// Link returns the handle through which the leader of a linked partition, which copies a partition of another cluster, changes the
+// log. That leader appends and truncates as a follower does, and never calls BeginEpoch, because the epochs in the log are the
+// source's.
 func (l *Log) Link(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
-// Open promotes a linked partition. As the leader of epoch it appends, in one write, an abort marker for each open transaction and
-// then an opened record. They begin at the log end offset, or at from if that is higher. It returns the number of aborted
-// transactions and the new log end offset. If the epoch has records already, Open was called before, and appends nothing.
+// Open promotes a linked partition, a copy from another cluster, so that it takes writes. As the leader of epoch it appends, in one
+// write, an abort marker for each open transaction and then the opened record, which marks the promotion. They begin at the log end
+// offset, or at from if that is higher. It returns the number of aborted transactions and the new log end offset. If the epoch has
+// records already, Open was called before, and appends nothing.
 func (l *Log) Open(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +99,8 @@ func (l *Log) LastWritten() (time.Time, error) {
 // is re-replicated from scratch, which the topic id and the epochs cannot show (metadata.LinkCopy). Kafka ignores the file.
 const generationSuffix = ".generation"
 
-// CopyGeneration returns the highest link generation that MarkGeneration has recorded, or 0. It lists the directory.
+// CopyGeneration returns the highest link generation that MarkGeneration has recorded, or 0. That number changes whenever a linked
+// partition is re-replicated from scratch. The call lists the directory.
 func (l *Log) CopyGeneration() (generation int64, err error) {
 	err = l.handles.RetryOnFDLimit(func() error {
 		entries, err := l.fs().ReadDir(l.Dir())
@@ -110,8 +113,8 @@ func (l *Log) CopyGeneration() (generation int64, err error) {
 	return generation, err
 }
 
-// MarkGeneration records a link generation by creating a file in the log's directory. For an empty log it does not fsync: the file
-// then becomes durable together with the first segment.
+// MarkGeneration records, by creating a file in the log's directory, to which link generation (which copy of the source partition)
+// the log belongs. For a log whose end offset is 0 it does not fsync: the file then becomes durable together with the first segment.
 func (l *Log) MarkGeneration(generation int64) error {
 	return l.handles.RetryOnFDLimit(func() error {
 		err := vfs.WriteFile(l.fs(), l.path(segment.FileName(generation, generationSuffix)), nil)

@@ -21,7 +21,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Options say which log to open and how.
+// A log is hot while its segment list, leader epochs and producer state are in memory (hotState), and cold while it keeps only the
+// numbers of its Summary. Cool makes an idle log cold, and its next use wakes it, which loads the state from the files.
+
+// Options say which log to open and how. The owner is the code that opens the log and keeps its checkpoints, normally package logdir.
 type Options struct {
 	FS        vfs.FS // if nil, the file system of Handles is used
 	Dir       string // the partition's own directory
@@ -33,7 +36,8 @@ type Options struct {
 	PolicyUnknown bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
-	// CopiedGaps is the offset below which batches may have been copied with gaps, although no .gaps file says so (gaps.go).
+	// CopiedGaps is the offset below which batches may have been replicated from a compacted log, with gaps between their offsets.
+	// Such gaps are accepted even if no .gaps file (gaps.go) records them.
 	CopiedGaps int64
 	Handles    *segment.Handles
 	Log        *slog.Logger // nil: nothing is logged
@@ -43,10 +47,10 @@ type Options struct {
 	RecoveryPoint int64
 	// StartOffset is the log start offset from the checkpoint, or -1 if the checkpoint has none for this log.
 	StartOffset int64
-	// SavesStart says that the owner saves the log start offset durably, and then calls Log.StartSaved. No segment below that offset
-	// is deleted before the call.
+	// SavesStart says that the log's owner saves the log start offset durably, and then calls Log.StartSaved. No segment below that
+	// offset is deleted before the call.
 	SavesStart bool
-	// StartSaved says that the owner has always saved the log start offset before segments below it were deleted, and that
+	// StartSaved says that the log's owner has always saved the log start offset before segments below it were deleted, and that
 	// StartOffset (-1 means 0) is that offset. A log whose first segment begins above it has then lost records. Without StartSaved,
 	// the log begins where its first segment does.
 	StartSaved bool
@@ -61,7 +65,7 @@ type Options struct {
 	Progress func(scanned, total int64)
 }
 
-// Summary describes a cleanly closed log well enough that OpenCold can serve it without touching its files.
+// Summary has the offsets and sizes of a cleanly closed log. From it, OpenCold can open the log without touching its files.
 type Summary struct {
 	StartOffset int64
 	EndOffset   int64
@@ -97,13 +101,15 @@ type Log struct {
 	// compactedBelow is the offset below which compaction may have left gaps. It begins as Options.Compacted, and compaction raises
 	// it.
 	compactedBelow atomic.Int64
-	// copiedGapsBelow is the offset below which batches were copied with gaps (gaps.go). It is valid while the log is hot.
+	// copiedGapsBelow is the offset below which replicated batches may have gaps, because their source was compacted (gaps.go). It is
+	// valid while the log is hot.
 	copiedGapsBelow atomic.Int64
 
 	// These are the log start offset, the log end offset, the flushed offset and the recovery point. They are changed under mu,
 	// except that EndFlush raises flushed under viewMu alone. Invariant: recovery <= flushed <= end, start <= end.
 	start, end, flushed, recovery atomic.Int64
-	// heldEnd is the value of HeldEnd. An append raises it before it raises end.
+	// heldEnd is the offset after the last append that may have been buffered in memory instead of written (HeldEnd). An append
+	// raises it before it raises end.
 	heldEnd atomic.Int64
 	// savedStart is the log start offset that the owner has saved durably: segments wholly below it may be deleted. It is
 	// math.MaxInt64 if the owner does not save the start offset.
@@ -135,7 +141,8 @@ type Log struct {
 	// reader could load it again. That would clean up the files of a running pass as if a crash had left them, and the scan would
 	// keep old Segment objects, which no longer follow the renames of their files.
 	activeScans atomic.Int32
-	// opened caches the result of the last search for opened records (opened_record.go). It is nil before the first search.
+	// opened caches the last search for the control records that mark a promotion of a linked partition (opened_record.go). It is nil
+	// before the first search.
 	opened atomic.Pointer[openedSearch]
 
 	// Guarded by viewMu.
@@ -147,9 +154,9 @@ type Log struct {
 	oldestTime     int64     // see Summary.OldestTimestamp
 	generation     uint32    // counts truncations, so that work which began before one can be discarded
 	swaps          uint32    // counts the segments that compaction has swapped in
-	rebuilds       uint32    // see TxnIndexRebuilds
+	rebuilds       uint32    // counts the rebuilds of transaction indexes
 	closed         bool
-	dropPastOnWake bool  // DropUntieredPast found the log cold, so loading it must drop the past epochs
+	dropPastOnWake bool  // the next load must drop the epochs below the log start offset (DropUntieredPast)
 	failed         error // the error that has stopped all writes, or nil
 }
 
@@ -270,8 +277,8 @@ func (l *Log) fs() vfs.FS { return l.handles.FS() }
 func (l *Log) path(name string) string { return path.Join(l.Dir(), name) }
 
 // Create creates the directory of a new log, with its first segment and partition.metadata. None of that is durable before the first
-// flush, and it need not be: the log is cold until its first use, and a log that is never used is never fsynced. The log begins at
-// o.StartOffset, or at 0 if that is negative.
+// flush, and it need not be: an empty log at offset 0 is not even loaded until its first use, and a log that is never used is never
+// fsynced. The log begins at o.StartOffset, or at 0 if that is negative.
 func Create(o Options) (*Log, error) {
 	l := newLog(&o)
 	if err := l.fs().MkdirAll(o.Dir, 0o755); err != nil {
@@ -309,7 +316,8 @@ func Open(o Options, now time.Time) (*Log, error) {
 	return l, nil
 }
 
-// OpenCold returns a cleanly closed log as a cold one, from the Summary that Close returned. No file is touched before the first use.
+// OpenCold opens a cleanly closed log from the Summary that Close returned. The log is cold: its state is not in memory, and no file
+// is touched before its first use.
 func OpenCold(o Options, s Summary) *Log {
 	l := newLog(&o)
 	l.start.Store(s.StartOffset)
@@ -399,7 +407,8 @@ func (l *Log) Hot() bool {
 	return l.hot != nil
 }
 
-// isColdAndUsable reports whether the log is cold, and is neither closed nor failed, so that its state could be loaded.
+// isColdAndUsable reports whether the log is cold (not loaded in memory), and is neither closed nor failed, so that its state could
+// be loaded.
 func (l *Log) isColdAndUsable() bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
@@ -437,8 +446,8 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 	return l.lastStable(h, highWatermark)
 }
 
-// LastStableNow is LastStable for callers that hold a lock: it does not wait for a free file descriptor. ok is false if the log's
-// state cannot be loaded for lack of one.
+// LastStableNow returns the last stable offset. Unlike LastStable it does not wait for a free file descriptor, so the caller may hold
+// a lock. ok is false if the log's state cannot be loaded for lack of one.
 func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
 	if l.start.Load() == l.end.Load() && l.isColdAndUsable() {
 		return highWatermark, true
@@ -476,8 +485,8 @@ func (h *hotState) forgetCompletedTxns(highWatermark int64) {
 	h.completedTxns = append(h.completedTxns[:0], h.completedTxns[n:]...)
 }
 
-// Wake loads a cold log from the disk, so that its next use need not wait. If that fails, the next use tries again and returns the
-// error.
+// Wake loads the log's state from the disk if it is not in memory, so that its next use need not wait. If that fails, the next use
+// tries again and returns the error.
 func (l *Log) Wake() { l.wakeWithRetry() }
 
 // wake returns the in-memory state of the log. It first loads that state from the disk if the log is cold.
@@ -494,8 +503,8 @@ func (l *Log) wake() (*hotState, error) {
 	return l.wakeLocked()
 }
 
-// wakeWithRetry is wake, but waits and retries while no file descriptor is free. It is for callers that cannot report a transient
-// error.
+// wakeWithRetry returns the in-memory state of the log, and loads it if necessary. While no file descriptor is free, it waits and
+// retries. It is for callers that cannot report a transient error.
 func (l *Log) wakeWithRetry() (h *hotState, err error) {
 	err = l.handles.RetryOnFDLimit(func() (err error) {
 		h, err = l.wake()
@@ -504,7 +513,7 @@ func (l *Log) wakeWithRetry() (h *hotState, err error) {
 	return h, err
 }
 
-// wakeLocked is wake for a caller that holds mu.
+// wakeLocked returns the in-memory state of the log, and loads it from the disk if necessary. The caller holds mu.
 func (l *Log) wakeLocked() (*hotState, error) {
 	l.viewMu.Lock()
 	h, failed, closed := l.hot, l.failed, l.closed
@@ -520,7 +529,8 @@ func (l *Log) wakeLocked() (*hotState, error) {
 	return l.loadCold()
 }
 
-// writable is wakeLocked for a caller that is about to write. It returns an error if the log has failed or is read-only.
+// writable returns the in-memory state of the log for a caller that is about to write, and loads it if necessary. It returns an error
+// if the log has failed or is read-only. The caller holds mu.
 func (l *Log) writable() (*hotState, error) {
 	if err := l.Err(); err != nil {
 		return nil, err
@@ -720,8 +730,8 @@ func (l *Log) Cool() bool {
 		return h == nil
 	}
 	err := l.writeShutdownState(h)
-	// A rebuilt transaction index may still be in memory for lack of disk space. Write it now: loading the log again would need that
-	// space.
+	// The entries of a rebuilt transaction index stay in memory if the disk is full. The log must stay hot until they are written:
+	// loading it again would repeat the rebuild, and fail for as long as the disk is full.
 	for i := 0; err == nil && i < len(h.segs); i++ {
 		err = h.segs[i].Txns.Store()
 	}
@@ -875,7 +885,8 @@ func (l *Log) Delete(now time.Time) (renamed string, err error) {
 	return l.CloseAndRename(DeleteDirName(l.tp))
 }
 
-// CloseAndRename is Delete with a directory name of the caller's choice.
+// CloseAndRename closes the log without a flush, renames its directory to name within the same parent, and returns the new path.
+// renamed is "" if the directory was already removed from outside.
 func (l *Log) CloseAndRename(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

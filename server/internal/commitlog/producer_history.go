@@ -43,8 +43,8 @@ func (c *searchCost) allows(leaderEpoch int32) bool {
 	return c.bytes < maxSearchedBytes
 }
 
-// checkProducer validates a batch like producerTable.check. It also recognizes a duplicate whose original is no longer in the
-// producer state, by searching the log. The caller holds mu.
+// checkProducer validates the producer epoch and the sequence of a batch, and returns the original if the batch is a duplicate. It
+// also recognizes a duplicate whose original is no longer in the producer state, by searching the log. The caller holds mu.
 func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = l.checkWithHistory(h, b, m, a)
 	if err == nil || a.Origin != Client || kafka.CodeOf(err) != kafka.OutOfOrderSequenceNumber {
@@ -93,7 +93,8 @@ func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batc
 	return nil, nil
 }
 
-// checkWithHistory is producerTable.check, and also recognizes the duplicates of batches that a producer snapshot has left out.
+// checkWithHistory validates a batch against its producer's state. A producer snapshot has only each producer's last batch, so before
+// it refuses a possible duplicate of an earlier one, it loads the earlier batches from the log and checks again.
 func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = h.producers.check(b, m, a, l.tp)
 	if err == nil || a.Origin != Client {
@@ -184,8 +185,9 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 	return nil
 }
 
-// lastBatches searches the log for the producers in before, which must be in memory. For each it returns the last keptBatches data
-// batches of its current epoch between the offset from and its offset in before. It reads only the headers of data batches.
+// lastBatches searches the log for the last batches of some producers, which must be in memory. before maps each producer id to the
+// offset at which its search ends, and all searches begin at the offset from. The result has at most keptBatches data batches for
+// each producer, all of its current epoch. Of data batches only the headers are read.
 func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
 	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {

@@ -139,7 +139,8 @@ func (l *Log) completeSnapshot(h *hotState) error {
 	return nil
 }
 
-// awaitSnapshot is completeSnapshot that releases mu between its steps, so that appends can run. The caller holds mu.
+// awaitSnapshot writes the rest of the pending producer snapshot, if there is one. It releases mu between its steps, so that appends
+// can run. The caller holds mu.
 func (l *Log) awaitSnapshot(h *hotState) error {
 	for p := h.pending; p != nil && h.pending == p; l.yield() {
 		if err := l.continueSnapshot(h); err != nil {
@@ -152,8 +153,8 @@ func (l *Log) awaitSnapshot(h *hotState) error {
 }
 
 // advanceSnapshot writes a part of the pending snapshot before batches are appended. The part is proportional to their size, so that
-// the snapshot is complete when the segment is half full, and the next roll does not wait for it. An opened record (linked.go) clears
-// the producer state, so before one the whole rest is written. The caller holds mu.
+// the snapshot is complete when the segment is half full, and the next roll does not wait for it. The record that marks the promotion
+// of a linked partition clears the producer state, so the snapshot is completed before such a record. The caller holds mu.
 func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
@@ -187,8 +188,8 @@ func (h *hotState) abandonSnapshot() {
 	}
 }
 
-// dropSnapshots removes the .snapshot files whose offsets the function which selects. A file that cannot be removed stays in
-// h.snapshots, so that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
+// dropSnapshots removes the .snapshot files for whose offsets which returns true. A file that cannot be removed stays in h.snapshots,
+// so that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
 func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed error) {
 	if h.pending != nil && which(h.pending.offset) {
 		h.abandonSnapshot()

@@ -148,7 +148,8 @@ func (ps *producerTable) forgetAll() {
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
-// used reports whether the log has producers, or had some before an opened record. A truncation of that record would restore those.
+// used reports whether a truncation may have to reload the producer state: the table has producers, or the promotion of a linked
+// partition has cleared it (forgetAll). Truncating the record of that promotion would restore the earlier producers.
 func (ps *producerTable) used() bool { return ps.cleared || ps.count() > 0 }
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }

@@ -81,7 +81,8 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	return s, err
 }
 
-// ReadIsolated is Read. With ReadCommitted it also returns the aborted transactions among the batches, from the same state of the log.
+// ReadIsolated reads batches as Read does. With ReadCommitted it also returns the aborted transactions among the batches, from the
+// same state of the log.
 func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 	isolation kafka.IsolationLevel) (s Slice, aborted []AbortedTxn, err error) {
 	err = l.readConsistently(offset, func() (err error) {

@@ -82,7 +82,8 @@ type readVerifier struct {
 	wrongEpoch bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
 }
 
-// epochChain returns a batchChain that is used only to check leader epochs, for batches anywhere in the log.
+// epochChain returns a batchChain that only compares the leader epochs of batches with the log's epoch cache. The batches may lie
+// anywhere in the log.
 func (l *Log) epochChain(h *hotState, segs []*segment.Segment) batchChain {
 	flushed := l.flushed.Load() // read before the epochs, so that they cover every batch below it
 	l.viewMu.Lock()

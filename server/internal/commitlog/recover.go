@@ -108,8 +108,8 @@ func (l *Log) open(o *Options, now time.Time) error {
 	return nil
 }
 
-// asCreated reports whether an opened log is still in the state that Create leaves. It can then be cold, like a new one: after an
-// unclean shutdown, the many logs that were never used must not take memory or be fsynced.
+// asCreated reports whether an opened log is still in the state that Create leaves. It can then be cold (not loaded in memory), like
+// a new one: after an unclean shutdown, the many logs that were never used must not take memory or be fsynced.
 func (l *Log) asCreated(h *hotState, dir *dirContents) bool {
 	c := l.Config()
 	return l.end.Load() == 0 && !c.Preallocate && len(h.segs) == 1 && h.active().Size() == 0 && len(dir.snapshots) == 0 &&
@@ -148,8 +148,8 @@ func (l *Log) restoreMetadata(h *hotState) error {
 	return nil
 }
 
-// loadCold loads a cold log from its files, which should be unchanged since it became cold or was closed cleanly. A log that never
-// had a record may have lost its files, because a clean shutdown does not fsync unused logs. The caller holds mu.
+// loadCold loads the state of a cold log into memory. Its files should be unchanged since it became cold or was closed cleanly. A log
+// that never had a record may have lost its files, because a clean shutdown does not fsync unused logs. The caller holds mu.
 func (l *Log) loadCold() (*hotState, error) {
 	defer l.setActivity(Waking)()
 	end := l.end.Load()
@@ -278,7 +278,7 @@ func (l *Log) hole(next int64, seg *segment.Segment) error {
 	return &Damage{Partition: l.tp, From: next, To: seg.Base, File: seg.Log.Path(), Cause: fmt.Errorf("the log continues at offset %d; expected offset %d", seg.Base, next)}
 }
 
-// publish installs h, the state that was loaded from the files, and so makes the log hot.
+// publish makes h, the state that was loaded from the files, visible to readers and writers. The log is hot from then on.
 func (l *Log) publish(h *hotState) error {
 	newest, err := l.timesOfLocked(h, h.active())
 	if err != nil {
@@ -329,7 +329,7 @@ func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progr
 }
 
 // epochsValidBelow returns the offset below which the epoch file can be trusted. The file is made durable together with the batches,
-// so that is the durable floor, or everything after a clean shutdown.
+// so that is the durable floor (the offset up to which the log is known to be fsynced), or every offset after a clean shutdown.
 func (s recoveryScope) epochsValidBelow() int64 {
 	if s.clean {
 		return math.MaxInt64
@@ -354,8 +354,8 @@ type recoveryScan struct {
 	chain          batchChain
 	scanned, total int64
 	progress       func(scanned, total int64)
-	// lazy says that the indexes of sealed segments are not read. It is false for a cold log whose files have changed, since
-	// detectHoles then uses every index.
+	// lazy says that the indexes of sealed segments are not read. It is true only for a cleanly closed log, and not for a cold one
+	// whose files have changed, since detectHoles then uses every index.
 	lazy bool
 }
 
@@ -477,7 +477,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	}
 	// Any gap is accepted, because the topic may have been compacted when the segment was written.
 	var r segment.Recovery
-	err = seg.WithOpenFiles(func() (err error) { // a partly rebuilt index would be taken for a complete one
+	err = seg.WithOpenFiles(func() (err error) { // a lack of file descriptors must not stop the rebuild halfway
 		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil {
 			err = finishIndexRebuild(seg, last)
 		}
@@ -511,9 +511,12 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	return nil
 }
 
-// noteHole advances the scan to the segment with index i, and records the offsets that are missing before it. Offsets do not count as
-// missing if retention was deleting their segment, since a crash may have undone only the deletion of earlier segments. That
-// exception does not apply if the saved log start offset shows that the offsets were still needed.
+// noteHole advances the scan to the segment with index i. After an unclean shutdown it records a gap before that segment as missing
+// records, unless the gap lies below the log start offset or in the part of the log that was compacted.
+//
+// A gap is also accepted if a .deleted file shows that retention was deleting a segment there: the crash may have undone only the
+// deletion of the earlier segments. That exception does not apply with startSaved, where retention deletes nothing above the saved
+// log start offset.
 func (sc *recoveryScan) noteHole(i int) {
 	seg := sc.segs[i]
 	hole := sc.log.hole(max(sc.end, sc.start), seg)
@@ -566,8 +569,8 @@ func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (se
 	return r, nil
 }
 
-// vote is called when a batch contradicts the epoch file. It lets the batches below the durable floor decide which is right
-// (epochsByVote), and replaces the log's epochs if the file is wrong.
+// vote is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be fsynced to
+// decide which is wrong (epochsByVote), and replaces the log's epochs if the file is wrong.
 func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
 	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
 	if outvoted {
@@ -596,7 +599,8 @@ func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]b
 }
 
 // truncateTail truncates the log where its valid batches end, which r locates in the segment with index i, and removes all later
-// segments. If that point is below the durable floor, or the log was closed cleanly, it truncates nothing and returns a *Damage.
+// segments. If that point is below the durable floor (the offset up to which the log is known to have been fsynced), or the log was
+// closed cleanly, it truncates nothing and returns a *Damage.
 func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	l, seg := sc.log, sc.segs[i]
 	if sc.clean {
@@ -638,8 +642,9 @@ func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	return nil
 }
 
-// checkRemovable returns a *Damage if seg, which follows the truncation point, has a batch below the durable floor. Two segments then
-// have those offsets, and either may have the acknowledged records.
+// checkRemovable returns a *Damage if seg, which follows the truncation point, has a batch below the durable floor (the offset up to
+// which the log is known to have been fsynced). The segments before the truncation point have those offsets too, and either copy may
+// be the one that was acknowledged.
 func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
 	if seg.Base >= sc.floor {
 		return nil
@@ -673,7 +678,8 @@ func (sc *recoveryScan) removeBefore(i int) error {
 	return nil
 }
 
-// checkReachesFloor returns a *Damage if the log ends below its durable floor.
+// checkReachesFloor returns a *Damage if the log ends below its durable floor, the offset up to which it is known to have been
+// fsynced.
 func (sc *recoveryScan) checkReachesFloor() error {
 	if sc.end >= sc.floor {
 		return nil
@@ -738,8 +744,8 @@ type offsetJump struct {
 }
 
 // isBadJump reports whether j, the last valid batch in the segment with index i, has a corrupt base offset. It has if one of two
-// offsets lies strictly between j.from and j.next: the durable floor, which is always at the end of a batch, or the base offset of
-// the batch or segment that follows.
+// offsets lies strictly between j.from and j.next: the durable floor (the offset up to which the log was fsynced, always the end of a
+// batch), or the base offset of the batch or segment that follows.
 func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) bool {
 	follows := int64(-1)
 	if r.Size == r.FileSize && i+1 < len(sc.segs) {
@@ -750,7 +756,8 @@ func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) boo
 	return j.from < sc.floor && sc.floor < j.next || j.from < follows && follows < j.next
 }
 
-// HasUnresolvedGap reports whether ResolveGap must be called before the log is flushed or used.
+// HasUnresolvedGap reports whether Open has found a gap between offsets whose meaning depends on the topic's cleanup.policy, which it
+// did not know. ResolveGap must then be called before the log is flushed or used.
 func (l *Log) HasUnresolvedGap() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -759,7 +766,8 @@ func (l *Log) HasUnresolvedGap() bool {
 
 // ResolveGap classifies the gap that Open has found without knowing the cleanup.policy (Options.PolicyUnknown). The caller must have
 // set the topic's configuration. A compacted log keeps the gap, and any other log is truncated there. If the gap lies below the
-// durable floor, such a log is closed instead, and the error is an ErrDamaged.
+// durable floor (the offset up to which the log is known to have been fsynced), such a log is closed instead, and the error is an
+// ErrDamaged.
 func (l *Log) ResolveGap() error {
 	l.mu.Lock()
 	h := l.hot

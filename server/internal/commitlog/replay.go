@@ -117,7 +117,8 @@ func (l *Log) eachHeader(h *hotState, from, to int64, fn func(b *segment.Batch))
 	return nil
 }
 
-// eachHeaderIn is eachHeader for one segment. fn can call bytes to read the whole batch, and an error from fn ends the scan.
+// eachHeaderIn calls fn with the header of each batch of a segment whose last offset is in [from, to). fn can call bytes to read the
+// whole batch, and an error from fn ends the scan.
 func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch, bytes func() ([]byte, error)) error) error {
 	at := segment.OffsetEntry{Offset: seg.Base}
 	if from > seg.Base {
@@ -304,8 +305,8 @@ func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error
 	return bytes()
 }
 
-// replay applies the batches in [from, to) to the producers. Aborted transactions whose marker lies at or above unindexed are added to
-// the transaction indexes.
+// replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above unindexed are
+// added to the transaction indexes.
 func (l *Log) replay(h *hotState, from, to, unindexed int64) error {
 	l.viewMu.Lock()
 	h.completedTxns = slices.DeleteFunc(h.completedTxns, func(t txn) bool { return t.last >= from })

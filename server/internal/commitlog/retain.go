@@ -9,6 +9,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Retention deletes a segment in three steps. It raises the log start offset. Once the log's owner (package logdir) has saved that
+// offset durably, the segment is retired: it leaves the log, and its files are renamed to .deleted. They are unlinked after
+// file.delete.delay.ms.
+
 // Retain applies retention.ms and retention.bytes. It deletes whole segments, the oldest first, and only below the high watermark.
 // Their files are renamed now, and are unlinked by the first Retain after file.delete.delay.ms; NextRetention says when that is. With
 // Options.SavesStart, Retain only raises the log start offset, and StartSaved removes the segments. freed is the size of the segments
@@ -67,8 +71,9 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	return l.retire(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
 }
 
-// StartSaved tells the log that the owner has durably saved start as its log start offset. The segments wholly below it are now
-// deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its first segments.
+// StartSaved tells the log that its owner (package logdir) has durably saved start as its log start offset. The segments wholly below
+// it are now deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its first
+// segments.
 func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +88,7 @@ func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	return l.retire(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
 }
 
-// StartUnsaved reports whether the log start offset is above the one that the owner has saved last.
+// StartUnsaved reports whether the log start offset has advanced since it was last saved durably (StartSaved).
 func (l *Log) StartUnsaved() bool { return l.start.Load() > l.savedStart.Load() }
 
 // SavedStart returns the log start offset that the log would have after a crash.

@@ -49,7 +49,8 @@ type batchChain struct {
 // mayGap reports whether compaction may have removed the next expected offset, so that a gap there is allowed.
 func (c *batchChain) mayGap() bool { return c.gaps || c.next < c.compactedBelow }
 
-// mayGapInside is mayGap for a gap inside a segment, which may also come from a copy.
+// mayGapInside reports whether a gap inside a segment is allowed at the next expected offset: the log was compacted there, or its
+// batches were replicated from a log that was.
 func (c *batchChain) mayGapInside() bool { return c.mayGap() || c.next < c.copiedGapsBelow }
 
 // check calls report for every problem of a batch, and advances the chain past it. If bytes is nil, the CRC is not checked.
@@ -105,8 +106,8 @@ func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
 }
 
-// ScrubEach is Scrub, and also calls visit with the header of each batch, in order. The first batches may lie below the log start
-// offset.
+// ScrubEach verifies the log as Scrub does, and also calls visit with the header of each batch, in order. The first batches may lie
+// below the log start offset.
 func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
 	if !l.Hot() {
 		defer l.Cool()
@@ -148,8 +149,8 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if ch.vote != nil { // a scrub votes at most once
 			ch.vote = view.vote
 		}
-		// Only an audit from the first segment knows the open transactions. After any other change of the segments it rebuilds
-		// nothing.
+		// The audit of the transaction indexes must begin at the first segment to know which transactions are open. If compaction or
+		// a rebuild changes the log after that, the audit is stale, and rebuilds no index.
 		if i == 0 {
 			audit = l.newTxnAudit(view.version, segs, max(start, seg.Base), flushed)
 		}
@@ -202,8 +203,8 @@ type scrubView struct {
 	version        logVersion
 }
 
-// scrubView returns the current state of a hot log. ok is false if the log was closed, or was truncated since it had the given
-// generation.
+// scrubView returns the current segments, epochs and offsets of a log that is loaded in memory. ok is false if the log was closed, or
+// was truncated since TruncationGeneration returned generation.
 func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	l.mu.Lock() // wait for a running truncation, which removes files before it increments the generation
 	defer l.mu.Unlock()

@@ -11,6 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Readers and flushes run without Log.mu, so every truncation increments Log.generation. Work that began at an earlier generation
+// notices that, and is repeated or has no effect.
+
 // TruncateTo truncates the log so that it ends at offset, or before the batch that contains it. The producer state and the leader
 // epochs return to their state at that point. A flush that is in progress has no effect. An offset at or above the log end offset
 // removes no record, but still removes the epochs that begin at or after it.
@@ -207,7 +210,8 @@ func (l *Log) reloadProducers(h *hotState, end int64) error {
 	}
 	h.producers.close()
 	h.producers = l.newProducers()
-	// The recovery point may lie above the remaining snapshots, so the index entries of aborted transactions are kept.
+	// Trust the transaction indexes up to end instead of rebuilding them from the snapshot on. That snapshot may lie below the
+	// recovery point, and the index entries there must stay durable.
 	if err := l.loadProducers(h, h.snapshots, recoveryScope{trusted: end, clean: len(h.snapshots) > 0}, time.Time{}); err != nil {
 		return err
 	}
@@ -273,11 +277,11 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 	return nil
 }
 
-// replaceAll removes all segments, and renames the empty file made to the segment with the base offset offset. The order protects
-// against a power loss. The first segment is removed last, and the new one is durable before it has a successor: a log that kept only
-// later segments would seem to begin there, as if retention had deleted the rest. The producer snapshots are also removed before the
-// first segment, or a transaction in one of them would stay open in the new log forever. The change cannot be abandoned halfway, so
-// both fsyncs wait for a free file descriptor. The caller holds mu.
+// replaceAll removes all segments, and renames an empty file (made) so that it becomes the only segment, which begins at offset. The
+// order protects against a power loss. The first segment is removed last, and the new one is durable before it has a successor: a log
+// that kept only later segments would seem to begin there, as if retention had deleted the rest. The producer snapshots are also
+// removed before the first segment, or a transaction in one of them would stay open in the new log forever. The change cannot be
+// abandoned halfway, so both fsyncs wait for a free file descriptor. The caller holds mu.
 func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {

@@ -51,8 +51,8 @@ type auditedSegment struct {
 	undecidable error                // an errUndecidable, if the index and the batches disagree across a gap
 }
 
-// logVersion changes whenever batches or transaction indexes are replaced: by a truncation, by compaction or by the rebuild of an
-// index. The results of a scan that began at another version are stale.
+// logVersion changes whenever batches or transaction indexes are replaced: by a truncation, by compaction or by the rebuild of a
+// transaction index. The results of a scan that began at another version are stale.
 type logVersion struct{ generation, swaps, rebuilds uint32 }
 
 func (l *Log) version() logVersion {
@@ -64,7 +64,8 @@ func (l *Log) version() logVersion {
 // TxnIndexRebuilds counts the transaction indexes that the log has begun to rebuild while it was in use.
 func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
-// newTxnAudit begins an audit of the offsets [from, to). The caller must have read version before it listed segs.
+// newTxnAudit begins a comparison of the transaction indexes with the batches in [from, to). The caller must have read version before
+// it listed segs.
 func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to int64) *txnAudit {
 	a := &txnAudit{log: l, version: version, from: from, to: to, open: openTxns{}, markers: map[int64]int64{}}
 	for _, seg := range segs {

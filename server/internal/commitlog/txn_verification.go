@@ -16,7 +16,8 @@ import (
 // transaction that would never end. NoGuard means that no verification is needed, or that none was begun.
 type Guard uint64
 
-// NoGuard is the guard of a producer whose transaction is already open in the partition.
+// NoGuard is the guard of a producer that needs no transaction verification, because its transaction is already open in the
+// partition.
 const NoGuard Guard = 0
 
 // lastGuard is the last guard that was issued, and is shared by all logs. With a counter for each log, a log that was reopened or
@@ -173,7 +174,7 @@ func (t LateTransaction) String() string {
 	return fmt.Sprintf("producer %d epoch %d in %s from offset %d on", t.ProducerID, t.Epoch, t.Partition, t.FirstOffset)
 }
 
-// HasOpenTxn reports whether a transaction is open. It does no I/O, so it does not load a cold log to find out.
+// HasOpenTxn reports whether a transaction is open. It does no I/O: a log whose state is not in memory is not loaded to find out.
 func (l *Log) HasOpenTxn() bool { return l.firstOpenTxn.Load() >= 0 }
 
 // LateTransactions lists the open transactions whose producers last wrote before the given time.

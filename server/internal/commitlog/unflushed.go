@@ -14,15 +14,17 @@ import (
 // So before a change that a power loss could turn into a hole, the log durably creates an empty file <offset>.unflushed. If recovery
 // finds a gap between segments at or above that offset, and above the durable floor (the offset up to which the log is known to be
 // fsynced), it truncates the log there, whatever the topic's cleanup.policy is. The file is removed when the log is closed or becomes
-// cold, so it does not outlast a clean shutdown. A log without the file may come from elsewhere, and keeps its gaps.
+// cold, so it does not outlast a clean shutdown. A log without the file may have been written by Apache Kafka, and keeps its gaps.
 const unflushedSuffix = ".unflushed"
 
-// markedUnflushed reports whether an .unflushed file covers offset. The caller holds Log.mu, or is opening the log.
+// markedUnflushed reports whether an .unflushed file says that a gap between segments at offset may be the result of a power loss.
+// The caller holds Log.mu, or is opening the log.
 func (h *hotState) markedUnflushed(offset int64) bool {
 	return slices.ContainsFunc(h.unflushed, func(from int64) bool { return from <= offset })
 }
 
-// markUnflushed makes sure that a durable .unflushed file covers the offsets at and above from. The caller holds mu.
+// markUnflushed records durably, in an .unflushed file, that a gap between segments at or above the offset from is the result of a
+// power loss, and not of compaction. The caller holds mu.
 func (l *Log) markUnflushed(h *hotState, from int64) error {
 	if h.markedUnflushed(from) {
 		return nil

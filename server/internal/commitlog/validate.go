@@ -147,7 +147,8 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 //	       | version | type |                 | version | coordinator epoch |
 //	       +---------+------+                 +---------+-------------------+
 //
-// Type 0 is an abort and 1 a commit; the other types are control records of the Raft quorum. All fields are big-endian.
+// Type 0 is an abort and 1 a commit; the other types are the control records of the Raft quorum and the opened record (linked.go).
+// All fields are big-endian.
 func markerOf(batch []byte, h *record.Header) endMarker {
 	if !h.Control() || h.Count == 0 {
 		return endMarker{}

@@ -85,17 +85,17 @@ func (f Follower) Holding(hold bool) Follower {
 	return f
 }
 
-// Append is Log.AppendFollower.
+// Append appends batches that were fetched from the leader, as Log.AppendFollower does, if f is still the log's writer.
 func (f Follower) Append(records []byte, now time.Time) (AppendInfo, error) {
 	return f.log.appendFollower(records, f.writer, f.hold, now)
 }
 
-// TruncateTo is Log.TruncateTo.
+// TruncateTo truncates the log at offset, as Log.TruncateTo does, if f is still the log's writer.
 func (f Follower) TruncateTo(offset int64) error {
 	return f.log.handles.RetryOnFDLimit(func() error { return f.log.truncateTo(offset, f.writer) })
 }
 
-// RestartAt is Log.TruncateFullyAndStartAt.
+// RestartAt removes all records and makes the log begin at offset, if f is still the log's writer.
 func (f Follower) RestartAt(offset int64) error {
 	return f.log.truncateFully(offset, f.writer)
 }

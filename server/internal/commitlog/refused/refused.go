@@ -1,4 +1,5 @@
-// Package refused remembers the batches that a connection has refused, so that no later batch of an idempotent producer overtakes one.
+// Package refused remembers the batches that the broker has refused on a connection, so that no later batch of an idempotent producer
+// overtakes one.
 //
 // A producer has up to five batches of a partition in flight. Without this package, a batch could be lost:
 //
@@ -99,7 +100,8 @@ func IsLater(sequence, than int32) bool {
 	return distance > 0 && distance <= math.MaxInt32/2
 }
 
-// WasHeldBack reports whether the last refusal for the producer and partition of b was a HoldBack in this leader epoch.
+// WasHeldBack reports whether the last refused batch of b's producer and partition was refused in this leader epoch, and only because
+// an earlier batch may be missing (HoldBack).
 func (bs *Batches) WasHeldBack(b *Batch, leaderEpoch int32) bool {
 	last, found := bs.find(b)
 	return found && last.leaderEpoch == leaderEpoch

@@ -3,7 +3,8 @@ package segment
 // This file limits two resources of a log directory that client requests can occupy: the file descriptors that fetch responses keep
 // open, and the memory for re-encoded batches. Each directory has its own limits, so that a disk that hangs does not stop the others.
 
-// responsePinDivisor limits the files that responses may pin to a quarter of Handles.limit. In-memory tails may pin half of it.
+// responsePinDivisor limits the files that responses may pin to a quarter of Handles.limit. Files with appends that are buffered in
+// memory may pin half of that limit.
 const responsePinDivisor = 4
 
 // BeginResponsePin reports whether a response may keep the file pinned (open) until EndResponsePin. All responses that pin the same

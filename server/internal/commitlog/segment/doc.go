@@ -7,9 +7,9 @@
 //	00000000000000004711.timeindex  time    -> offset                  (TimeIndex)
 //	00000000000000004711.txnindex   aborted transactions, if any       (TxnIndex)
 //
-// Some segments have a fifth file, 00000000000000004711.snapshot: the state of the producers before offset 4711. A further suffix marks a
-// transient file: .deleted waits to be unlinked, .cleaned is unfinished compaction output, and .swap is complete compaction output that
-// replaces the segments it covers.
+// Some segments have a fifth file, 00000000000000004711.snapshot: the state of the producers before offset 4711. A further suffix
+// marks a transient file: .deleted waits to be unlinked, .cleaned is unfinished compaction output, .swap is complete compaction
+// output that replaces the segments it covers, and .tmp is a time index that is being rebuilt.
 //
 // Handles, one for each log directory, keeps only the most recently used files open. The indexes of a segment are written late (when a page
 // of entries is full, when the segment is sealed, or for a checkpoint), since recovery rebuilds what a crash loses.

@@ -111,11 +111,11 @@ const (
 	openOrCreate = os.O_RDWR | os.O_CREATE
 )
 
-// Acquire opens the file if necessary, for reading and writing, and pins it until Release. A missing file is fs.ErrNotExist and is not
-// recreated, because an empty file would hide the loss.
+// Acquire opens the file if necessary, for reading and writing, and pins it until Release. Appends that are buffered in memory are
+// written to it first. A missing file is fs.ErrNotExist and is not recreated, because an empty file would hide the loss.
 func (h *Handle) Acquire() (vfs.File, error) { return h.acquire(openExisting) }
 
-// AcquireOrCreate is Acquire for a file that may not be there yet.
+// AcquireOrCreate opens and pins the file as Acquire does, but creates it if it is missing.
 func (h *Handle) AcquireOrCreate() (vfs.File, error) { return h.acquire(openOrCreate) }
 
 func (h *Handle) acquire(flag int) (vfs.File, error) {
@@ -127,7 +127,7 @@ func (h *Handle) acquire(flag int) (vfs.File, error) {
 	return h.acquireLocked(flag)
 }
 
-// acquireLocked is acquire for a caller that holds openMu. It writes the in-memory tail to the file.
+// acquireLocked opens and pins the file, and writes its tail (the appends that are buffered in memory). The caller holds openMu.
 func (h *Handle) acquireLocked(flag int) (vfs.File, error) {
 	f, err := h.pinOrOpen(flag)
 	if err != nil {
@@ -264,7 +264,8 @@ func (h *Handle) Rename(path string) error {
 	return nil
 }
 
-// truncate shortens the pinned file. That needs free space on a copy-on-write file system, so it may use the directory's reserve.
+// truncate shortens the pinned file. That needs free space on a copy-on-write file system, so it may release the disk space that the
+// log directory keeps in reserve (Holding.WithReserve).
 func (h *Handle) truncate(f vfs.File, size int64) error {
 	return h.cache.withReserve(func() error { return f.Truncate(size) })
 }

@@ -59,7 +59,8 @@ const (
 // Budget returns the memory budget of the directory, or nil.
 func (hs *Handles) Budget() *budget.Budget { return hs.holder.Budget }
 
-// ErrHeld is wrapped by the error for a file whose tail could not be written because the disk is full. The bytes stay in memory.
+// ErrHeld is wrapped by the error for a file whose tail (the appends that are buffered in memory) could not be written because the
+// disk is full. The bytes stay in memory.
 var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 
 // tailManager is the part of Handles that accounts for the in-memory tails of all files, and runs the sweeps that write them.
@@ -82,10 +83,11 @@ func (hs *Handles) SetHolding(h Holding) {
 	hs.LimitHeld(h.Limit)
 }
 
-// LimitHeld changes Holding.Limit. If more than that is held, the next sweep writes the excess to the files.
+// LimitHeld sets how many bytes of appends all files together may buffer in memory. If more is buffered, the next periodic sweep
+// writes the excess to the files.
 func (hs *Handles) LimitHeld(bytes int64) { hs.holder.limit.Store(bytes) }
 
-// Held returns how many bytes of memory the tails take. Writing them needs at most as much space on the disk.
+// Held returns how many bytes of memory the buffered appends of all files take. Writing them needs at most as much space on the disk.
 func (hs *Handles) Held() int64 { return hs.holder.bytes.Load() }
 
 func (hs *Handles) withReserve(write func() error) error {
@@ -244,7 +246,7 @@ func (h *Handle) WriteHeld() error {
 	return h.writeLocked()
 }
 
-// writeLocked is WriteHeld for a caller that holds openMu.
+// writeLocked writes the in-memory tail to the file, if there is one. The caller holds openMu.
 func (h *Handle) writeLocked() error {
 	if h.tail.Load() == nil {
 		return nil

@@ -39,12 +39,12 @@ func (s *Segment) CommitIndexRebuild() error {
 	return nil
 }
 
-// RebuildingIndexes reports whether a rebuild has begun and is not committed.
+// RebuildingIndexes reports whether the time index still has the temporary name that it gets while the indexes are rebuilt.
 func (s *Segment) RebuildingIndexes() bool {
 	return strings.HasSuffix(s.Times.h.Path(), temporarySuffix)
 }
 
-// renameIfExists is Rename for a file that may not have been created yet. It then gets the new path when it is created.
+// renameIfExists renames a file that may not have been created yet. A missing file gets the new path when it is created.
 func (h *Handle) renameIfExists(newPath string) error {
 	if newPath == h.Path() {
 		return nil

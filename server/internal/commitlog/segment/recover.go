@@ -56,7 +56,8 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 			r.Bad = err
 			break
 		}
-		// The next recovery trusts the time index as far as the offset index has entries below the trusted offset.
+		// Both indexes are being rebuilt, and this batch may get an offset index entry below the trusted offset. After another crash,
+		// recovery would trust the time index up to that entry although it may be incomplete. So it gets its temporary name first.
 		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < trusted {
 			if err := s.BeginIndexRebuild(); err != nil {
 				return r, err
@@ -85,7 +86,8 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 }
 
 // trustIndex keeps the index entries of batches that end below the offset trusted, and returns the last of them; the scan begins at
-// its batch. If the index does not match the log, all entries are discarded.
+// its batch. If the offset index does not match the log, or the time index is missing or out of order, all entries of both are
+// discarded.
 func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
 	forget := func() (OffsetEntry, error) {
@@ -141,8 +143,8 @@ func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, e
 	return last, nil
 }
 
-// Reindex rebuilds the indexes from the batches that check accepts. The size and the synced position do not change, and there must be no
-// append meanwhile. An error means a bad batch or a failed read.
+// Reindex rebuilds the indexes from the batches that check accepts. The size and the synced position do not change, and there must be
+// no append meanwhile. An error means a bad batch or an I/O error.
 func (s *Segment) Reindex(indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) error {
 	s.reindexMu.Lock()
 	defer s.reindexMu.Unlock()

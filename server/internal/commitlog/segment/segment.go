@@ -153,8 +153,9 @@ func (s *Segment) Rollbacks() uint32 {
 	return s.rollbacks
 }
 
-// MarkSyncedSince is MarkSynced for an fsync that ran concurrently with appends. rollbacks is what Rollbacks returned before the
-// fsync. If a write was undone since, nothing is recorded, because that truncation needs another fsync.
+// MarkSyncedSince records that an fsync, which ran concurrently with appends, has made the first n bytes of the log file durable. It
+// reports whether that is the whole file. rollbacks is what Rollbacks returned before the fsync. If a write was undone since, nothing
+// is recorded, because that truncation needs another fsync.
 func (s *Segment) MarkSyncedSince(n int64, rollbacks uint32) (all bool) {
 	s.mu.Lock()
 	if rollbacks == s.rollbacks {
@@ -169,29 +170,31 @@ func (s *Segment) MarkSyncedSince(n int64, rollbacks uint32) (all bool) {
 }
 
 // SyncState returns the size of the log file, and the position from which its bytes are durable neither in the file nor in the
-// journal. journalable reports whether the journal may make those bytes durable instead of an fsync of the file.
+// journal (the log directory's write-ahead log). journalable reports whether the journal may make those bytes durable instead of an
+// fsync of the file.
 func (s *Segment) SyncState() (size, from int64, journalable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.size, max(s.synced, s.journaled), s.journalable
 }
 
-// NeedsJournal reports whether some bytes of the file are durable only in a journal.
+// NeedsJournal reports whether some bytes of the file are durable only in the journal, the log directory's write-ahead log.
 func (s *Segment) NeedsJournal() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.journaled > s.synced
 }
 
-// MarkJournaled records that the first n bytes are durable: those that are not fsynced in the file are in the journal.
+// MarkJournaled records that the first n bytes are durable: those that are not fsynced in the file are in the journal, the log
+// directory's write-ahead log.
 func (s *Segment) MarkJournaled(n int64) {
 	s.mu.Lock()
 	s.journaled = max(s.journaled, min(n, s.size))
 	s.mu.Unlock()
 }
 
-// MarkUnsynced records a truncation, which only an fsync of the file itself makes durable. The journal cannot do that: after a crash
-// the truncated bytes could reappear after those that the journal restores.
+// MarkUnsynced records a truncation, which only an fsync of the file itself makes durable. The journal (the log directory's
+// write-ahead log) cannot do that: after a crash the truncated bytes could reappear after those that the journal restores.
 func (s *Segment) MarkUnsynced() {
 	s.mu.Lock()
 	s.synced = min(s.synced, max(s.size-1, 0))
@@ -560,9 +563,9 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 	}
 }
 
-// Boundary finds where a read that begins at the batch boundary from must end. It returns the last batch boundary up to the position
-// max such that all batches before it end below the offset limit. next is the offset after the last of those batches, or -1 if there
-// is none. first is the batch at from, if any.
+// Boundary finds where a read that begins at the batch boundary from must end. It returns the last batch boundary at or before the
+// file position max such that all batches before it end below the offset limit. next is the offset after the last of those batches,
+// or -1 if there is none. first is the batch at from, if any.
 func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, first Batch, err error) {
 	f, err := s.Log.View()
 	if err != nil {

@@ -79,8 +79,8 @@ type View struct {
 	file   vfs.File
 }
 
-// View is Acquire for a reader. Unlike Acquire it does not write the tail, and appends can still be held in memory while it is in
-// use.
+// View opens and pins the file for a reader, until View.Release. Unlike Acquire it does not write the appends that are buffered in
+// memory (the tail), and more can be buffered while the view is in use.
 func (h *Handle) View() (View, error) {
 	if f, err := h.pin(true); f != nil || err != nil {
 		return h.asView(f, err)
@@ -131,7 +131,7 @@ func (v View) Fd(end int64) (fd uintptr, ok bool) {
 	return v.file.Fd()
 }
 
-// ReadAt fills p from a position of the file. It needs no descriptor if the tail has all of that.
+// ReadAt fills p from a position of the file. It needs no file descriptor if all of those bytes are still buffered in memory.
 func (h *Handle) ReadAt(p []byte, position int64) error {
 	from, to := h.tail.Load().read(p, position)
 	if to < len(p) {

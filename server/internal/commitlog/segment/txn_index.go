@@ -270,7 +270,7 @@ func (x *TxnIndex) truncateToSize(size int64) error {
 	return nil
 }
 
-// Verify checks the size of the file, and its entries as Checked does.
+// Verify checks that the file has a whole number of entries, and that they are plausible and ascend.
 func (x *TxnIndex) Verify() error {
 	if err := x.VerifySize(); err != nil {
 		return err
@@ -297,7 +297,7 @@ func (x *TxnIndex) VerifySize() error {
 	return nil
 }
 
-// Checked is All, but also returns an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
+// Checked returns every entry in order. The error is an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
 func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 	entries, err := x.All()
 	if err != nil {
