@@ -173,7 +173,9 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 		return commitlog.AppendInfo{}, p.disk.OfflineError()
 	case !r.leading || req.led != nil && req.led.epoch != r.epoch:
 		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
-	case r.link == metadata.LinkCopying && req.marker: // its transaction has no records here, or the link would still be closing
+	case r.link == metadata.LinkCopying && req.marker:
+		// The marker is acknowledged without being appended. Its transaction has no records here, because a partition begins to
+		// replicate from another cluster only after its open transactions have ended (metadata.LinkClosing).
 		e.waiter.epoch = r.epoch
 		return commitlog.AppendInfo{Duplicate: true}, nil
 	case r.copiesSource(), r.linked() && !req.marker:

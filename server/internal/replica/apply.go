@@ -136,7 +136,8 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 	if kafka.IsInternalTopic(name) { // as in Kafka, internal topics are not tiered: coordinators load them from the local disk
 		s.Tier = tiering.Config{}
 	}
-	// A linked topic has no retention of its own, because its log start offset follows that of the source cluster.
+	// A linked topic, which replicates from another cluster, has no retention of its own. Its log start offset follows that of the
+	// source.
 	if s.link = parseLinkSettings(image.Config(kafka.ResourceTopic, name)); s.link.name != "" {
 		s.log.RetentionMs, s.log.RetentionBytes, s.Tier = -1, -1, s.Tier.OfCopy()
 	}
@@ -202,7 +203,8 @@ func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *
 	t := m.topics.byID(meta.ID)
 	if t != nil {
 		for p := range t.all() {
-			// A metadata snapshot can replace the topic with a linked topic that has the same id and fewer partitions.
+			// A metadata snapshot can replace the topic with a linked topic (a copy of a topic in another cluster) that has the same
+			// id and fewer partitions.
 			if meta.Partition(p.index) == nil {
 				m.remove(p, wake)
 			}

@@ -39,8 +39,8 @@ func (m *Manager) orderOf(req *AppendRequest, e *AppendEntry) batchOrder {
 // check reports whether the log must refuse this batch if its sequence number leaves a gap. It must if an earlier batch on the same
 // connection was refused. If there is no gap, another leader has stored that earlier batch in the meantime.
 //
-// A new leader also refuses a gap once, because librdkafka may send it a batch before the previous leader's refusal of an earlier
-// batch has taken effect.
+// During gapWindow after its election, a new leader also refuses a gap once, because librdkafka may send it a batch before the
+// previous leader's refusal of an earlier batch has taken effect.
 func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 	if o.refusals == nil {
 		return false, nil

@@ -7,13 +7,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// Leader epochs do not always reveal that a follower's log diverges. Records from the source of a link carry that cluster's epochs,
-// and a broker that has lost its metadata may have records of another history with the same epochs (restored_history.go). Such a
-// follower fetches its own last batch, the "boundary batch", from the leader and compares the two. It does so once in each leader
-// epoch (replication.VerifyingBoundary).
+// Leader epochs do not always reveal that a follower's log diverges. Records that a cluster link has replicated from another cluster
+// carry that cluster's epochs, and a broker that has lost its metadata may have records of another history with the same epochs
+// (restored_history.go). Such a follower fetches its own last batch, the "boundary batch", from the leader and compares the two. It
+// does so once in each leader epoch (replication.VerifyingBoundary).
 
-// needsBoundaryCheck reports whether the log's last record may have come from the source of a link or from another history, so that
-// the last batch must be compared with the leader's.
+// needsBoundaryCheck reports whether the log's last record may have come from the source cluster of a link, or from a different
+// history of this cluster (restored_history.go). Leader epochs cannot show a divergence then, so the last batch must be compared with
+// the leader's.
 func (p follower) needsBoundaryCheck(r *role) bool {
 	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch // the last promotion happened in this epoch or a later one
 	copied := r.copiesSource() || promoted > 0 && p.log.LastEpoch() < promoted
@@ -46,7 +47,8 @@ func (p follower) compareBoundary(fetched *fetcher.Answer) (verdict replication.
 	}
 	exact := p.needsExactBoundary(fetched)
 	// A leader that sends no boundary batch has already counted the follower's position. If that position has reached the high
-	// watermark, the leader may be adding this replica to the ISR.
+	// watermark, the leader may be adding this replica to the ISR, so the replica keeps its log even if an exact comparison was
+	// required.
 	if theirs.BaseOffset >= fetched.FetchOffset && (!exact || fetched.FetchOffset >= fetched.Response.HighWatermark) {
 		return replication.BoundaryAbsent, 0, nil
 	}
@@ -68,7 +70,7 @@ func (p follower) compareBoundary(fetched *fetcher.Answer) (verdict replication.
 // needsExactBoundary reports whether only an identical last batch proves that the logs agree. In a compacted topic, the leader may
 // have removed or shrunk the batch that would reveal another history, so the log is re-replicated unless the batches are identical.
 // That is unnecessary if the follower's log ends at or below the leader's log start offset, because those records are deleted in any
-// case.
+// case. It also does not apply to a follower in the ISR or the ELR, which must keep its committed records.
 func (p follower) needsExactBoundary(fetched *fetcher.Answer) bool {
 	return p.mayHaveOtherHistory() && p.LogConfig().Compact && !p.electable() && fetched.FetchOffset > fetched.Response.LogStartOffset
 }

@@ -59,8 +59,9 @@ func (p *Partition) changeBasis(change func(replication.CompactionBasis) replica
 	})
 }
 
-// clampBasis lowers the compaction basis to the log end offset. It is for a replica that counts as complete whatever its basis says,
-// because it leads or is electable.
+// clampBasis lowers the compaction basis to the log end offset. A basis beyond that offset says that compaction has removed values in
+// favor of later records which the log does not have. That must not be said of a leader or of a replica in the ISR or the ELR, whose
+// log counts as complete.
 func (p *Partition) clampBasis() {
 	if p.basis().Offset > p.log.EndOffset() {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
@@ -68,8 +69,9 @@ func (p *Partition) clampBasis() {
 }
 
 // addBasis adds the compaction basis to the response for a follower, if the batches come from the compacted part of the log. before
-// is the basis from before the read. A cleaner pass may have finished during the read, so Clean is taken from before. addBasis
-// returns false if a further pass has also purged beyond that offset: no basis describes the batches then, and they must not be sent.
+// is the basis from before the read. A cleaner pass may have finished during the read, so Clean (the offset below which all
+// tombstones have taken effect) is taken from before. addBasis returns false if a further pass has also removed tombstones beyond
+// that offset: no basis describes the batches then, and they must not be sent.
 func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 	b := x.basis()
 	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
@@ -80,9 +82,10 @@ func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 	return b.Purged <= b.Clean
 }
 
-// leadersBasis returns the compaction basis of the records in a fetch response. A leader of an earlier release sends no basis, and
-// the leader of a linked partition does not know the basis of its source. If their batches have gaps, an out-of-sync follower assumes
-// that the removed records were superseded by records below the leader's high watermark.
+// leadersBasis returns the compaction basis of the records in a fetch response, which says what compaction has removed from the
+// leader's log. A leader of an earlier release sends no basis, and the leader of a linked partition does not know the basis of its
+// source. If their batches have gaps, an out-of-sync follower assumes that the removed records were superseded by records below the
+// leader's high watermark.
 func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	told := a.Response.Basis
 	b := replication.CompactionBasis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
@@ -109,8 +112,8 @@ func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	return b
 }
 
-// mergeBasis merges the leader's compaction basis into the follower's. Call it before appending the records that came with that
-// basis.
+// mergeBasis merges the leader's compaction basis into the follower's, because the follower's log is about to lack what compaction
+// has removed from the leader's. Call it before appending the records that came with that basis.
 func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
 	if own := p.basis(); own.MergedWith(p.log, leader) != own {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
@@ -119,7 +122,7 @@ func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
 }
 
 const (
-	// unlimitedHold is the result of tombstoneHold when tombstones must be kept until further notice.
+	// unlimitedHold is the result of tombstoneHold when the log cleaner must keep tombstones until further notice.
 	unlimitedHold = time.Duration(math.MaxInt64)
 	// catchUpTimeout is how long a follower still counts as catching up after its log last grew. A replication throttle may
 	// stall it for minutes.
@@ -129,7 +132,7 @@ const (
 // tombstoneHold returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
 // misses one has to re-replicate the whole log, so they are kept for up to limit while a replica is out of sync and the disk has free
 // space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise that
-// follower might never finish.
+// follower might never finish. They are also kept while the replica moves to another log directory.
 func (p *Partition) tombstoneHold(limit time.Duration) time.Duration {
 	if p.dir.manager.moves.of(p) != nil { // the log is being copied to another log directory
 		return unlimitedHold

@@ -41,7 +41,8 @@ type dirMove struct {
 	stale     atomic.Bool // the original was truncated, so what was copied may be wrong
 	cancel    context.CancelFunc
 	done      chan struct{}
-	// swapped is closed when the appends that the swap has paused may continue. It is nil outside a swap. Guarded by dirMoves.mu.
+	// swapped is set during the swap, the last phase of the move, which pauses appends while the copy replaces the original. It is
+	// closed when the appends may continue. Guarded by dirMoves.mu.
 	swapped chan struct{}
 	// slowSwaps counts the swaps that took longer than swapTimeout. Only the goroutine of run uses it.
 	slowSwaps int
@@ -156,7 +157,8 @@ func (m *dirMoves) swapping(p *Partition) chan struct{} {
 	return nil
 }
 
-// awaitSwap waits for the end of a partition's swap, after which a lookup finds the replica in its new log directory.
+// awaitSwap waits while a moving partition's copy is replacing the original log. If that succeeds, a lookup then finds the replica in
+// its new log directory.
 func (m *dirMoves) awaitSwap(p *Partition) {
 	if over := m.swapping(p); over != nil {
 		<-over
@@ -228,8 +230,8 @@ func (x *dirMove) discard() {
 	}
 }
 
-// errRestartCopy means that the copy must be discarded and made again. errBusy means that the swap is not possible now, and is
-// retried.
+// errRestartCopy means that the copy must be discarded and made again. errBusy means that the copy cannot replace the original yet
+// because appends are still pending, so the swap is retried.
 var (
 	errRestartCopy = errors.New("the current log was truncated while it was copied")
 	errBusy        = errors.New("some produce requests are still pending")

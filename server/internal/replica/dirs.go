@@ -28,8 +28,8 @@ type logDir struct {
 	scrubber *scrub.Scrubber
 	strays   strayList
 	space    diskSpace
-	// differing has the replicas that comparisons have found to differ. omitted has the partitions that the scrubber could not
-	// have compared.
+	// differing has the replicas that comparisons have found to differ. omitted has the partitions for which the scrubber failed to
+	// get a complete comparison (verify_scrub.go).
 	differing differences
 	omitted   omissions
 	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the

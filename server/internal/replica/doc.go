@@ -30,7 +30,7 @@
 //	Partition.park        puts the entry on the partition's waiting list, using memory inside the entry
 //	commitDelay.join      starts the round and wakes the followers, at once or together with the next requests
 //	a round of logdir     syncs, and calls wakeList.Flushed, which moves the watermark
-//	wakeList.run             answers the requests that this has released, outside of all locks
+//	wakeList.run          answers the requests that this has released, outside of all locks
 //
 // None of this allocates. Append runs on the goroutine that read the request. A waiting fetch costs one timer and a place on the list
 // of each of its partitions, and is answered by the goroutine that moves the watermark.
@@ -41,8 +41,8 @@
 // start (idle_partitions.go). So one that has an error, or whose records a byte limit or a throttle holds back, is read by every fetch. So is one
 // whose follower is outside the ISR.
 //
-// Whatever can change the answer must either call Partition.changed, as collect and wakeFetches do, or be part of Manager.sessionTerms, as the
-// lease and the ACLs are. The simulator checks that with a full walk after each answer (simulation_checks.go). A session also reads an idle
+// Whatever can change the answer must either call Partition.changed, as collectReady and wakeFetches do, or be part of Manager.sessionTerms, as
+// the lease and the ACLs are. The simulator checks that with a full walk after each answer (simulation_checks.go). A session also reads an idle
 // partition once in fetchsession.IdleMax.
 //
 // An idle follower inherits the time of its session's last request. The check of lag skips a partition whose in-sync followers are all
@@ -65,9 +65,9 @@
 // logs diverge, the follower truncates its own (follower.go).
 //
 //	leader                               follower
-//	Append, collect ──── records ──────► logDir.Store, QueueSync
+//	Append, collectReady ── records ───► logDir.Store, QueueSync
 //	LeaderState.Fetched ◄── position ─── a round of logdir, fetcher.Slot.Flushed
-//	LeaderState.HighWatermark, collect: acknowledged
+//	LeaderState.HighWatermark, collectReady: acknowledged
 //
 // A damaged replica is rebuilt from its leader (rebuild.go). Its old log is kept, and listed in the file millrace-set-aside, until the
 // new one is in sync (stray_logs.go). A leader compares its replicas when an operator or a scrubber asks (verify.go). One that differs is

@@ -74,8 +74,8 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	}
 }
 
-// readFirst is readAll for a fetch that has not been parked, so it also records a follower's positions. It completes the requests
-// that these positions unblock.
+// readFirst reads the partitions of a fetch that has not waited yet (see readAll), and also records a follower's positions. It
+// completes the requests that these positions unblock.
 func (m *Manager) readFirst(req *FetchRequest) (bytes int64, respondNow bool) {
 	wake := newWakeList()
 	bytes, respondNow = m.readAll(req, false, wake)
@@ -292,13 +292,14 @@ func (req *FetchRequest) releaseResponses() {
 	req.Responses = req.Responses[:0]
 }
 
-// maxOpeningTime is how long one fetch of a follower may spend on opening cold logs. Each takes only a few reads, but the first fetch of a
-// session reads every partition, and writes to the follower's other partitions wait for its response. The response omits the remaining
-// cold logs, because even one without records would confirm that the logs agree. They stay active in the session for the next fetch.
+// maxOpeningTime is how long one fetch of a follower may spend on opening cold logs, whose files were closed because they were idle.
+// Each takes only a few reads, but the first fetch of a session reads every partition, and writes to the follower's other partitions
+// wait for its response. The response omits the remaining cold logs, because even one without records would confirm that the logs
+// agree. They stay active in the session for the next fetch.
 const maxOpeningTime = 50 * time.Millisecond
 
 // readAll reads every partition in order into req.Responses. It returns the bytes that count towards MinBytes, and whether to respond
-// regardless of them, for example because of an error or a diverging epoch.
+// regardless of them, for example because of an error, a diverging epoch, or partitions that were omitted after maxOpeningTime.
 //
 // Partitions that cannot be read at all (see resolvePartition) go to the end of the response, those with unknown ids first, as in
 // Kafka. They do not force a response while other partitions can be read; otherwise a consumer of a deleted topic would poll without

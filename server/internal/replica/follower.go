@@ -15,7 +15,10 @@ import (
 )
 
 // This file is the follower's side of replication. Package fetcher sends the fetch requests, replication.Follower decides what each
-// response means, and the code here applies that decision to the log: it appends, truncates, and adopts the leader's offsets.
+// response means, and the code here applies that decision to the log: it appends, truncates, and adopts the leader's offsets. A
+// follower may first have to pass two checks that Kafka lacks. It compares its last batch, the "boundary batch", with the leader's
+// (boundary_batch.go). And it compares its "compaction basis", the offsets that record what compaction has removed from its log
+// (compaction_basis.go).
 
 // follower adapts a Partition to fetcher.Replica.
 type follower struct{ *Partition }
@@ -25,8 +28,8 @@ func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr,
 func (p follower) Arriving() bool  { return p.currentRole().isArriving(p.dir.manager.nodeID) }
 
 // MustOpen implements fetcher.Replica. It returns true if Store would need the log's files for this response and they are slow to
-// open. Such a response may be dropped, because the leader repeats it; that includes its log start offset, until the follower reports
-// it.
+// open. The fetcher may then drop the response, which is safe because the leader sends its content again. The leader also repeats a
+// new log start offset until the follower reports that offset.
 func (p follower) MustOpen(a *wire.FetchResponsePartitions) bool {
 	changes := len(a.Records) > 0 || a.DivergingEpoch.Epoch >= 0 || a.LogStartOffset > p.log.StartOffset()
 	return (a.ErrorCode == kafka.None && changes || a.ErrorCode == kafka.OffsetOutOfRange) && p.slowToOpen()
@@ -357,8 +360,9 @@ func (p *Partition) restart(epoch int32, at int64) error {
 	})
 }
 
-// restartLog is like truncateLog, but removes all records and makes the log continue at an offset. It saves the new log start offset
-// at once, because after a crash, a log that begins above its saved start offset counts as corrupt.
+// restartLog removes all records, makes the log continue at an offset, and then calls afterTruncation. It prepares for a crash as
+// truncateLog does. It saves the new log start offset at once, because after a crash, a log that begins above its saved start offset
+// counts as corrupt.
 func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation func()) error {
 	release, err := p.prepareTruncation(-1)
 	if err != nil {
@@ -416,7 +420,9 @@ func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	return err
 }
 
-// prepareTruncation calls logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping that call.
+// prepareTruncation must precede a truncation to the offset keep, or with -1 the removal of all records, so that crash recovery
+// neither brings the records back nor takes their absence for corruption (logdir.Log.PrepareRewrite). The simulator can plant the bug
+// of skipping it.
 func (p *Partition) prepareTruncation(keep int64) (release func(), err error) {
 	if p.dir.manager.hasPlantedBug(KeepsJournal) {
 		return func() {}, nil

@@ -27,38 +27,41 @@ import (
 type handover struct {
 	partitionEpoch int32
 	successor      int32 // the next leader; with kafka.NoNode, any replica that the reassignment keeps
-	// end is the log end offset at step 1, and flushed is the offset up to which the log was fsynced then.
+	// end is the log end offset when the handover began, and flushed is the offset up to which the log was fsynced then.
 	end, flushed int64
 	// delaysAcks is true while acks=1 waits for the high watermark. It becomes false when the handover is aborted.
 	delaysAcks atomic.Bool
-	// offered is true once the AlterPartition request of step 3 has been queued, and inFlight is true until its result arrives. The
-	// controller may accept a request whose response is lost, so only a response or a new partition epoch ends an offered handover.
+	// offered is true once the AlterPartition request that asks for the election of the successor has been queued, and inFlight is
+	// true until its result arrives. The controller may accept a request whose response is lost, so only a response or a new
+	// partition epoch ends an offered handover.
 	offered, inFlight bool
-	// mayBeAccepted is true from each AlterPartition request of step 3 until a response shows that this replica is still the leader.
+	// mayBeAccepted is true from each AlterPartition request for the election of the successor until a response shows that this
+	// replica is still the leader.
 	mayBeAccepted atomic.Bool
-	// stale is true once the controller has refused step 3 because the request's epochs are outdated. A leader on a full disk then
-	// also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program keeps
-	// the disk full and uses up the reserved space, 2. the partition changes, 3. the broker cannot store the new metadata, and
+	// stale is true once the controller has refused the handover because the request's epochs are outdated. A leader on a full disk
+	// then also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program
+	// keeps the disk full and uses up the reserved space, 2. the partition changes, 3. the broker cannot store the new metadata, and
 	// repeats its request with the old epoch forever.
 	stale bool
 	// unreachable is true if the leader resigns because no follower reaches it (resign.go).
 	unreachable bool
-	// until is the next deadline. In step 2, the leader aborts the handover then. In step 3, it repeats the request then. After an
-	// abort, it may begin a new handover then.
+	// until is the next deadline. If the followers have not caught up by then, the leader aborts the handover. If it has already sent
+	// its request to the controller, it repeats the request then. After an abort, it may begin a new handover then.
 	until time.Duration
 }
 
 const (
-	// handoverTimeout is how long the followers may take to catch up in step 2. After an aborted handover, it is also how long
-	// acks=1 works normally before the next attempt.
+	// handoverTimeout is how long the followers may take to catch up before the leader aborts a handover. After an aborted handover,
+	// it is also how long acks=1 works normally before the next attempt.
 	handoverTimeout = 5 * time.Second
-	// handoverRetryBackoff is the pause before the AlterPartition request of step 3 is repeated.
+	// handoverRetryBackoff is the pause before the AlterPartition request of a handover is repeated.
 	handoverRetryBackoff = 500 * time.Millisecond
 )
 
-// acksEarly reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed during a
-// handover or a shutdown. A partition with replication factor 1 never does it, even during a reassignment: its records must be
-// readable when they are acknowledged, and must survive a crash of the leader.
+// acksEarly reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed while
+// the leadership is about to end: during a handover, a shutdown, or an operator's re-replication of this replica (recopy.go). A
+// partition with replication factor 1 never does it, even during a reassignment: its records must be readable when they are
+// acknowledged, and must survive a crash of the leader.
 //
 // The caller holds waitMu, so every waiting entry was appended before the log end offset that a later handover records.
 func (p *Partition) acksEarly() bool {
@@ -209,9 +212,10 @@ func (m *Manager) HandOver(requests []wire.BrokerHeartbeatResponseHandOvers) {
 	}
 }
 
-// HandOverAll prepares the controlled shutdown of this broker, which takes the place of step 3. From now on, acks=1 waits for the
-// high watermark in all partitions. The returned function reports whether the followers have caught up, and the log directories have
-// written their final stamps (raiseStamps).
+// HandOverAll prepares the controlled shutdown of this broker, in which the controller moves all its leaderships without a request
+// for each partition. From now on, acks=1 waits for the high watermark in all partitions. The returned function reports whether the
+// followers have caught up, and the log directories have written their final stamps, the timestamps by which the controller
+// recognizes an older copy of a directory (raiseStamps).
 func (m *Manager) HandOverAll() (reached func() bool) {
 	m.shuttingDown.Store(true)
 	ends := make(map[*Partition]int64)

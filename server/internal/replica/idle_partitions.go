@@ -113,6 +113,8 @@ func (p *Partition) makeIdle(req *FetchRequest, it *FetchPartition, r *FetchedPa
 	return true
 }
 
+// followerIdles tells leaderState that a follower's session skips this partition from now on. It returns false if the leader still
+// needs that follower's fetches.
 func (p *Partition) followerIdles(req *FetchRequest, it *FetchPartition, w *idleWatch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

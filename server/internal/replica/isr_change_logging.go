@@ -23,7 +23,7 @@ var removalReasons = [...]string{
 	replication.RemovedLagging:  "the follower has not caught up within replica.lag.time.max.ms",
 }
 
-// isrMemberChanges returns the followers in which a proposed ISR differs from the committed one. The caller holds mu.
+// isrMemberChanges returns the followers that a proposed ISR adds to the committed one or removes from it. The caller holds mu.
 func (p *Partition) isrMemberChanges(isr []replication.ISRMember, now time.Duration) (moves []isrMemberChange) {
 	r := p.role.Load()
 	for _, member := range isr {

@@ -18,8 +18,8 @@ const lagCheckInterval = 500 * time.Millisecond
 const defaultMaxSilence = 3 * time.Second
 
 // silentMax returns how long a member of an ISR may go without fetching. It grows in proportion when replica.lag.time.max.ms or
-// broker.session.timeout.ms is raised. That way the controller removes a follower whose broker has failed before each leader requests
-// it.
+// broker.session.timeout.ms is raised. The limit thus stays above the session timeout: when a broker fails, the controller removes it
+// from all ISRs at once, before the leaders would request that for each partition.
 func (c *BrokerConfig) silentMax() time.Duration {
 	return min(c.ReplicaLagMax, max(defaultMaxSilence, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
 }
@@ -29,7 +29,7 @@ func (m *Manager) lagLimits() replication.LagLimits {
 }
 
 // trackLeader records whether this node leads a partition that has followers, and starts the periodic lag check if it is not running.
-// The caller holds the partition's mu.
+// The caller may hold the partition's mu, but not workMu.
 func (m *Manager) trackLeader(p *Partition, leads bool) {
 	m.workMu.Lock()
 	defer m.workMu.Unlock()

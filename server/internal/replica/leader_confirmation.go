@@ -12,9 +12,9 @@ import (
 )
 
 // A leader that was paused or partitioned from the cluster may have been replaced without knowing it. Normally its lease rules that
-// out: the lease is the time after a heartbeat response during which a broker may rely on its roles. A leader without a lease instead
-// sends a probe to each other replica, which returns the leader and leader epoch in its own metadata. This file implements these
-// probes. doc.go explains why their responses are sufficient, under "A leader in doubt".
+// out: the lease is the controller's promise, in a heartbeat response, not to expire the broker's session for a certain time. A
+// leader without a lease instead sends a probe to each other replica, which returns the leader and leader epoch in its own metadata.
+// This file implements these probes. doc.go explains why their responses are sufficient, under "A leader in doubt".
 
 const (
 	// ConfirmationTimeout is how long a request waits for a lease or for the other replicas to confirm the leadership.
@@ -30,7 +30,8 @@ const (
 // Confirmation says for which partitions this broker has verified, since a request arrived, that it is still the leader. It is valid
 // only for that request. The zero value confirms nothing.
 type Confirmation struct {
-	// leased is true if the broker had a lease at some moment since the request arrived. That confirms all of its leaderships.
+	// leased is true if the broker had a lease at some moment since the request arrived. That confirms all of its leaderships, except
+	// those that it or a follower has asked the controller to end (see checkLeader).
 	leased  bool
 	results map[kafka.TopicIDPartition]probeResult
 }
@@ -41,7 +42,8 @@ type probeResult struct {
 	replaced bool // true if one of them knows a later leader, false if they have confirmed this one
 }
 
-// Leased returns a Confirmation for all partitions if the broker has a lease. Otherwise ok is false, and the caller needs Confirm.
+// Leased returns a Confirmation for all partitions if the broker has a lease from the controller, which shows that its session has
+// not expired. Otherwise ok is false, and the caller needs Confirm.
 func (m *Manager) Leased() (c Confirmation, ok bool) {
 	ok = m.hasLease()
 	return Confirmation{leased: ok}, ok
@@ -194,7 +196,8 @@ func (q *leadershipCheck) progress() (pending <-chan struct{}, progress int) {
 }
 
 // evaluate moves the partitions that the responses so far have decided from pending to results. A leadership is confirmed when all
-// electable replicas have confirmed it, no replica names a later epoch, and the other replicas have responded or are unreachable.
+// replicas that the controller may elect have confirmed it, no replica names a later epoch, and the other replicas have responded or
+// are unreachable.
 func (q *leadershipCheck) evaluate() {
 	silent := map[int32]bool{}
 	for node, p := range q.probes {
@@ -231,7 +234,8 @@ func (h LeaderHint) replaces(leader, epoch int32) bool {
 }
 
 // stalled reports whether waiting is unlikely to decide any pending partition. That is so if each of them needs an electable replica
-// that has been unreachable or has disagreed for ConfirmationTimeout, and no broker has named a later leader.
+// (one that the controller may elect) that has been unreachable or has not confirmed the leader epoch for ConfirmationTimeout, and no
+// broker has named a later leader.
 func (q *leadershipCheck) stalled() bool {
 	away := map[int32]bool{}
 	for node, p := range q.probes {

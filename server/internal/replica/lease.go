@@ -10,8 +10,9 @@ import (
 
 // A leader that was paused or partitioned from the cluster may have been replaced without knowing it. The records that it has are
 // still valid, but it must not tell a client that records do not exist, because the new leader may have them. It may say so only if
-// it holds a lease (the time after a heartbeat response during which a broker may rely on its roles), or if the other replicas
-// confirm its leadership (leader_confirmation.go). This file enforces that rule. doc.go has the argument, under "A leader in doubt".
+// it holds a lease (the controller's promise, in a heartbeat response, not to expire the broker's session for a certain time), or if
+// the other replicas confirm its leadership (leader_confirmation.go). This file enforces that rule. doc.go has the argument, under "A
+// leader in doubt".
 
 // Lease is an optional interface of a Cluster, which reports whether this broker may rely on its roles. If the Cluster does not
 // implement it, the broker always may.
@@ -125,7 +126,7 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 }
 
 // followsClosely reports whether this follower's high watermark is current enough to report to a consumer at an offset: the follower
-// is in the ISR, its broker has a lease, and the consumer is not ahead of it.
+// is in the ISR, its broker has a lease from the controller, and the consumer is not ahead of it.
 func (p *Partition) followsClosely(r *role, offset int64) bool {
 	m := p.dir.manager
 	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()

@@ -59,7 +59,7 @@ type linkSet struct {
 	// saves queues the partitions whose progress must be stored in the metadata (linklead.Leader.ProposeSave).
 	saves batcher[*linkAction]
 
-	mu       sync.Mutex // guards all and closed, and is never held during I/O
+	mu       sync.Mutex // guards the fields below, and is never held during I/O
 	all      map[string]*link
 	fetchers int // the present value of num.replica.fetchers
 	closed   bool
@@ -184,7 +184,8 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 // first.
 //
 // With a rate limit, a partition's limit grows only to what the rate allows in a quarter of a second. It also grows only to what is
-// left of maxUncommittedBytes, because beyond that a pause after each response must be able to slow the partition down.
+// left of maxUncommittedBytes. A partition that has fetched that much beyond its high watermark pauses after each response so that
+// its followers can catch up, and large responses would defeat that pause.
 func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 	share := min(int64(request.MaxBytes), k.throttle.Rate()/4)
 	k.mu.Lock()

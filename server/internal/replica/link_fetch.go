@@ -46,7 +46,8 @@ func (a *sourceFetch) MustOpen(got *wire.FetchResponsePartitions) bool {
 
 func (a *sourceFetch) Open() { a.leader.p.log.Wake() }
 
-// follow carries out StepFollow: it passes the partition to one of the link's fetchers, unless the action's attempt has ended.
+// follow carries out StepFollow: it passes the partition to one of the link's fetchers, unless a new role or a failure has made the
+// action obsolete (linklead.Attempt).
 func (c *linkLeader) follow(action linklead.Action, f *sourceLookup) {
 	k, p := f.link, c.p
 	c.mu.Lock()
@@ -194,7 +195,8 @@ func (a *sourceFetch) shouldPause(bytes int) bool {
 	return a.uncommittedBytes > maxUncommittedBytes && !p.currentRole().underMinISR(p.topic.settings.Load())
 }
 
-// watch carries out StepWatch: it checks for a hole at the end of the source's log, and advances the log start offset.
+// watch carries out StepWatch: it checks whether compaction has removed all records at the end of the source's log (a "hole"), and
+// advances the log start offset to the source's.
 func (r *linkAction) watch() {
 	a, holeEnd := r.fetchOf(r.Attempt), int64(0)
 	if a == nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// When a linked topic is re-replicated from scratch, its new logs have the same topic id and leader epochs as the old ones, because
-// both are the source's. Truncation by leader epoch (KIP-101) therefore cannot show a replica that its log is outdated. The link
-// generation can: it is a number in the metadata (metadata.LinkCopy) that changes with each such restart, and each log is marked with
-// its own.
+// A linked topic replicates a topic of another cluster, the source. When it is re-replicated from scratch (a "restart" of the copy),
+// its new logs have the same topic id and leader epochs as the old ones, because both are the source's. Truncation by leader epoch
+// (KIP-101) therefore cannot show a replica that its log is outdated. The link generation can: it is a number in the metadata
+// (metadata.LinkCopy) that changes with each such restart, and each log is marked with its own.
 //
 // An outdated log is replaced before the replica takes its role from the new image, so it never serves, fetches or leads in that
 // role. The callers of these functions hold Manager.replicaSetMu.
@@ -35,8 +35,8 @@ func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 // predatesCopy reports whether a log without a generation mark belongs to a deleted topic that had the same id as this linked topic.
 //
 // Membership in the ISR proves nothing here, because a broker that has just stopped is in the ISR of a newly linked topic. The log's
-// age decides instead: a generation is the time at which the replication began, and the linked topic's own logs are younger. Such a
-// log can lack its mark after a rollback or a crash, and may have the last copy of some records.
+// age decides instead: a generation is the time at which the replication began, and the linked topic's own logs are younger. Those
+// own logs can also lack the mark, after a rollback or a crash, and must be kept because they may have the last copy of some records.
 func (p *Partition) predatesCopy(part *metadata.Partition) bool {
 	copies := part.Link == metadata.LinkCopying || part.Link == metadata.LinkOpening
 	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
@@ -56,14 +56,15 @@ func (m *Manager) replaceInitialLogs(image *metadata.Image) {
 	m.toReplace = nil
 }
 
+// outdated reports whether the metadata says that the replica's log is from an earlier link generation, and must be replaced.
 func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 	return part.LogOutdated(m.nodeID, p.generation) && !m.hasPlantedBug(KeepsEarlierCopy)
 }
 
 // becameCopy reports whether the partition has become a linked partition that started from scratch, while this replica's last role
-// was in an ordinary topic. That is all that a metadata snapshot shows of a topic that was deleted and then linked with the same id.
-// A new generation alone does not prove it: if the last role came from a snapshot of an earlier release, it lacks the generation of a
-// promoted topic.
+// was in an ordinary topic. If a topic was deleted and then linked with the same id, a broker that catches up from a metadata
+// snapshot sees no deletion, but only this change. A new generation alone does not prove it: if the last role came from a snapshot of
+// an earlier release, it lacks the generation of a promoted topic.
 func (p *Partition) becameCopy(part *metadata.Partition) bool {
 	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkClosing
 	return r.link == metadata.LinkNone && r.linkCopy.Generation == 0 && part.Copy().Generation != 0 && !own

@@ -42,7 +42,7 @@ type linkAction struct {
 type LinkStatus struct {
 	Link string // the name of the link; "" while the partition is being promoted
 	linklead.Status
-	passedOver bool // the source has not sent this partition's records when it was its turn (fetcher.Slot.PassedOver)
+	passedOver bool // the source's fetch responses keep omitting this partition's records (fetcher.Slot.PassedOver)
 }
 
 // updateLinkLeader starts, updates or ends the replication from a link's source, according to a role and the topic's settings. It
@@ -118,6 +118,7 @@ func (r *linkAction) start() {
 	}
 }
 
+// current reports whether the action still belongs to the leader's current attempt. A new role or a failure makes it obsolete.
 func (r *linkAction) current() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -337,7 +338,8 @@ func (p *Partition) afterLeaderTruncation(wake *wakeList) {
 }
 
 // truncate carries out StepTruncate and StepSave. It first saves a copy of the records that the source lacks. With StepTruncate it
-// then removes them. With StepSave it does not, because the next link generation empties the log (link_generation.go).
+// then removes them. With StepSave it does not, because the controller then has all replicas start again with empty logs
+// (link_generation.go).
 func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 	p, was, saved := c.p, c.p.log.EndOffset(), ""
 	if p.log.StartOffset() < was {
@@ -381,8 +383,9 @@ func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
 	return errs
 }
 
-// request returns the action's request to the controller. To the report of a promotion it adds the time and the offset at which the
-// replicated records end, because the log shows that offset only until retention deletes it.
+// request returns the action's request to the controller. To the report that a promotion is complete, so that the partition may
+// accept writes, it adds the time and the offset at which the replicated records end, because the log shows that offset only until
+// retention deletes it.
 func (r *linkAction) request() linklead.Request {
 	request := r.Request
 	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {

@@ -164,8 +164,9 @@ func byTopic(all []*sourceLookup) (topics [][]*sourceLookup, index map[kafka.Top
 	return topics, index
 }
 
-// detectSwaps detects a planned swap, in which the two clusters exchange their roles. For each topic that was linked back to its
-// former copy, it asks whether the source's topic is still a linked copy of this one, and sets Ahead accordingly.
+// detectSwaps detects a planned swap, in which the two clusters exchange their roles. In a swap, a topic here is "linked back": it
+// begins to replicate from the topic that used to be its copy. For each such topic, detectSwaps asks whether the other topic is still
+// a linked copy of this one, and sets Ahead accordingly.
 func (k *link) detectSwaps(ctx context.Context, node int32, all []*sourceLookup) error {
 	image, request := k.manager.image.Load(), wire.NewDescribeConfigsRequest()
 	topics, _ := byTopic(all)
@@ -232,8 +233,9 @@ func (k *link) listOffsets(ctx context.Context, node int32, all []*sourceLookup,
 	return nil
 }
 
-// compareEpochs sends one OffsetForLeaderEpoch request for the epoch next of each lookup, and updates Common and next from the
-// response.
+// compareEpochs sends one OffsetForLeaderEpoch request that asks, for each lookup, where the leader epoch in its field next ended at
+// the source. From the response it lowers Common, the offset up to which the two logs can agree, and finds the epoch to ask about
+// next.
 func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLookup) error {
 	request := wire.NewOffsetForLeaderEpochRequest()
 	request.ReplicaID = consumerReplica
@@ -260,8 +262,8 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 		for _, a := range t.Partitions {
 			switch f := index[kafka.TopicPartition{Topic: t.Topic, Partition: a.Partition}]; {
 			case f == nil:
-				// Before Kafka 2.3, only brokers may send this request. The comparison of the last batch then has to be enough.
 			case a.ErrorCode == kafka.ClusterAuthorizationFailed:
+				// Before Kafka 2.3, only brokers may send this request. The comparison of the last batch then has to be enough.
 				f.next = -1
 			case a.ErrorCode != kafka.None:
 				f.err = a.ErrorCode
@@ -296,6 +298,6 @@ func (a *sourceFetch) findHole(offset int64) (end int64) {
 	return got.HighWatermark
 }
 
-// maxHole bounds the offsets in a hole at the end of the source's log. A promotion appends its "opened" control record after the
-// hole, and that record's offset must fit into a segment.
+// maxHole bounds the offsets in a hole, a range at the end of the source's log from which compaction has removed all records. A
+// promotion appends its "opened" control record after the hole, and that record's offset must fit into a segment.
 const maxHole = 1 << 30

@@ -62,8 +62,8 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	if req.Isolation == kafka.ReadCommitted {
 		end = r.LastStableOffset
 	}
-	// The consumer is told an end offset that no record would take it to, because the opened record follows a hole or exists only in
-	// object storage. An empty batch advances its position instead.
+	// The consumer is told an end offset that no record would take it to, because the opened record follows a compaction gap or
+	// exists only in object storage. An empty batch advances its position instead.
 	if passed != nil && it.FetchOffset < end && end <= from.FetchOffset {
 		passed.Attributes = 0
 		r.Slice.Range = memoryRange{bytes.NewReader(record.Emptied(nil, passed))}
@@ -71,9 +71,9 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	return nil
 }
 
-// hideOpened shortens a slice, which was read from the offset from, so that it ends before its first opened record. If the slice
-// begins with such a record, it becomes empty, passed is the record's header, and the caller must read again from NextOffset. After
-// an error the slice is empty too.
+// hideOpened shortens a slice, which was read from the offset from, so that it ends before its first opened record, the control
+// record of a linked partition's promotion. If the slice begins with such a record, it becomes empty, passed is the record's header,
+// and the caller must read again from NextOffset. After an error the slice is empty too.
 func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (passed *record.Header, err error) {
 	if s.Range == nil || p.currentRole().epoch < linkproto.PromotedEpoch {
 		return nil, nil
@@ -91,7 +91,8 @@ func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (pas
 	return passed, err
 }
 
-// waitsAt returns the offset at which a fetch waits for new records. It lies after any opened records that readAsClient has skipped.
+// waitsAt returns the offset at which a fetch waits for new records. It lies after any control records of promotions (opened records)
+// that readAsClient has skipped.
 func (r *FetchedPartition) waitsAt(it *FetchPartition) int64 {
 	if r.Slice.Range != nil {
 		return it.FetchOffset
@@ -106,7 +107,8 @@ func (memoryRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false 
 func (memoryRange) Intact() error                          { return nil }
 func (memoryRange) Release()                               {}
 
-// ClientEnd converts an end offset of a partition to the one that consumers see, which excludes opened records at the end.
+// ClientEnd converts an end offset of a partition to the one that consumers see, which excludes the control records that promotions
+// of a linked partition have left at the end of the log.
 func (m *Manager) ClientEnd(topic string, partition int32, end int64) int64 {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil || p.log == nil {

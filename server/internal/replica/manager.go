@@ -29,7 +29,8 @@ type Manager struct {
 	broker  BrokerConfig
 	config  func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig)
 
-	// The embedded OffsetHandler has an empty Confirmation. It serves the callers that cannot wait for Confirm.
+	// The embedded OffsetHandler serves ListOffsets and similar requests for callers that cannot wait until the other replicas
+	// confirm this broker's leadership (Confirm). It relies on the broker's lease from the controller alone (lease.go).
 	OffsetHandler
 
 	dirs     []*logDir
@@ -58,8 +59,9 @@ type Manager struct {
 	// pendingLogs, the replicas whose logs are being created, and jobs, the queued disk jobs that Apply waits for.
 	replicaSetMu sync.Mutex
 	pendingLogs  pendingLogSet
-	// toReplace has the replicas of the first image whose logs must be replaced before they are published: by an empty log if they
-	// belong to an earlier link generation (link_generation.go), or by a fallback log (truncated_records.go).
+	// toReplace has the replicas of the first image whose logs must be replaced before they are published: by an empty log if their
+	// linked topic has since begun to replicate from scratch (link_generation.go), or by the log that the replica had before an
+	// unfinished re-replication (truncated_records.go).
 	toReplace []*Partition
 	jobs      []*logdir.Job
 	// asyncResponses counts the goroutines that complete requests on behalf of Apply, and those that work for coordinators.

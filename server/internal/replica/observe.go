@@ -184,8 +184,9 @@ func joinNodes(nodes []int32) string {
 	return strings.Join(names, ", ")
 }
 
-// followerWaits describes what the out-of-sync followers wait for, except those that a throttle holds back. They take turns in fetch
-// responses and under the throttles, so they share one position, and each counts as advancing while any of them does.
+// followerWaits describes what the out-of-sync followers wait for, except those that a throttle holds back. One of them may get no
+// records for a while because the others fill the fetch responses or use up a throttle. So they all report the sum of their log end
+// offsets as their position, and the watchdog sees each as advancing while any of them does.
 func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
 	if len(lagging) == 0 || m.shuttingDown.Load() {
 		return nil
@@ -234,8 +235,9 @@ func (m *Manager) moveWaits() (waits []Wait) {
 // less.
 const maxSourceSilence = 15 * time.Second
 
-// fillLinkWaits fills in what each linked partition waits for. The partitions of one link take turns in fetch responses, so each
-// counts as advancing while any of them does, until it has missed its turn.
+// fillLinkWaits fills in what each linked partition waits for. The partitions of one link take turns in fetch responses, so they
+// report a shared position, and the watchdog sees each as advancing while any of them does. A partition that the source keeps
+// omitting reports its own position instead.
 func (m *Manager) fillLinkWaits(copies []LinkedPartition) {
 	together := map[string]int64{}
 	for _, c := range copies {

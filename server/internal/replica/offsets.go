@@ -43,8 +43,8 @@ func (o OffsetHandler) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 }
 
 // maxOffsetSearches bounds the attempts of ListOffsets. It searches again if the log was truncated or its local start offset has
-// moved during a search. The search in object storage may have left a record to the local log, and retention may have deleted it
-// there since.
+// moved during a search. That prevents this sequence: 1. the search in object storage skips a record because the local log has it, 2.
+// retention deletes it from the local log, 3. the local search misses it too.
 const maxOffsetSearches = 4
 
 func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (OffsetResult, error) {

@@ -52,11 +52,12 @@ type Partition struct {
 	// generation is the link generation of the log, a number that changes when a linked topic is re-replicated from scratch, or 0
 	// (link_generation.go). Guarded by Manager.replicaSetMu.
 	generation int64
-	// boundaryDue is the first leader epoch in which this follower has yet to compare its last batch with the leader's
-	// (boundary_batch.go).
+	// boundaryDue is the first leader epoch in which this follower has yet to compare its last batch with the leader's. That
+	// comparison detects a divergence that leader epochs cannot show (boundary_batch.go).
 	boundaryDue atomic.Int32
-	// uncompared is true for a log that had records at startup, until its last batch has matched a leader's or the log was emptied
-	// (restored_history.go).
+	// uncompared is true for a log that had records at startup, until its last batch has matched a leader's or the log was emptied.
+	// It matters only if the broker has started without its metadata, so that the records may be from a different history of the
+	// cluster (restored_history.go).
 	uncompared atomic.Bool
 	// basisDue is the first leader epoch in which this follower has yet to verify its compaction basis against the leader's. The
 	// basis records what compaction has removed from the log (compaction_basis.go).
@@ -74,12 +75,14 @@ type Partition struct {
 	restoring atomic.Int32
 
 	// epochInLog is the last leader epoch that was recorded in the log, or -1. Recording an epoch can be deferred until the first
-	// append or request about epochs, because the start of a node must not touch every log. Guarded by epochMu.
+	// append or request about epochs, because the start of a node must not touch every log. ensureEpoch sets it under epochMu, and
+	// resetLeaderState sets it back to -1 without that lock.
 	epochMu    sync.Mutex
 	epochInLog atomic.Int32
 
-	// highWatermark changes under mu. Invariant: it only rises while this replica leads, and it lies between the log start offset and
-	// the log end offset.
+	// highWatermark changes under mu. Invariant: it lies between the log start offset and the log end offset, and it only rises while
+	// this replica leads. The exception is the leader of a linked partition, which may truncate its log to agree with the source
+	// cluster.
 	highWatermark atomic.Int64
 
 	// changes counts the calls of changed, so that a fetch notices a concurrent change. That prevents this sequence: 1. a fetch finds
@@ -98,17 +101,21 @@ type Partition struct {
 	// tailSearch is where readableEnd continues its search. It is nil unless a search was too long for one request.
 	tailSearch atomic.Pointer[tailSearch]
 
-	// comparedAt is when a comparison of replicas last began to scrub the log (to read it and verify its checksums), by the manager's
-	// clock, or 0 for never. scrubbed is true if a comparison has done so since the scrubber's last visit (verify_scrub.go).
+	// comparedAt is when a comparison of this replica with the others (verify.go) last began to scrub the log (to read it and verify
+	// its checksums), by the manager's clock, or 0 for never. scrubbed is true if a comparison has done so since the scrubber's last
+	// visit (verify_scrub.go).
 	comparedAt atomic.Int64
 	scrubbed   atomic.Bool
 	// recopying is set while the replica leaves the ISR to be re-replicated at an operator's request (recopy.go). acks=1 then waits
 	// for the high watermark.
 	recopying atomic.Bool
-	// leavesBefore is one more than the partition epoch in which such a request last asked the controller to remove the replica from
-	// the ISR, or 0.
+	// leavesBefore is 0, or one more than the partition epoch in which an operator's re-replication (recopy.go) last asked the
+	// controller to remove this replica from the ISR. In an earlier partition epoch than that, the controller may still accept the
+	// request, so acks=1 waits for the high watermark (mayLeave).
 	leavesBefore atomic.Int32
-	// lostBefore is one more than the partition epoch of the last reportLost, or 0 if the replica has withdrawn that report.
+	// lostBefore is one more than the partition epoch in which this replica last reported its log as lost (reportLost), or 0 if it
+	// never has or has withdrawn the report. In an earlier partition epoch than that, the controller may have elected another leader
+	// already (hasResigned).
 	lostBefore atomic.Int32
 }
 
@@ -133,7 +140,7 @@ func newPartition(t *topic, index int32) *Partition {
 type role struct {
 	leading bool
 	// laterLogEpoch is above 0 if this replica was elected, but its log or object storage already has a later leader epoch. leading
-	// is then false until the controller has raised the epoch beyond this one (restored.go).
+	// is then false until the controller has raised the leader epoch beyond laterLogEpoch (restored.go).
 	laterLogEpoch int32
 	// removed is true once the replica was deleted, or replaced by another Partition.
 	removed bool

@@ -2,7 +2,8 @@ package replica
 
 import "github.com/millrace-io/millrace/server/internal/metadata"
 
-// resizePools adopts the numbers of fetchers and of copiers in an image.
+// resizePools applies the dynamic broker settings in a metadata image that size thread pools: the number of replica fetchers, which
+// also applies to each cluster link, and the number of copiers that upload segments to object storage.
 func (m *Manager) resizePools(image *metadata.Image) {
 	if m.dynamicBroker == nil {
 		return

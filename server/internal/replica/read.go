@@ -169,7 +169,7 @@ func (x *partitionRead) checkDivergence() error {
 }
 
 // recordFollower records the position of a follower whose log agrees with this one. A follower that still has to compare its last
-// batch (boundary_batch.go) has no valid position yet, and gets only that batch.
+// batch with this leader's (boundary_batch.go) has no valid position yet, and gets only that batch.
 func (x *partitionRead) recordFollower() error {
 	it := x.it
 	if x.req.ReplicaID < 0 {
@@ -181,7 +181,9 @@ func (x *partitionRead) recordFollower() error {
 		if err := x.recordFollowerFetch(x.req, it, x.wake); err != nil {
 			return err
 		}
-	} else if it.FetchOffset > x.log.EndOffset() { // a follower with an empty log sends no epoch, but may still object to this leader
+	} else if it.FetchOffset > x.log.EndOffset() {
+		// A follower with an empty log sends no epoch, so no divergence was detected. It is ahead of this leader all the same, and
+		// may ask the controller for another one (unverified_leader.go).
 		x.raiseDispute()
 	}
 	x.out.FlushAwaited = it.FlushedOffset >= 0 && x.Durable()

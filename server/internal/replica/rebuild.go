@@ -103,9 +103,9 @@ func (m *Manager) markCorrupt(p *Partition) {
 	}
 }
 
-// yieldTo is called when this corrupt leader had to refuse a follower's fetch. If that follower is in the ELR, the leader gives up
-// its leadership: the follower has all committed records, and could never rejoin the ISR by fetching from this log. A follower whose
-// fetches succeed catches up first, which preserves the records that were written with acks=1.
+// yieldTo is called when corruption in this leader's log has made it refuse a follower's fetch. If that follower is in the ELR, the
+// leader gives up its leadership: the follower has all committed records, and could never rejoin the ISR by fetching from this log. A
+// follower whose fetches succeed catches up first, which preserves the records that were written with acks=1.
 func (p *Partition) yieldTo(follower replication.ISRMember) {
 	m := p.dir.manager
 	part := m.image.Load().TopicByID(p.topic.id).Partition(p.index)
@@ -169,7 +169,7 @@ func (m *Manager) forgetCorrupt(p *Partition) {
 	delete(m.corrupt.reportedEpochs, p)
 }
 
-// rebuild turns a corrupt log into a stray log, and replaces the replica by one with an empty log.
+// rebuild renames a corrupt log to a stray directory (stray_logs.go), and replaces the replica by one with an empty log.
 func (m *Manager) rebuild(p *Partition, meta *metadata.Topic, wake *wakeList) {
 	m.forgetCorrupt(p)
 	m.retire(p, wake)

@@ -135,7 +135,8 @@ func (m *Manager) publishCreated(parts []*Partition) {
 	if len(here) > 0 {
 		m.publish(here, meta, wake)
 	}
-	// A linked topic has the id of the deleted topic. The creation of its replicas has waited for these logs (pendingLogSet.blocks).
+	// The deleted topic exists again with the same id, as a linked topic (a copy from another cluster). The creation of its replicas
+	// has waited for these logs (pendingLogSet.blocks).
 	if deleted && meta != nil {
 		m.applyTopic(image, meta, wake)
 	}
@@ -175,7 +176,8 @@ func (m *Manager) retire(p *Partition, wake *wakeList) {
 	p.setRole(r, wake)
 }
 
-// deleteLog queues the deletion of a replica's log. The files stay for file.delete.delay.ms, unless the disk is nearly full.
+// deleteLog queues the deletion of a replica's log. The files stay for file.delete.delay.ms, unless the last measured usage of the
+// disk has reached deleteAtOnceUsage.
 func (m *Manager) deleteLog(p *Partition) {
 	delay := p.LogConfig().FileDeleteDelay
 	if p.dir.space.used() >= deleteAtOnceUsage {

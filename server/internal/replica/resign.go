@@ -28,9 +28,9 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	if h := p.currentHandover(r, now); h != nil && h.offered {
 		return h.mayBeAccepted.Load()
 	}
-	// Without a lease from the controller (lease.go), this broker's metadata may be too old to show that the followers are fenced. A
-	// leader on a full disk cannot wait for a lease, because it may be unable to store any more metadata. It relies on the
-	// controller's check of the followers instead.
+	// Without a lease, a recent confirmation of its session by the controller (lease.go), this broker's metadata may be too old to
+	// show that the followers are fenced. A leader on a full disk cannot wait for a lease, because it may be unable to store any more
+	// metadata. It relies on the controller's check of the followers instead.
 	if !m.hasLease() && !p.dir.Full() || !p.isrHasAcknowledged() {
 		return false
 	}

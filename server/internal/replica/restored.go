@@ -89,8 +89,8 @@ func (p *Partition) raiseObjection(epoch int32, divergesAt int64) {
 	}
 }
 
-// withdrawObjection withdraws this follower's objection. It precedes a truncation, after which the follower has nothing that its
-// leader lacks.
+// withdrawObjection withdraws this follower's request for another leader (raiseObjection). It precedes a truncation, after which the
+// follower has nothing that its leader lacks.
 func (p *Partition) withdrawObjection() {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
@@ -111,8 +111,8 @@ func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 	return stamps
 }
 
-// FillHeartbeat adds to a heartbeat the stamps of the log directories, whether this broker is unreachable for its followers, the
-// objections, and the log ends of leaderless replicas. It reads memory only.
+// FillHeartbeat adds to a heartbeat the stamps (rising timestamps) of the log directories, whether this broker is unreachable for its
+// followers, the objections of replicas to their leader epochs, and the log ends of leaderless replicas. It reads memory only.
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
 	r.Unreachable = len(m.UnreachableFrom()) > 0
@@ -140,8 +140,9 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	}
 }
 
-// raiseStamps begins to write a new stamp in each log directory, so that the last heartbeat before a shutdown reports stamps that no
-// earlier copy of the directories has. The returned function reports whether the writes have finished.
+// raiseStamps begins to write a new stamp, the timestamp by which the controller recognizes an older copy, in each log directory, so
+// that the last heartbeat before a shutdown reports stamps that no earlier copy of the directories has. The returned function reports
+// whether the writes have finished.
 func (m *Manager) raiseStamps() (raised func() bool) {
 	var writing atomic.Int32
 	for _, d := range m.dirs {

@@ -91,9 +91,10 @@ func (m *Manager) RegistrationEpoch() int64 {
 	return epoch
 }
 
-// watchHistory renames the marker file once the broker has registered, and removes it when all replicas are in sync. The first
-// metadata image contains the registration, so that step is over at the first call. If a change of the file fails or is lost in a
-// crash, the only consequence is that a step is repeated.
+// watchHistory maintains the marker file of a broker that started without metadata. It renames unregisteredFile to uncomparedFile at
+// once, because it first runs after a metadata image has shown the broker's registration. It removes uncomparedFile when all replicas
+// are in sync. If a change of the file fails or is lost in a crash, the next start only repeats the untrusted registration or the
+// comparison of the logs.
 func (d *logDir) watchHistory() {
 	m := d.manager
 	if d.Offline() {

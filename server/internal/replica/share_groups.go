@@ -215,8 +215,8 @@ func (l *LeaderLog) OffsetOf(timestamp int64) (int64, error) {
 	return found.Offset, err
 }
 
-// Watch calls changed once, from any goroutine, when End exceeds the offset or another node leads the partition. changed must not
-// block. It may still be called shortly after cancel.
+// Watch calls changed once, from any goroutine, when End exceeds the offset, the leader epoch changes, or the replica can no longer
+// serve the offset from its local log. changed must not block. It may still be called shortly after cancel.
 func (l *LeaderLog) Watch(offset int64, readCommitted bool, changed func()) (cancel func()) {
 	p := l.replica()
 	f := &parkedFetch{manager: l.manager, minBytes: 1}

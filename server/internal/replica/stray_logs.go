@@ -38,8 +38,8 @@ type strayKind string
 const (
 	// strayCorrupt is a corrupt log. It is deleted when the rebuilt replica has all its records again.
 	strayCorrupt strayKind = ""
-	// strayFallback is the previous log of a replica that is being re-replicated. The replica goes back to this log if it is
-	// elected leader before it has caught up.
+	// strayFallback is the previous log of a replica that is being re-replicated. The replica goes back to this log if an unclean
+	// election makes it the leader while the new log has less data than this one.
 	strayFallback strayKind = "standby"
 	// strayTruncated holds records that a follower has truncated. It is deleted at UntilMs.
 	strayTruncated strayKind = "cut"

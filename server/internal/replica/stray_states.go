@@ -15,8 +15,8 @@ const (
 	StrayKept StrayState = iota
 	// StrayTemporary is a log that the node never uses again, and deletes by itself when it is no longer needed.
 	StrayTemporary
-	// StrayStandby is the previous log of a replica that is being re-replicated. The node restores it if the replica is elected
-	// before it has caught up.
+	// StrayStandby is the previous log of a replica that is being re-replicated. The node restores it if an unclean election picks
+	// the replica before it has caught up.
 	StrayStandby
 )
 

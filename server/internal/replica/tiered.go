@@ -85,9 +85,9 @@ func (p *Partition) updateTiering(r *role, changed bool) {
 	case c.Enabled && p.tiering.Load() != nil && len(r.isr) > 1:
 		p.tiering.Load().FollowersChanged()
 	case !c.Enabled && c.DeleteOnDisable && changed:
-		// Tiering was turned off, so the objects are deleted. A controller of an earlier release may turn it on again with the same
-		// place in object storage (tier.Era). This leadership then waits for the deletion, but any other may have stored new objects,
-		// so the deletion continues only in this leadership or while tiering is off.
+		// Tiering was turned off, so the objects are deleted. A controller of an earlier release may turn tiering on again with the
+		// same location in object storage (tier.Era). In this leader epoch, new uploads then wait for the deletion. In any other, the
+		// leader may have uploaded new objects already. So the deletion continues only in this leader epoch, or while tiering is off.
 		s.Remove(p.tierPlace(r), r.epoch, func() bool {
 			now := p.role.Load()
 			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
@@ -101,8 +101,9 @@ func (p *Partition) tierPlace(r *role) tiering.Place {
 	return tiering.Place{Name: p.tp(), ID: p.topic.id, Era: era}
 }
 
-// mayTier reports whether the partition may use object storage. A linked partition may do so only under a link generation, which
-// gives it a place of its own there.
+// mayTier reports whether the partition may use object storage. A linked partition, which replicates from another cluster, may do so
+// only if it has a link generation. That number changes when the partition is re-replicated from scratch, and keeps the objects of
+// the old and the new copy apart.
 func (r *role) mayTier() bool { return !r.linked() || r.linkCopy.TierGeneration() != 0 }
 
 // retainable returns the offset below which retention may delete local segments. A follower of a tiered topic deletes nothing by

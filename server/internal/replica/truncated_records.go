@@ -12,9 +12,11 @@ import (
 )
 
 // A follower truncates its log when its leader says that the logs diverge. Records below the follower's own high watermark were
-// committed, and the follower may have the last copy of them. So it keeps them as a stray log (stray_logs.go), unless the leader has
-// deleted them or the disk lacks space. It also keeps records above the high watermark if the leader is unverified, which means that
-// the leader may be running on an older copy of its disk (unverified_leader.go).
+// committed, and the follower may have the last copy of them. So it keeps them as a stray log, a directory that the broker does not
+// serve (stray_logs.go), unless the leader has deleted them or the disk lacks space. It also keeps records above the high watermark
+// if the leader is unverified, which means that the leader may be running on an older copy of its disk (unverified_leader.go). A
+// whole log that the replica may have to go back to is called a fallback log. The table shows what each action of a follower keeps,
+// and as which kind of stray log:
 //
 //	StepTruncate   the truncated tail is copied into a stray directory                                     strayTruncated
 //	StepRestart    the log's directory is renamed, and the replica gets an empty log                       strayFallback
@@ -40,8 +42,8 @@ func (p follower) discardRecords(epoch int32, do replication.FollowerAction, lea
 		from = max(from, do.To)
 	}
 	high := p.highWatermark.Load()
-	// After a mismatch of the last batch (boundary_batch.go), a follower truncates one batch at a time. These batches are not saved
-	// here, because the leader has saved them (link.cut).
+	// An electable follower whose last batch differs from the leader's (boundary_batch.go) truncates one batch at a time. These
+	// batches are not saved here, because the leader of a linked partition saves the records that it truncates (link.cut).
 	if from < high && (whole || do.Cause != replication.BoundaryMismatch) {
 		hasSpace := p.dir.hasFreeSpace(p.bytesFrom(from)) && !p.dir.manager.hasPlantedBug(KeepsNoStrayLogs)
 		if hasSpace && whole && !p.electable() {
@@ -83,7 +85,8 @@ func (p *Partition) bytesFrom(from int64) int64 {
 }
 
 // reportTruncation logs that the committed records from the offset from up to high are removed. Unless an operator has requested
-// that, it also counts the event, and unless it is a mere precaution, it calls Options.OnCut. kept says where the records were saved.
+// that, it also counts the event and calls Options.OnCut. It omits that call if the log is emptied only as a precaution, so that no
+// record is lost. kept says where the records were saved.
 func (p *Partition) reportTruncation(do replication.FollowerAction, from, high int64, kept string) {
 	if do.Cause == replication.Requested {
 		p.dir.log.Info("re-replicating a replica from its leader at an operator's request",
@@ -190,8 +193,8 @@ func (p *Partition) closeAsStray(a strayLog, start, firstDirty int64) {
 	}
 }
 
-// fallbackFor returns the fallback log that a replica must restore before it leads, and the log directory that has it. It returns nil
-// if the replica should keep its current log.
+// fallbackFor returns the fallback log (its log from before a re-replication) that a replica must restore before it leads, and the
+// log directory that has it. It returns nil if the replica should keep its current log.
 //
 // Only an unclean election picks a replica that has not been in sync since its re-replication began. After a clean election the new
 // log has all committed records, even if the old log is longer: its extra records belong to a history that was discarded.
@@ -303,8 +306,9 @@ func (a *strayLog) endFallback(now time.Time) {
 	a.Kind, a.UntilMs = strayTruncated, now.Add(strayRetention).UnixMilli()
 }
 
-// actionForTruncated is actionFor for fallback logs and truncated records. They are deleted when the replica leaves this node. A
-// fallback log is no longer needed once the replica is in the ISR and the partition is not recovering from an unclean election.
+// actionForTruncated decides from the metadata what to do with a fallback log or with saved truncated records. They are deleted when
+// the replica leaves this node. A fallback log is no longer needed once the replica is in the ISR and the partition is not recovering
+// from an unclean election.
 func (a *strayLog) actionForTruncated(part *metadata.Partition, self int32) strayAction {
 	here := part != nil && part.HasReplica(self)
 	switch {

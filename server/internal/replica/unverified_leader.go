@@ -15,8 +15,9 @@ import (
 // either keeps a copy of the records or objects, which asks the controller for another leader. The rules are in
 // replication/unverified_leader.go.
 
-// unverifiedLeadership is the state of a replica that was elected while it was unverified. It lasts until the replica applies a fetch
-// response of another leader, or rejoins the ISR under one.
+// unverifiedLeadership is the state of a replica that was elected while it was unverified: after its broker's start, and before it
+// was known to have all committed records. It lasts until the replica applies a fetch response of another leader, or rejoins the ISR
+// under one.
 type unverifiedLeadership struct {
 	// since is the leader epoch in which the unverified replica was elected.
 	since int32
@@ -24,7 +25,8 @@ type unverifiedLeadership struct {
 	// true once yield.MayAckAlone has returned true, which saves later appends from taking that lock.
 	yield     replication.LeaderYield
 	acksAlone atomic.Bool
-	// dispute has the followers that may be objecting to this leader. It is guarded by the partition's mu.
+	// dispute has the followers that may be asking the controller to replace this leader, because it lacks their records. It is
+	// guarded by the partition's mu.
 	dispute replication.LeaderDispute
 }
 

@@ -58,8 +58,8 @@ func (m *Manager) runVerifyJob(ctx context.Context, query verifyproto.Ask, read 
 	return response, err
 }
 
-// keepCold returns a function that closes the log's files again if they are closed now (the log is "cold"). That keeps a comparison
-// from leaving idle logs open.
+// keepCold returns a function to call after reading the log. If the log's files were closed before the read (the log was "cold"),
+// that function closes them again. That keeps a comparison from leaving idle logs open.
 func (p *Partition) keepCold() func() {
 	if p.log.Hot() {
 		return func() {}
@@ -84,7 +84,8 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.
 	expired, err := p.expired()
 	s := p.state(p.openTransactions())
 	s.Expired, s.Expendable = expired, expired
-	// Compaction removes bytes and recent records from segments, so retention may have deleted more on another replica.
+	// Compaction makes segments smaller and may remove their newest records. Retention by size or time can then delete different
+	// segments on each replica, so any committed record may be missing on another one.
 	if c := p.wholeConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
 		s.Expendable = s.High
 	}

@@ -145,8 +145,8 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	return response.Result, nil
 }
 
-// omissions has the partitions whose replicas a directory's scrubber could not have compared completely, each with the reason. An
-// entry stays until a complete comparison succeeds.
+// omissions has the partitions for which a directory's scrubber failed to get a complete comparison of the replicas, each with the
+// reason. An entry stays until a complete comparison succeeds.
 type omissions struct {
 	mu  sync.Mutex
 	why map[kafka.TopicIDPartition]string

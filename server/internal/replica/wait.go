@@ -249,7 +249,7 @@ type parkedFetch struct {
 	timer    atomic.Pointer[time.Timer]
 	// due is the wakeList that this fetch was last added to, until that list checks it.
 	due atomic.Pointer[wakeList]
-	// postponedBy is the number of the commitDelay group that this fetch has waited for, or 0. Guarded by commitDelay.mu.
+	// postponedBy is the number of the group commit (commitDelay) that this fetch has waited for, or 0. Guarded by commitDelay.mu.
 	postponedBy uint64
 	// wakeups counts the wake-ups since a goroutine began to check the fetch. It is 0 while no goroutine is checking.
 	wakeups atomic.Int32

@@ -6,6 +6,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// A linked partition replicates a partition of another cluster, the source. Its Leader does no I/O itself: it returns an Action,
+// which package replica performs. This file defines those actions.
+
 // Attempt numbers the attempts of a Leader. It increases with each new role, stop or failure, so that late results of an earlier
 // attempt can be ignored.
 type Attempt uint32
@@ -40,17 +43,20 @@ const (
 	// StepFollow begins to fetch from Offset at the source's leader. Report that with Done, and each response with Fetched.
 	StepFollow
 	// StepStore restarts the log at Offset unless that is -1, appends Batches, and advances the log start offset to Start. Report the
-	// result of this and the following steps with Done.
+	// result with Done.
 	StepStore
-	// StepSkip empties the log, which ends at From, and continues it at Offset.
+	// StepSkip empties the log, which ends at From, and continues it at Offset, because the source has deleted the records in
+	// between. Report the result with Done.
 	StepSkip
-	// StepTruncate saves a copy of the records from From on, and truncates the log to Offset.
+	// StepTruncate saves a copy of the records from From on, and truncates the log to Offset. Report the result with Done.
 	StepTruncate
-	// StepSave saves a copy of the records from From on, before the controller has all replicas emptied.
+	// StepSave saves a copy of the records from From on, but does not truncate. The leader then asks the controller to empty all
+	// replicas. Report the result with Done.
 	StepSave
-	// StepEmpty empties the log.
+	// StepEmpty empties the log, to re-replicate it from scratch. Report the result with Done.
 	StepEmpty
-	// StepOpen promotes the partition: it aborts open transactions, and appends the "opened" control record at Offset.
+	// StepOpen promotes the partition: it aborts open transactions, and appends the "opened" control record, which marks the end of
+	// the replicated records, at Offset. Report the result with Done.
 	StepOpen
 )
 

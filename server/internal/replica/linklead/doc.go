@@ -7,9 +7,9 @@
 //
 //	ApplyRole ──► Evaluate ──┬─► StepLookup ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
 //	                 ▲       │                          └─► StepSkip, StepTruncate, StepSave
-//	           │     ├─► StepOpen, StepEmpty
+//	                 │       ├─► StepOpen, StepEmpty
 //	                 │       └─► StepAlterPartition ──► HandleAlterResponse
-//	           └── every stop and failure, after a pause
+//	                 └── every stop and failure, after a pause
 //
 // Each stop, failure or new role begins a new Attempt. Results of an earlier attempt are ignored, and the fetcher of an earlier
 // attempt must stop. A partition that is up to date has no pending action, and so needs no timer.

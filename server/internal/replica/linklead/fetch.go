@@ -64,10 +64,12 @@ func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now tim
 	g.differs = f.Common < log.End && !f.Ahead
 	g.recordSourceEnd(f.High, log.High, now)
 	switch {
-	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.ledWholeGeneration: // only an unclean election causes this
+	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.ledWholeGeneration:
+		// This empty log ends before the progress that an earlier leader has stored, as after an unclean election.
 		return l.handleMissedTombstones(&log)
-		// During a swap, the other cluster may have records of its own that it has yet to truncate, so nothing is deleted here.
 	case f.Ahead && (f.Common < log.End || f.Start > log.End):
+		// The two clusters are swapping their roles. The other one may have records of its own that it has yet to truncate, so
+		// nothing is deleted here.
 		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
 	case f.Start > log.End: // the source has deleted all records of this log, and also the ones that would come next
 		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
@@ -92,6 +94,7 @@ func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now tim
 	return l.stampAction(Action{Step: StepFollow, Offset: l.fetch.offset})
 }
 
+// raiseTo ends the attempt, so that the next one asks the controller to raise the partition's leader epoch to the source's.
 func (l *Leader) raiseTo(epoch int32) Action {
 	l.raise = epoch
 	return l.stopBy(l.fetch.active, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", epoch))
@@ -114,8 +117,8 @@ func (l *Leader) sourceLeaderMayBeStale(theirs, ours int32, now time.Time) bool 
 }
 
 // handleDivergence handles a log that agrees with the source's only below the offset common. This log may have the last copy of the
-// later records, so no more are truncated than link.cut allows. A compacted log is emptied completely, because the cleaner of any
-// replica may have removed an earlier value of a key in favor of a record that is now truncated.
+// later records, so no more are truncated than the topic setting link.cut allows. A compacted log is emptied completely, because the
+// cleaner of any replica may have removed an earlier value of a key in favor of a record that is now truncated.
 //
 // To empty a log, the leader asks the controller for a new link generation, a number in the metadata that marks all existing logs of
 // the partition as outdated. After a crash, nothing else would inform a replica that is down. The leader truncates all records itself
@@ -202,7 +205,8 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 
 // missesTombstones is called when compaction at the source has left a gap after the local log's end. It reports whether the source
 // may have removed a tombstone that was never replicated, in which case the key's old value would stay here forever. If it accepts
-// the gap, it remembers the lag for a later check, because the topic's settings here may be older than the source's.
+// the gap, it remembers the lag. The source may have a lower delete.retention.ms that the link has not copied yet, so ApplyRole
+// repeats the check when the settings change.
 func (l *Leader) missesTombstones(log *Log, now time.Time) bool {
 	if log.empty() && l.ledWholeGeneration {
 		return false

@@ -8,6 +8,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// A linked partition replicates a partition of another cluster, the source. Its state in the metadata says what its leader has to do:
+// replicate (LinkCopying), be promoted to accept writes (LinkOpening), empty its log to replicate from scratch (LinkRestarting), or
+// finish its transactions before an ordinary partition becomes a copy (LinkClosing). The link generation is a number in the metadata;
+// a new one marks the logs of all replicas as outdated, so that they are emptied.
+
 // Leader is the state machine of a replica for as long as it leads a linked partition. The package comment shows its events and
 // steps.
 type Leader struct {
@@ -16,8 +21,8 @@ type Leader struct {
 	attempt Attempt
 
 	stop Stop
-	// byFetch is true if a fetch response has caused the stop. Only another fetch response then ends it, and a successful lookup
-	// does not.
+	// byFetch is true if a fetch response of the source has caused stop. Only another fetch response then clears stop; a successful
+	// lookup of the source's leader and offsets does not.
 	byFetch bool
 	// stale is set once the partition may have missed tombstones. Invariant: it stays set while the state is LinkCopying.
 	stale bool
@@ -32,8 +37,8 @@ type Leader struct {
 	// the controller does by starting a new link generation (metadata.LinkCopy).
 	truncatedInEpoch   int32
 	needsNewGeneration bool
-	// ledWholeGeneration is true if this replica has led since the link generation began, so that no other replica has records that
-	// this one never had.
+	// ledWholeGeneration is true if this replica has led since the replication last began from scratch, so that no other replica has
+	// records that this one never had.
 	ledWholeGeneration bool
 	// staleLeaderDeadline is when sourceLeaderMayBeStale stops assuming that the source's leader is stale. It is zero if no such
 	// wait has begun.
@@ -89,7 +94,8 @@ func (l *Leader) ApplyRole(role Role, config Config) Action {
 	l.ledWholeGeneration = l.ledWholeGeneration || role.State == metadata.LinkRestarting || copying && role.Epoch == 0
 	wasStale := l.stale
 	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale || config.outlastsTombstones(l.progress.recentGapLag()))
-	// Nothing restarts if the role is unchanged, unless the partition needs an operator: a changed setting may be what it needs.
+	// An unchanged role does not begin a new attempt, unless the partition is stopped for an operator's action. That action may be a
+	// change of a setting, such as link.cut.
 	if role == l.role && l.stale == wasStale && l.stop.Cause <= Waiting {
 		return Action{}
 	}
@@ -119,6 +125,7 @@ func (l *Leader) nextAttempt() {
 	l.fetch = fetchState{}
 }
 
+// stampAction marks an action with the current attempt and role, so that a late result of it can be recognized.
 func (l *Leader) stampAction(a Action) Action {
 	a.Attempt, a.Role = l.attempt, l.role
 	return a
@@ -145,10 +152,11 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Acti
 		return l.stopAt(WaitsFor("open transactions have to end"))
 	case state == metadata.LinkClosing:
 		return l.reportIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
-		// This case follows a truncation. Without a link generation in the metadata, the controller may only raise the leader epoch.
 	case l.truncatedInEpoch == l.role.Epoch, l.needsNewGeneration && l.config.Stored.Generation != 0:
-		// A new leader epoch makes consumers check whether the records that they have read still exist. A replica that is down may
-		// be unable to tell from the epochs that all its records must be removed, so that needs a new link generation.
+		// This leader has truncated its log, or needs all replicas emptied. A new leader epoch makes consumers check whether the
+		// records that they have read still exist. A replica that is down may be unable to tell from the epochs that all its records
+		// must be removed, so that needs a new link generation. If the metadata has no generation, the controller may only raise the
+		// leader epoch, so a new generation is not requested again after that.
 		return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Raise: l.role.Epoch + 1, Restart: l.needsNewGeneration}})
 	case l.raise > 0:
 		return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Raise: l.raise}})
@@ -160,6 +168,8 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Acti
 	return l.stampAction(Action{Step: StepLookup})
 }
 
+// reportIf tells the controller that the partition has finished opening, restarting or closing, if ready is true. Otherwise the
+// partition waits, with the given reason.
 func (l *Leader) reportIf(ready bool, otherwise string) Action {
 	if !ready {
 		return l.stopAt(WaitsFor("%s", otherwise))
@@ -167,7 +177,8 @@ func (l *Leader) reportIf(ready bool, otherwise string) Action {
 	return l.stampAction(Action{Step: StepAlterPartition, Request: Request{Open: true}})
 }
 
-// shorten returns an action that removes records from the log. It forgets any known hole at the end of the source's log.
+// shorten returns an action that removes records from the log. It forgets any known range at the end of the source's log from which
+// compaction has removed all records.
 func (l *Leader) shorten(a Action) Action {
 	l.progress.holeEnd = 0
 	return l.stampAction(a)
@@ -200,9 +211,9 @@ func (l *Leader) Done(a Action, log Log) Action {
 	switch a.Step {
 	case StepOpen, StepEmpty:
 		l.doneAt = log.End
-		// The partition counts as diverged until the source has responded again. That keeps link.cut set, in case the response shows
-		// further records to truncate.
 	case StepTruncate, StepSave:
+		// The partition counts as diverged until the source has responded again. The link removes the topic setting link.cut, which
+		// permits truncation, once all partitions replicate again, and that response may show further records to truncate.
 		l.pause = 0
 		reason := fmt.Sprintf("%d records were cut, and the copy is about to continue", l.fetch.truncating)
 		return l.stopBy(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: l.fetch.truncating, Reason: reason})

@@ -31,8 +31,8 @@ type progress struct {
 // After a pause or an outage, the records arrive first.
 const settingsSyncDelay = 5 * time.Minute
 
-// recentGapLag returns gapLag while the settings that were in force at the source at that time may not have arrived yet, and
-// otherwise 0.
+// recentGapLag returns the longest lag at which a compaction gap was recently replicated, while the settings that were in force at
+// the source at that time may not have arrived yet, and otherwise 0.
 func (g *progress) recentGapLag() time.Duration {
 	if g.heardAt.Sub(g.gapAt) > settingsSyncDelay {
 		return 0
@@ -40,8 +40,8 @@ func (g *progress) recentGapLag() time.Duration {
 	return g.gapLag
 }
 
-// reached returns how far the replication has got if the log has all records below an offset. That is the end of the source's hole,
-// if the offset has reached that hole.
+// reached returns how far the replication has got if the log has all records below an offset. That is the offset itself, or the
+// source's high watermark if compaction has left the source no record from the offset on.
 func (g *progress) reached(offset int64) int64 {
 	if offset >= g.holeFrom {
 		return max(offset, g.holeEnd)
@@ -81,7 +81,7 @@ func (l *Leader) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
 
 // beginProgress initializes completeAt, the time since which the partition may be behind its source. For a partition that is empty on
 // all replicas, that is now. For one that this leader has taken over, it is the time stored in the metadata. If no stored time
-// applies, as after linking a topic back or after an unclean election, it is the time of the last record.
+// applies, as after an unclean election or when a topic begins to replicate from its former copy, it is the time of the last record.
 func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 	since, stored := tail.Written, l.config.Stored
 	switch {
@@ -98,8 +98,9 @@ func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 }
 
 // ProposeSave returns a request that stores the partition's progress in the metadata, or StepNone if none is due. It stores that the
-// partition is stale or, for a compacted topic, completeAt. The stored time may lag by an eighth of delete.retention.ms. Call
-// ProposeSave after every event. It returns no further request before SaveEnded is called.
+// partition may have missed tombstones or, for a compacted topic, the time up to which all records are replicated, from which the
+// next leader computes its lag. The stored time may lag by an eighth of delete.retention.ms. Call ProposeSave after every event. It
+// returns no further request before SaveEnded is called.
 func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.stale}
 	if l.saving || l.role.State != metadata.LinkCopying || stored.Stale {

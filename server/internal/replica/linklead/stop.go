@@ -6,6 +6,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// A linked partition replicates a partition of another cluster, the source. This file has the reasons why that replication can stop,
+// which `millrace link status` shows.
+
 // StopCause says why a linked partition does not advance. The numeric values are sent in DescribeLogDirs.
 type StopCause int8
 
@@ -16,7 +19,7 @@ const (
 	Waiting             // waiting for the source, the controller, a follower or the disk; the partition continues by itself
 	Diverged            // the source lacks records that this log has; link.cut allows truncating them
 	Recreated           // the source's topic has another id
-	Stale               // the source may have removed tombstones that were never replicated; a restart re-replicates the topic
+	Stale               // the source may have removed tombstones that were never replicated; needs `millrace link restart`
 	Corrupt             // the source sends bytes that cannot be stored
 )
 
