@@ -51,8 +51,9 @@ func (l *Log) writeBackLater(bytes int64) {
 	}
 }
 
-// leaveToDrain resets the log's count of unwritten bytes when the log enters a new run of the journal, because the drain of the
-// earlier run writes those bytes. A log that is already queued for the background writer keeps its count.
+// leaveToDrain resets the log's count of unwritten bytes when the log first uses the journal after the journal has switched files.
+// The logs of the previous file are fsynced anyway (journal_drain.go), which writes those bytes. A log that is already queued for the
+// background writer keeps its count.
 func (l *Log) leaveToDrain() {
 	w := &l.dir.writer
 	w.mu.Lock()

@@ -13,7 +13,7 @@ import (
 // durable floors (durable_floor.go). After an unclean shutdown the broker lists the marked logs in its registration, and
 // the controller removes those replicas from the ISR and the ELR.
 
-// mark durably sets the cache mark of a replica.
+// mark durably sets the cache mark of a replica, which says that its log may have records that were acknowledged without an fsync.
 func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

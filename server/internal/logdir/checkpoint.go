@@ -118,7 +118,8 @@ func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
 	return removed || removing
 }
 
-// beginSave starts a save that leaves out the logs removed so far. It returns the kept entries, which the save must add.
+// beginSave starts a save that leaves out the logs removed so far. It returns the offsets of the logs that are not in Dir.Logs
+// (kept), which the save must add.
 func (c *checkpoint) beginSave() []savedOffset {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
@@ -127,7 +128,8 @@ func (c *checkpoint) beginSave() []savedOffset {
 	return slices.Collect(maps.Values(c.kept))
 }
 
-// forgetName records in all three checkpoints that the log of that name was removed.
+// forgetName records in the checkpoints of high watermarks, recovery points and log start offsets that the log of that name was
+// removed.
 func (d *Dir) forgetName(tp kafka.TopicPartition) {
 	d.highWatermarks.forget(tp)
 	d.recoveryPoints.forget(tp)
@@ -135,7 +137,8 @@ func (d *Dir) forgetName(tp kafka.TopicPartition) {
 }
 
 // freeNames prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same names.
-// It renames an older directory as a stray log, and rewrites the checkpoints that may still list an older log.
+// It renames an older directory as a stray log, which stays for the operator, and rewrites the checkpoints that may still list an
+// older log.
 func (d *Dir) freeNames(logs []*Log) error {
 	var points, starts bool
 	for _, l := range logs {
@@ -309,7 +312,8 @@ func (d *Dir) Checkpoint() {
 	}
 }
 
-// shrinkFloor runs CompactFloor, also on a full disk, and handles its errors. It reports whether it has succeeded.
+// shrinkFloor rewrites the file of durable floors without its outdated entries (CompactFloor), also on a full disk, and handles the
+// errors. It reports whether it has succeeded.
 func (d *Dir) shrinkFloor() bool {
 	err := d.WithReserve(d.CompactFloor)
 	if err != nil {
@@ -381,8 +385,8 @@ func (d *Dir) CompactFloor() error {
 	})
 }
 
-// save writes one checkpoint file. It lists the attached logs, the logs in also, and the kept entries. value returns the offset of a
-// log, and whether to list the log at all.
+// save writes one checkpoint file. It lists the logs of Dir.Logs, the logs in also, and the entries in checkpoint.kept. value returns
+// the offset of a log, and whether to list the log at all.
 func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64, listed bool)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -427,8 +431,9 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 // readCheckpoint reads one checkpoint file. A missing file counts as empty. So does a malformed file, with a warning that includes
 // the text in without, which describes the consequence.
 //
-// That is safe for these files. Without recovery points, a start reads everything up to the durable floor. And a partition with a
-// single replica does not need its saved high watermark, because that equals the flushed offset.
+// That is safe for these files. Without recovery points, a start reads the logs from their beginning, and the durable floors still
+// say how far each was fsynced. And a partition with a single replica does not need its saved high watermark, because that equals the
+// flushed offset.
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {

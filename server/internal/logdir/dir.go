@@ -21,16 +21,16 @@ import (
 // Host is the part of the broker that uses a directory. Its methods are called from any goroutine, and must not wait for a disk.
 type Host interface {
 	Trash
-	// Notices returns an empty batch of notices.
+	// Notices returns an empty batch, in which the directory reports flushed and lost logs to their replicas.
 	Notices() Notices
 	// Failed reports that the directory has gone offline until the node restarts. It is called once.
 	Failed(cause error)
 	// Stalled reports that an fsync or a write has been hanging for the given time. Resumed reports that nothing hangs any more.
 	Stalled(time.Duration)
 	Resumed(time.Duration)
-	// SpaceChanged reports that the result of Full has changed.
+	// SpaceChanged reports that the disk has become full, or has free space again (Dir.Full).
 	SpaceChanged()
-	// Damaged reports that an attached log lacks records.
+	// Damaged reports that a replica's log has corrupt or missing records.
 	Damaged(*Log)
 	// BrokerEpoch returns the epoch of the broker's registration, or -1 before there is one.
 	BrokerEpoch() int64
@@ -174,7 +174,8 @@ func (d *Dir) File(name string) string { return path.Join(d.Path, name) }
 // RetryOnFDLimit runs f, and repeats it for as long as it fails for lack of a file descriptor.
 func (d *Dir) RetryOnFDLimit(f func() error) error { return d.handles.RetryOnFDLimit(f) }
 
-// Logs returns the attached logs that are open, ordered by topic and partition. The caller must not change the slice.
+// Logs returns the open logs that belong to a replica (Log.Attach), ordered by topic and partition. The caller must not change the
+// slice.
 func (d *Dir) Logs() []*Log {
 	d.logsMu.Lock()
 	defer d.logsMu.Unlock()
@@ -267,8 +268,8 @@ func (d *Dir) Stop() {
 	d.sync.close()
 }
 
-// Close closes the logs after Stop. It writes what makes the next start a clean one: snapshots, checkpoints, the manifest, and last the
-// clean-shutdown marker.
+// Close closes the logs after Stop. It writes the files that let the next start skip log recovery: producer snapshots, checkpoints,
+// the manifest (a summary of all logs), and last the clean-shutdown marker.
 func (d *Dir) Close() (err error) {
 	if d.floor != nil {
 		err = d.closeLogs(time.Now())

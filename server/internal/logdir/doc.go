@@ -8,6 +8,7 @@
 //   - A round is one group commit. It makes everything durable that was appended while the previous round ran (sync.go).
 //   - The journal is the directory's write-ahead log. One fsync of it makes the small appends to many logs durable (journal.go). It
 //     has two files, its halves. A drain fsyncs the logs that depend on a full half, so that the half can be reused.
+//     A run is one use of a half. A frame is the unit that the journal writes and checksums, and has entries of many logs.
 //   - A direct sync is an fsync of the segment files themselves, for the logs that a round does not write to the journal.
 //   - The durable floor of a log is the offset up to which the log is known to be fsynced. One file has the durable floors of all
 //     logs (durable_floor.go). An end marker in that file cancels the earlier entries of a log, there and in the journal.
@@ -50,16 +51,18 @@
 // then the entry is in the page cache, or the journal serves as the durable floor. A start replays the journal into the logs, and
 // fsyncs them before it opens them.
 //
-//   - The process is killed. The page cache survives, so the floors are complete, and so are the logs together with the journal. What
-//     a log had buffered beyond that was not acknowledged. A bad batch above the floor was never acknowledged in class disk, and is cut.
-//   - The power fails. Synced data survives. The floor entries of the last round may be missing or torn, which lowers a floor; an entry
-//     never claims more than was synced before it was written. Recovery keeps every good batch, above the floor too, so acknowledged
-//     data is complete. A torn write is a bad batch above the floor, and is cut. So is all that follows a hole between segments
-//     above the floor, in a compacted log too: the log has marked itself before such a hole could arise (commitlog/unflushed.go).
-//     The last round may have left any of its frames in the journal, which is no damage either (journal_missing.go).
-//   - A bit flips in a log, or the disk lies about a sync. That leaves a bad batch below the floor, which is damage. The log goes
-//     offline, nothing is cut, and the broker logs what to do. The other logs are served.
-//   - A log has other records than the journal at the same offset, and not from a later leader epoch. That is damage too
+//   - The process is killed. The page cache survives, so the durable floors are complete, and so are the logs together with the
+//     journal. What a log had buffered beyond that was not acknowledged. A bad batch above the durable floor was never acknowledged
+//     with durability=disk, and is truncated.
+//   - The power fails. Fsynced data survives. The durable floor entries of the last round may be missing or torn, which lowers a
+//     durable floor; an entry never claims more than was fsynced before it was written. Recovery keeps every good batch, also above
+//     the durable floor, so acknowledged data is complete. A torn write is truncated. So is everything that follows a hole between
+//     segments above the durable floor. That holds for a compacted log too, because the log writes a marker file before such a hole
+//     can arise (commitlog/unflushed.go). The journal may have any subset of the last round's frames, which is not damage either
+//     (journal_missing.go).
+//   - A bit flips in a log, or the disk confirms an fsync that it has not done. That leaves a bad batch below the durable floor,
+//     which is damage. The log goes offline, nothing is truncated, and the broker logs what to do. The other logs are served.
+//   - A log has different records than the journal at the same offset, and they are not from a later leader epoch. That is damage too
 //     (journal_compare.go).
 //   - A bit flips in the file of durable floors. That entry is ignored with a warning, and the one before it applies. A lower durable
 //     floor detects less damage. If the entry was that of a truncation, the durable floor may be too high, and the log is then

@@ -68,7 +68,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type durableFloor struct {
 	fs   vfs.FS
 	path string
-	// withReserve is Dir.WithReserve, or nil during Load.
+	// withReserve retries a write that finds the disk full, after freeing reserved space (Dir.WithReserve). It is nil during Load.
 	withReserve func(write func() error) error
 
 	mu    sync.Mutex
@@ -309,7 +309,8 @@ func (f *durableFloor) forgetReleased() {
 	f.numLimits.Store(int32(len(f.limits)))
 }
 
-// limitOf returns the limit that applies to a log from beginRewrite until the first full round after release, or nil.
+// limitOf returns the limit on the offsets that may be saved for a log whose files are being truncated or replaced, or nil. A limit
+// exists from beginRewrite until forgetReleased drops it.
 func (f *durableFloor) limitOf(l *Log) *rewriteLimit {
 	if f.numLimits.Load() == 0 {
 		return nil
@@ -535,7 +536,7 @@ const (
 	floorGrowthFactor = 4
 )
 
-// grown reports whether the file is worth rewriting.
+// grown reports whether the file has grown enough to be worth rewriting without its outdated entries.
 func (f *durableFloor) grown() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// While a node is stopped, an operator may move, delete or replace the directories of partitions. The manifest and the checkpoints do not
-// show that, so a start compares them with the disk:
+// While a node is stopped, an operator may move, delete or replace the directories of partitions. The checkpoints do not show that,
+// and neither does the manifest, which is the summary of all logs that a clean shutdown writes. So a start compares them with the
+// disk:
 //
 //	compareManifest   one listing of the log directory finds the partition directories that are missing, and those that are new
 //	takeMoved         a log that was moved from another log directory gets its checkpoint entries from there
@@ -55,9 +56,10 @@ func (d *Dir) noteStart(n *loadState, start savedOffset) {
 	}
 }
 
-// takeMoved completes n for the logs that an operator has moved into this directory, with the checkpoint entries from the directories
-// that they came from. notes has the load state of each directory of s, or nil for one that has failed. Without these entries, a
-// moved log would serve records again that DeleteRecords has deleted, and its offset gaps from compaction would count as corruption.
+// takeMoved completes the load state n for the logs that an operator has moved into this directory, with the checkpoint entries from
+// the directories that they came from. notes has the load state of each directory of s, or nil for one that has failed. Without these
+// entries, a moved log would serve records again that DeleteRecords has deleted, and its offset gaps from compaction would count as
+// corruption.
 func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
 	compacted := map[kafka.TopicPartition]int64{}
 	for i, from := range s {

@@ -113,8 +113,8 @@ const (
 	maxAwaitedRemovals = 128
 )
 
-// Await waits for jobs, except those in a directory that seems to hang or that has many logs to remove. It ignores nil jobs, and
-// changes the slice. It returns early when ctx ends. Calls must not overlap.
+// Await waits for jobs of Dir.Queue, except those in a directory that seems to hang or that has many logs to remove. It ignores nil
+// jobs, and changes the slice. It returns early when ctx ends. Calls must not overlap.
 func Await(ctx context.Context, jobs []*Job) {
 	for _, j := range slices.DeleteFunc(jobs, func(j *Job) bool { return j == nil || j.queue.removals.Load() > maxAwaitedRemovals }) {
 		j.await(ctx)
@@ -226,9 +226,10 @@ func (l *Log) Delete(delay time.Duration) {
 // Rename closes a removed log and gives its directory another name. It returns the new path, or false if there is no directory
 // or the log directory has failed.
 //
-// Rename first waits until the log's end marker is durable, which cancels its entries in the durable floor and the journal. Otherwise
-// a crash could leave those entries without the log, and a replica that comes back would be reported as damaged. Only if the disk has
-// no space for the end marker does Rename continue without it, since the removal may be what frees space.
+// Rename first waits until the log's end marker is durable. That marker cancels the log's entries in the journal (the write-ahead
+// log) and in the durable floor, which says how far the log must reach. Otherwise a crash could leave those entries without the log,
+// and a replica that comes back would be reported as damaged. Only if the disk has no space for the end marker does Rename continue
+// without it, since the removal may be what frees space.
 func (l *Log) Rename(name string) (renamed string, ok bool) {
 	d := l.dir
 	if !l.ended.Load() {

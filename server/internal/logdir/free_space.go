@@ -104,7 +104,8 @@ func (r *spaceMonitor) measure() {
 	r.declareFull(usage.Free, nil)
 }
 
-// grant allows writes until the next measurement: half of what is left, and at most a hundredth of the disk.
+// grant sets how many bytes may be written until the next measurement: half of left, and at most a hundredth of the disk. left is the
+// free space beyond the margin.
 func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	hundredth := (usage.Total - usage.Reserved) / 100
 	r.allowance.Store(min(left/2, max(hundredth, minFreeBytes), maxUnmeasuredBytes))
@@ -242,7 +243,8 @@ func (r *spaceMonitor) releaseReserve() error {
 	return r.releaseTailReserve()
 }
 
-// WithReserve runs a write that must work on a full disk. If f finds no space, the reserve is deleted and f runs once more.
+// WithReserve runs a write that must work on a full disk. If f finds no space, the reserve file, which only occupies space, is
+// deleted and f runs once more.
 func (d *Dir) WithReserve(f func() error) error {
 	r := &d.space
 	err := f()

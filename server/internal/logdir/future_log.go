@@ -50,7 +50,7 @@ func (c *futureLogs) setGrowing(name string, growing bool) {
 	}
 }
 
-// interrupt records a partial copy as interrupted. It returns false for one that is still growing.
+// interrupt records that the move into the subdirectory name was interrupted. It returns false if that move is still in progress.
 func (c *futureLogs) interrupt(name string, tp kafka.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

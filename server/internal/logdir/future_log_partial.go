@@ -7,7 +7,7 @@ import (
 
 // This file handles the future log that remains when a move between log directories (KIP-113) does not complete. Operators move
 // replicas away from failing disks, so this partial copy may be all that is left of a log. It is therefore deleted only if the
-// original log is available, and is otherwise kept as a stray log.
+// original log is available, and is otherwise renamed as a stray log, which stays on the disk for the operator.
 
 // partialCopy is the directory of a future log whose move was interrupted by a shutdown or a crash.
 type partialCopy struct {

@@ -40,14 +40,15 @@ import (
 //	         │          │ int32     │ offset    │ file     │ flushed  │ bytes  │ name   │ topic │       │
 //	         └──────────┴───────────┴───────────┴──────────┴──────────┴────────┴────────┴───────┴───────┘
 //
-// All numbers are big-endian. A run is one use of a half, from the switch to that half until the next switch. Each run has a higher
-// number than all runs before it, so a frame that an earlier run left in the file is not mistaken for part of the current run. A
-// frame never shares a sector with another, so that writing the next frame cannot corrupt it.
+// All numbers are big-endian. A round writes one or more frames (journal_write.go). A run is one use of a half, from the switch to
+// that half until the next switch. Each run has a higher number than all runs before it, so a frame that an earlier run left in the
+// file is not mistaken for part of the current run. A frame never shares a sector with another, so that writing the next frame cannot
+// corrupt it.
 //
 // An entry with the base offset -1 and no bytes is an end marker. It cancels the entries of its replica in this run and earlier ones,
-// because the log was removed or its files were rewritten. The file of durable floors has the same marker (durable_floor.go). The
-// copy here ensures that corruption of that file does not bring truncated records back. Earlier releases skip the marker, as an entry
-// for a missing segment.
+// because the log was removed or its files were rewritten. The file of durable floors, which records how far each log is fsynced, has
+// the same marker (durable_floor.go). The copy here ensures that corruption of that file does not bring truncated records back.
+// Earlier releases skip the marker, as an entry for a missing segment.
 //
 // Only the goroutine that runs a round writes to the journal.
 type journal struct {
@@ -56,7 +57,7 @@ type journal struct {
 	current    int
 	run        uint64
 	next       uint32    // sequence of the next frame
-	uses       uint32    // counts runs: Log.journaled names the last one that a partition is in
+	uses       uint32    // counts the runs of this process; Log.journaled stores this count
 	buffer     []byte    // the frames of the round that is being written; aligned for direct I/O
 	switchedAt time.Time // when the run began
 	now        func() time.Time
@@ -75,7 +76,7 @@ type journal struct {
 	cost     syncCost
 	// filled is the number of bytes in the current half. The drain of the other half reads it to pace itself.
 	filled atomic.Int64
-	// frames counts what was written, for tests.
+	// frames counts the frames that were made durable, for tests.
 	frames atomic.Int64
 }
 
@@ -113,12 +114,14 @@ const (
 	journalShare    = 32 << 10
 	journalBigShare = 128 << 10
 	journalMany     = 32
-	// fullFrameBytes is the least size of a frame that is not the last of its round: such a frame ends only because the next item does
-	// not fit, and an item has up to journalBigShare and some entry headers.
+	// fullFrameBytes is the minimum size of a frame that is not the last of its round. Such a frame ends only because the entries of
+	// the next log do not fit, and those take at most journalBigShare bytes plus their headers.
 	fullFrameBytes = journalFrame - journalBigShare - 16<<10
-	// journalWriteMax is the largest write of a round, with the headers and the padding of its frames.
+	// journalWriteMax is the maximum size of the write with which a round stores its appends, including the headers and the padding
+	// of its frames.
 	journalWriteMax = journalRound + (2+journalRound/fullFrameBytes)*(journalFrameHeader+journalSector)
-	// journalExtent is how far a half grows ahead of its frames.
+	// journalExtent is the maximum number of zeros that are written after the last frame when a file of the journal grows, so that
+	// the next rounds need not make the file longer.
 	journalExtent = 128 << 10
 	// maxBarredTime is how old the current run must be before a new run is started for the sake of a log in journal.barred.
 	maxBarredTime = 10 * time.Second
@@ -208,7 +211,7 @@ func (j *journal) ensureCapacity(n int64) bool {
 	return true
 }
 
-// largest is the size that a half may grow to now.
+// largest returns the size to which a file of the journal may grow, given the memory budget and the free disk space.
 func (j *journal) largest() int64 {
 	for grown := min(j.maxLimit, j.dir.memory/journalMemoryShare); grown > j.limit; grown /= 2 {
 		if j.dir.space.affords(2 * grown) {
@@ -218,8 +221,8 @@ func (j *journal) largest() int64 {
 	return j.limit
 }
 
-// switchHalf begins a new run in the other half, and starts to drain the current one. It returns false if the other half is still
-// being drained, or if the directory is stopping.
+// switchHalf continues the journal in its other file with a new run, and starts to fsync the logs that depend on the current file. It
+// returns false if the logs of the other file are still being fsynced, or if the directory is stopping.
 func (j *journal) switchHalf() bool {
 	h, other := &j.halves[j.current], &j.halves[1-j.current]
 	if other.draining.Load() || j.run != 0 && !j.drain(h) {
@@ -235,16 +238,16 @@ func (j *journal) switchHalf() bool {
 	return true
 }
 
-// endedReplica is a replica that was deleted or moved away. run is the last run of the journal that may have bytes of the
-// replica, or 0 if there is none.
+// endedReplica is a replica that was deleted or moved away. run is the last run of the journal (one use of one of its files) that may
+// have bytes of the replica, or 0 if there is none.
 type endedReplica struct {
 	log kafka.TopicIDPartition
 	run uint64
 }
 
-// bar keeps logs out of the rest of the current run, and writes end markers that cancel their journal entries. The files
-// of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and only
-// the file of durable floors has them.
+// bar keeps logs from using the journal until it switches files, and writes end markers that cancel their journal entries. The files
+// of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and only the file of
+// durable floors has them.
 func (j *journal) bar(logs ...*Log) error {
 	var ends []journalEntry
 	for _, l := range logs {
@@ -261,7 +264,7 @@ func (j *journal) bar(logs ...*Log) error {
 	return nil
 }
 
-// keepOut keeps a log out of the rest of the current run. It returns false if the log is barred already.
+// keepOut keeps a log from using the journal until the journal switches files. It returns false if the log is kept out already.
 func (j *journal) keepOut(l *Log) bool {
 	if j.barred == nil {
 		j.barred = map[kafka.TopicIDPartition]struct{}{}
@@ -348,9 +351,9 @@ func (j *journal) addToRun(h *journalFile, l *Log) {
 	}
 }
 
-// handleWriteError handles a failed write. A full disk or a lack of descriptors is not an error, since the logs can be synced directly. Frames may
-// have reached the file anyway, and a start would replay them. So their logs are recorded in the run, which makes PrepareRewrite
-// cancel those entries before the files of such a log change.
+// handleWriteError handles a failed write. A full disk or a lack of descriptors is not an error, since the segments of the logs can
+// be fsynced instead. Frames may have reached the file anyway, and a start would replay them. So their logs are recorded in the run,
+// which makes PrepareRewrite cancel those entries before the files of such a log change.
 func (j *journal) handleWriteError(h *journalFile, items []syncItem, err error) error {
 	if !isFull(err) && !vfs.IsOutOfFiles(err) {
 		return fmt.Errorf("write the write-ahead journal: %w", err)

@@ -21,7 +21,8 @@ const (
 	drainPauseMax = 50 * time.Millisecond
 )
 
-// drain starts to fsync the logs that depend on a half, in the background. It returns false if the directory is stopping.
+// drain starts to fsync the logs whose appends are in h, one of the journal's two files, in the background. It returns false if the
+// directory is stopping.
 func (j *journal) drain(h *journalFile) bool {
 	h.draining.Store(true)
 	j.filled.Store(0)
@@ -32,8 +33,8 @@ func (j *journal) drain(h *journalFile) bool {
 	return true
 }
 
-// runDrain fsyncs the logs that depend on a half, and then frees the half. If the disk has no space for the appends that the logs
-// have buffered, or no file descriptor is left, it retries later.
+// runDrain fsyncs the logs whose appends are in the journal file h, and then frees that file for reuse. If the disk has no space for
+// the appends that the logs have buffered, or no file descriptor is left, it retries later.
 func (j *journal) runDrain(h *journalFile) {
 	d := j.dir
 	err := d.syncJournaled(h.logs, j.pacer(h))
@@ -61,9 +62,9 @@ func (d *Dir) roundStep(int) int {
 	return drainStep
 }
 
-// pacer returns the stepFunc of a drain. The drain should finish before the other half has half as many bytes as the one being
-// drained. While it is ahead of that schedule, it takes small steps with pauses. When it is behind, it takes large steps, whose
-// fsyncs share the commits of the file system.
+// pacer returns the stepFunc of a drain. The drain should finish before the journal's current file has half as many bytes as h, the
+// file being drained. While it is ahead of that schedule, it takes small steps with pauses. When it is behind, it takes large steps,
+// whose fsyncs share the commits of the file system.
 func (j *journal) pacer(h *journalFile) stepFunc {
 	begun, small := time.Now(), drainStep
 	if j.dir.tasks.volume != nil { // a simulated directory has few logs, and must pause between them

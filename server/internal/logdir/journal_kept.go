@@ -41,7 +41,8 @@ func listKept(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, err
 }
 
-// readKept adds the entries of those kept files to the replay whose logs have a directory again.
+// readKept adds to the replay the journal entries that an earlier start has preserved in kept files, for the logs that have a
+// directory again.
 func (r *replay) readKept(dir string) error {
 	names, err := listKept(r.fs, dir)
 	if err != nil || len(names) == 0 {
@@ -102,8 +103,8 @@ func (j *journal) keepMissing() error {
 	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-// writeAllKept writes a kept file for each log in floors that has entries in the journal. A log that got its kept file from an
-// earlier start has been offline since, so the journal has nothing newer for it.
+// writeAllKept copies the journal entries of each log in floors into a file of its own, a kept file. A log that got its kept file
+// from an earlier start has been offline since, so the journal has nothing newer for it.
 func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
 	if len(floors) == 0 {

@@ -21,7 +21,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// journalFrameView is a parsed frame of the journal, the directory's write-ahead log. journal.go describes the format.
+// After a crash, a start replays the journal, the directory's write-ahead log: it copies each entry to its position in a segment
+// file, before the logs are opened. The journal has two files, called halves, which are used in turn. A run is one use of a half, and
+// consists of numbered frames, which are checksummed blocks of entries. journal.go describes the format.
+
+// journalFrameView is a parsed frame of the journal. sequence is its number within the run.
 type journalFrameView struct {
 	run      uint64
 	sequence uint32
@@ -43,8 +47,8 @@ func (e *journalEntry) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
 }
 
-// replayJournal writes the journal in dir into the logs in into, which may be the same directory. The caller closes the result.
-// bad counts the corrupt frames (missingFrames).
+// replayJournal writes the journal in dir into the logs in into, which may be the same directory. The caller closes the result. bad
+// counts the corrupt frames, without those that a crash may have torn (journal_missing.go).
 func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, bad int, err error) {
 	r, bad, err = readJournal(fsys, dir, into)
 	if err != nil {
@@ -96,7 +100,8 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	}, nil
 }
 
-// readHalves adds the entries of the journal's two files to the replay, those of the older run first.
+// readHalves adds the entries of the journal's two files to the replay, those of the older run first. bad counts the corrupt frames,
+// without those that a crash may have torn.
 func (r *replay) readHalves(dir string) (bad int, err error) {
 	var scans []*frameScanner
 	for _, name := range journalFiles {
@@ -121,7 +126,8 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 	if len(scans) == 0 {
 		return 0, nil
 	}
-	// The first frames of the newest run must be there. In the other half, a new run may have begun to overwrite them.
+	// If the newest run does not begin with frame 0, its first frames are missing. The same gap in the other half is normal, because
+	// the next run may have begun to overwrite that half.
 	newest := scans[len(scans)-1]
 	newest.missing.skipped(int(newest.frame.sequence), 0, newest.at)
 	for _, s := range scans {
@@ -131,7 +137,8 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 		r.lostFrames = r.lostFrames || s.missing.corrupt+s.missing.torn > 0
 	}
 	bad = newest.missing.corrupt
-	// Once the newest run fills its half, a torn first round of the next run can have overwritten frames in the middle of the other one.
+	// If the newest run has nearly filled its half, the journal may have switched to the older half just before the crash. A torn
+	// write can then have overwritten any frames there, so they do not count as corrupt.
 	if older := scans[0]; older != newest && newest.end+journalWriteMax < journalHalf {
 		bad += older.missing.corrupt + older.missing.torn
 	}
@@ -183,9 +190,9 @@ func (r *replay) close() {
 	}
 }
 
-// frameScanner reads the frames of one journal file, one at a time. The file is reused, so it reads only the frames of the last run
-// (the last use of the file), and skips the leftovers of an earlier run that may follow them. If a crash has torn the first frame of
-// a run, it reads the earlier run instead. That is harmless, because the logs already have those bytes.
+// frameScanner reads the frames of one journal file, one at a time. The file is reused, so it may have frames of several runs (uses
+// of the file). The scanner reads the run of the first intact frame, and skips all others. That is normally the last run. If a crash
+// has torn the first write of a run, it may be the previous one. That is harmless, because the logs already have those bytes.
 type frameScanner struct {
 	file   io.ReaderAt
 	in     *bufio.Reader
@@ -304,24 +311,28 @@ type replay struct {
 	ends        map[kafka.TopicIDPartition]int64
 	reaches     map[replayFile]int64 // the log's end at the last entry of each file
 
+	// lostFrames is true if frames are missing before an intact frame. The entries may then leave holes in a segment.
 	lostFrames bool
 	log        *slog.Logger
 }
 
-// replayRun says where an entry's bytes belong in their segment, and where they are in the journal. There may be millions.
+// replayRun is a range of bytes, and has nothing to do with a run of the journal. It says where an entry's bytes belong in their
+// segment, and where they are in the journal. There may be millions.
 type replayRun struct {
 	position, at int64
 	length       int32
 	source       int32
 }
 
+// replayFile identifies a segment file by its log and its base offset.
 type replayFile struct {
 	partition kafka.TopicPartition
 	id        kafka.TopicID
 	base      int64
 }
 
-// take adds an entry of the scanner's frame. If its directory has another topic id, the entry's log counts as missing.
+// take adds an entry of the scanner's current frame to the replay. If the partition's directory has another topic id, the entry is
+// not written to it, and its file is listed in displaced.
 func (r *replay) take(s *frameScanner, e journalEntry) error {
 	log := e.key()
 	id, known := r.ids[e.partition]
@@ -384,9 +395,9 @@ func (r *replay) applyFile(i int) (written int64, err error) {
 	return written, f.Sync()
 }
 
-// open opens the segment file that some entries belong to. It returns nil if the file is missing. Retention has deleted it in that
-// case, because a segment's name is durable before the journal has bytes of it. It also returns nil if the file does not match the
-// entries. The durable floor and compare then decide whether the log is complete.
+// open opens the segment file that some entries belong to. It returns nil if the file is missing. Retention has normally deleted it
+// in that case, because a segment's name is durable before the journal has bytes of it. It also returns nil if the file does not
+// match the entries. The durable floor and compare then decide whether the log is complete.
 func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	f, err := r.fs.OpenFile(r.name(file), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {

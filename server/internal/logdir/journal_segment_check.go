@@ -11,6 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// After a crash, the journal (the directory's write-ahead log) is replayed into the segment files by byte position. That would
+// corrupt a segment that was replaced while the node was down, so this file checks each segment before the replay writes to it.
+
 // Where a batch's length field ends, and where its checksum begins. The checksum does not cover the fields before it.
 const batchLengthEnd, batchChecksumAt = 12, 17
 
@@ -20,7 +23,7 @@ const segmentMismatchWarning = "a segment was replaced or truncated outside the 
 // matchesSegment reports whether a file can be the segment that the journal's entries were written for, so that replaying them is
 // safe. The operator may have put a backup, or the directory of another replica, in a log's place. The file matches unless the
 // entries would overwrite a different intact batch, repeat offsets of the next segment, or leave a hole. A hole is accepted only if
-// the journal has lost frames.
+// parts of the journal are unreadable (replay.lostFrames), which explains it.
 func (r *replay) matchesSegment(f vfs.File, file replayFile) (bool, error) {
 	info, err := r.fs.Stat(r.name(file))
 	if err != nil {

@@ -9,11 +9,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// frameWriter builds the frames of one round (a group commit) in the journal's buffer, and writes them all with one call, so that the
-// round pays the volume's latency only once. A frame stays within journalFrame, because the replay of every release skips a larger one.
+// frameWriter writes the appends of one round (a group commit) to the journal, the directory's write-ahead log. It packs them into
+// frames, which are checksummed blocks of entries (journal.go has the format). It builds all frames in the journal's buffer and
+// writes them with one call, so that the round pays the volume's latency only once. A frame has at most journalFrame bytes, because
+// crash recovery in every release skips a larger one.
 //
-// The frames count once the write is durable. After an error the next round overwrites them, but crash recovery can find them until
-// then, and also behind a shorter round.
+// The journal's write position advances only when the frames are durable. After an error the next round writes at the same position.
+// Crash recovery can still find the failed frames until then, and even afterwards if that round was too short to overwrite them all.
 type frameWriter struct {
 	j    *journal
 	half *journalFile
@@ -28,7 +30,8 @@ func (j *journal) newFrameWriter(h *journalFile) frameWriter {
 	return frameWriter{j: j, half: h, sequence: j.next}
 }
 
-// add puts all entries of an item into one frame. An item whose bytes cannot be read is left out.
+// add copies the unflushed bytes of one log into a single frame, and marks the item as journaled. If the bytes cannot be read, it
+// leaves the log out.
 func (w *frameWriter) add(it *syncItem) {
 	j := w.j
 	n, _ := it.flush.JournalBytes()
@@ -92,6 +95,8 @@ func (w *frameWriter) finish() error {
 	return nil
 }
 
+// writeAndSync writes the buffer after the last frame in the file, and makes it durable. A write within the size of the file may need
+// no separate fsync (vfs.WriteAndSync).
 func (w *frameWriter) writeAndSync() error {
 	h, frames := w.half, w.j.buffer
 	end := h.used + int64(len(frames))
@@ -108,8 +113,9 @@ func (w *frameWriter) writeAndSync() error {
 	return h.file.Sync()
 }
 
-// extend writes zeros after a small round that has made the file longer, so that the next rounds only overwrite. The fsync of a file that
-// has grown also commits the file system's journal, which takes three or four writes instead of one. fallocate would not avoid that.
+// extend writes zeros after a small round that has made the file longer, so that the next rounds overwrite existing blocks. The fsync
+// of a file that has grown also commits the file system's journal, which takes three or four writes instead of one. fallocate would
+// not avoid that.
 func (w *frameWriter) extend(end int64) error {
 	h := w.half
 	step := min(journalExtent, sectors(w.j.limit/256))
@@ -143,7 +149,7 @@ func appendJournalEntry(b []byte, it *syncItem, part int, run commitlog.Run) ([]
 	return b, it.flush.ReadRun(part, run, b[at:])
 }
 
-// appendHeader appends all of an entry but its bytes.
+// appendHeader appends the header of a journal entry, including the topic name. The caller appends the entry's length bytes of data.
 func (e *journalEntry) appendHeader(b []byte, length int) []byte {
 	b = append(b, e.id[:]...)
 	b = binary.BigEndian.AppendUint32(b, uint32(e.partition.Partition))

@@ -18,6 +18,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// This file has the start of one directory (Set.Load). After a clean shutdown, the manifest summarizes all logs, so that their files
+// need not be opened. After a crash, the journal (the write-ahead log) is replayed first, and each log is then recovered. A log is
+// damaged if it does not reach its durable floor, which is the offset up to which it is known to have been fsynced.
+
 // lockFile is the file that keeps two brokers out of one directory.
 const lockFile = ".lock"
 
@@ -44,7 +48,7 @@ func (p *loadProgress) notify() {
 }
 
 // readLoadState is the first phase of a start. It locks the directory, reads the files that describe its logs, and replays the
-// journal after an unclean shutdown. It opens none of the logs. After a success, the caller must close the journal of the result.
+// journal after an unclean shutdown. It opens none of the logs. After a success, the caller must close loadState.journal.
 func (d *Dir) readLoadState() (*loadState, error) {
 	if !d.locked {
 		lock, err := d.fs.Lock(d.File(lockFile))
@@ -117,7 +121,7 @@ func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafk
 		})
 	})
 	if err == nil {
-		err = removeJournal(d.fs, d.Path) // the logs and the kept files now have all its records
+		err = removeJournal(d.fs, d.Path) // its records are now in the logs, or in the files of journal_kept.go
 	}
 	if err != nil {
 		return nil, err
@@ -344,7 +348,7 @@ func flushOne(l *commitlog.Log) error {
 	return err
 }
 
-// openCold creates the Log values for the entries of a manifest, without opening any of their files.
+// openCold creates the Log values from the summaries that the last clean shutdown has saved, without opening any of their files.
 func (d *Dir) openCold(entries []manifestEntry, p *loadProgress) map[kafka.TopicPartition]*Log {
 	found := make(map[kafka.TopicPartition]*Log, len(entries))
 	for i := range entries {
@@ -420,7 +424,8 @@ func (d *Dir) tornMetadata(tp kafka.TopicPartition) bool {
 // isLogDir reports whether an entry can be the directory of a log. An operator may have left a symbolic link in its place.
 func isLogDir(e fs.DirEntry) bool { return e.IsDir() || e.Type()&fs.ModeSymlink != 0 }
 
-// list returns the partitions that have a directory here. It discards deleted logs, and notes partial copies.
+// list returns the partitions that have a directory here. It schedules the removal of deleted logs, and adds the future logs of
+// interrupted moves (KIP-113) to partialCopies.
 func (d *Dir) list() ([]kafka.TopicPartition, error) {
 	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
@@ -471,7 +476,8 @@ func (d *Dir) countUnopened() int {
 	return len(d.unopened)
 }
 
-// appendUnopened appends the durable floor entries of the logs that could not be opened.
+// appendUnopened appends to b the durable floor entries of the logs that could not be opened, so that the next start still knows how
+// far they must reach.
 func (d *Dir) appendUnopened(b []byte) []byte {
 	d.unopenedMu.Lock()
 	defer d.unopenedMu.Unlock()

@@ -60,7 +60,8 @@ type Log struct {
 	// cached is true while the log has a cache mark, because it may have records that were acknowledged from the page
 	// cache (cache_mark.go).
 	cached atomic.Bool
-	// restartUnsaved is true from a failure of SaveRestart until a retry succeeds.
+	// restartUnsaved is true if the log was emptied and has restarted at another offset, and saving that start offset has failed
+	// (SaveRestart).
 	restartUnsaved atomic.Bool
 	// touched is set by Touch and cleared by CoolIfIdle. usedSincePoints is set by a flush and cleared by Checkpoint.
 	touched, usedSincePoints atomic.Bool
@@ -75,12 +76,13 @@ const (
 	damageLost           // the log is offline, and the broker has logged that
 )
 
-// NewLog returns a log that does not exist on the disk yet. Create comes next.
+// NewLog returns a log that does not exist on the disk yet. Pass it to Create next.
 func (d *Dir) NewLog(name kafka.TopicPartition, id kafka.TopicID) *Log {
 	return &Log{dir: d, name: name, id: id}
 }
 
-// Attach gives the log its owner. From then on checkpoints list it, and Dir.Logs returns it if it is open.
+// Attach gives the log its owner, the replica that it belongs to. From then on checkpoints list it, and Dir.Logs returns it if it is
+// open.
 func (l *Log) Attach(owner Owner) {
 	l.owner = owner
 	if l.log == nil {
@@ -99,7 +101,7 @@ func (l *Log) Dir() *Dir { return l.dir }
 // Name returns the topic and the partition.
 func (l *Log) Name() kafka.TopicPartition { return l.name }
 
-// Owner returns what Attach was given.
+// Owner returns the replica that the log belongs to, or nil before Attach.
 func (l *Log) Owner() Owner { return l.owner }
 
 // Records returns the commit log, or nil if it could not be opened or created.
@@ -142,7 +144,7 @@ func (l *Log) OfflineError() error {
 	return kafka.KafkaStorageError.Errorf("partition %s is offline: the log directory %s failed, see the log of the broker", l.name, l.dir.Path)
 }
 
-// Touch records that the log is in use.
+// Touch records that the log is in use, so that the next CoolIfIdle leaves its files open.
 func (l *Log) Touch() {
 	if !l.touched.Load() {
 		l.touched.Store(true)
@@ -233,7 +235,7 @@ func (l *Log) loseNow(err error) {
 	notices.Deliver()
 }
 
-// damageAdvice is logged for a log that cannot be opened.
+// damageAdvice is logged for a log whose flushed records are corrupt or missing.
 const damageAdvice = "a log is damaged below what was acknowledged: records that were already flushed to disk are corrupt or missing. " +
 	"The replica is offline, and the broker has not truncated its files. " +
 	commitlog.DamageAdvice

@@ -83,7 +83,7 @@ func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error
 const startsAdvice = "it says which records were deleted; put a copy in its place, or remove the file to let records come back that " +
 	"kafka-delete-records deleted and that are still in a segment"
 
-// parseStarts returns the content of startsFile, or nothing if it is damaged.
+// parseStarts parses the content of startsFile. It returns nil if that is corrupt.
 func parseStarts(data []byte) ([]startsVersion, Starts) {
 	const header, idSize = 5, len(kafka.TopicID{})
 	if len(data) < header || binary.BigEndian.Uint32(data) != crc32.Checksum(data[4:], castagnoli) {

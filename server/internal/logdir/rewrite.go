@@ -19,13 +19,13 @@ import (
 //
 //  1. It fsyncs the log's own files, so that the log no longer depends on the journal.
 //  2. With one durable write to the file of durable floors, it cancels all journal entries of the log so far, and sets a durable
-//     floor that is still true after the rewrite. The journal gets a copy of that end marker.
+//     floor that is still true after the rewrite. The cancelling entry, called an end marker, is written to the journal too.
 //  3. If the log is going to end below its recovery point, it lowers the recovery point and the cleaner's offset in their
 //     checkpoints.
 //
-// The first two steps run on the directory's syncer, which is the only writer of the journal. From then until the rewrite
-// is released, the log does not use the journal, and neither its durable floor nor its recovery point rises above the
-// offset that the rewrite keeps.
+// The first two steps run between two group commits on the directory's syncer (sync.go), which is the only writer of the journal.
+// From then until the rewrite is released, the log does not use the journal, and neither its durable floor nor its recovery point
+// rises above the offset that the rewrite keeps.
 
 // errChanging says that the files of a log are being changed.
 var errChanging = errors.New("the files of the log are being changed")
@@ -171,7 +171,8 @@ func (s *syncer) runTasks(logs []syncerTask) {
 	}
 }
 
-// prepareRewriteNow does the first two steps of PrepareRewrite. It runs on the syncer's goroutine.
+// prepareRewriteNow fsyncs a log, and durably cancels its entries in the journal and the durable floor, for PrepareRewrite. It runs
+// on the syncer's goroutine.
 func (d *Dir) prepareRewriteNow(l *Log, keep int64) error {
 	if !l.Online() {
 		return l.OfflineError()

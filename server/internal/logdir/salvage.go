@@ -16,8 +16,8 @@ import (
 // commitlog.Salvage recovers the intact records of a corrupt log. This file has what it needs from the log directory of a
 // stopped node.
 
-// HasJournal reports whether the directory has a journal (the write-ahead log). For a stopped node that means that it has crashed,
-// and has not been started since.
+// HasJournal reports whether the directory has a journal (the write-ahead log). A stopped node has one only if it has crashed, and
+// has not been started since.
 func HasJournal(fsys vfs.FS, dir string) bool {
 	return slices.ContainsFunc(journalFiles[:], func(name string) bool {
 		_, err := fsys.Stat(path.Join(dir, name))
@@ -35,7 +35,8 @@ func KeptJournal(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
 	return name
 }
 
-// ForgetSummary removes a log from the manifest of the last clean shutdown, so that the next start reads the log's files.
+// ForgetSummary removes a log from the manifest, the summary of all logs at the last clean shutdown, so that the next start reads the
+// log's files.
 func ForgetSummary(fsys vfs.FS, dir string, tp kafka.TopicPartition) error {
 	epoch, clean, err := commitlog.ReadCleanShutdown(fsys, dir)
 	if err != nil || !clean {

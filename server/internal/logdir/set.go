@@ -17,7 +17,8 @@ import (
 )
 
 // Set is the log directories of a broker. Its methods run the startup: Load finds the logs on the disks, Claim matches them with the
-// replicas in the first metadata image, and Start deals with the logs that are left over. They are called from one goroutine.
+// replicas in the first metadata image, and Start renames the logs that are left over as stray logs, which stay on the disk for the
+// operator. They are called from one goroutine.
 type Set []*Dir
 
 // startup is what Load found in a directory.
@@ -25,7 +26,7 @@ type startup struct {
 	// clean is true if the last stop was clean, and cleanEpoch is then the broker epoch in its marker.
 	clean      bool
 	cleanEpoch int64
-	// fromManifest is true if the logs came from the manifest.
+	// fromManifest is true if the logs were loaded from their summaries in the manifest, without opening their files.
 	fromManifest bool
 	// unused is true if no broker has run on the directory before.
 	unused bool

@@ -11,8 +11,8 @@ type Simulation struct {
 	// After replaces all timers and goroutines, except the goroutine of Queue. It must run f after the delay, and never
 	// before After itself has returned.
 	After func(delay time.Duration, f func())
-	// Now replaces the clock that decides when a log may use the journal again or is due for a flush, and that gives the
-	// directory's stamps.
+	// Now replaces the clock that decides when a log may use the journal again or is due for a flush, and that gives the timestamps
+	// in the directory's stamp file (stamp.go).
 	Now func() time.Time
 	// Volume says how long fsyncs seem to take. With After and no Volume they take no time.
 	Volume *Volume

@@ -27,7 +27,8 @@ type stamp struct {
 	now   func() time.Time
 }
 
-// Stamp returns the stamp of the directory, or 0 if it has none.
+// Stamp returns the last timestamp that was saved in the directory, or 0 if it has none. The controller uses it to detect an older
+// copy of the directory.
 func (d *Dir) Stamp() int64 { return d.stamp.saved.Load() }
 
 // loadStamp reads stampFile. A malformed stamp counts as 0, the oldest, so that the controller does not assume that the
@@ -50,7 +51,8 @@ func (d *Dir) loadStamp() error {
 	return nil
 }
 
-// RaiseStamp writes a new stamp durably. After a failure the old one stays.
+// RaiseStamp durably saves a higher timestamp in the directory, so that it differs from all copies made so far. After a failure the
+// old one stays.
 func (d *Dir) RaiseStamp() {
 	s := &d.stamp
 	s.mu.Lock()

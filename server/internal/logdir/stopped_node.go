@@ -14,7 +14,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// The functions in this file are for command-line tools, which work on the log directory of a stopped node.
+// The functions in this file work on a log directory that is not in use. They serve command-line tools, and a start uses some of them
+// too.
 
 // ReadFloors returns the durable floor of each log, by topic id. That is the offset up to which the log is known to be fsynced.
 func ReadFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, error) {
@@ -39,7 +40,8 @@ func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err erro
 	return starts, floor.savesStarts && missing == nil && err == nil && !hasOutdatedManifest(fsys, dir), err
 }
 
-// hasOutdatedManifest reports whether another program, Apache Kafka, seems to have run since a clean stop.
+// hasOutdatedManifest reports whether another program, Apache Kafka, seems to have run since a clean shutdown. The sign is a
+// manifest, which that shutdown wrote, that does not match the clean-shutdown marker.
 func hasOutdatedManifest(fsys vfs.FS, dir string) bool {
 	epoch, clean, _ := commitlog.ReadCleanShutdown(fsys, dir)
 	_, err := readManifest(fsys, dir, epoch)
@@ -63,8 +65,8 @@ func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBa
 	return CompactionBasis{}
 }
 
-// FromKafka reports whether a log directory was used by Apache Kafka and never by this program: it has Kafka's checkpoints and no
-// durable floor.
+// FromKafka reports whether a log directory was used by Apache Kafka and never by this program: it has Kafka's checkpoints, and lacks
+// the file millrace-durable-floor.
 func FromKafka(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, recoveryPointFile))
 	return err == nil && !HasFloor(fsys, dir)
@@ -86,7 +88,7 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 	return err
 }
 
-// JournalState is what the next start will find in the journal.
+// JournalState is what the next start will find in the journal, the directory's write-ahead log.
 type JournalState struct {
 	// Lacks has, by file name, how many bytes the start will copy from the journal into each segment.
 	Lacks map[string]int64
@@ -101,7 +103,7 @@ type JournalState struct {
 	Contradicted map[kafka.TopicPartition]*commitlog.Damage
 	// Ends has the offset that each log must reach.
 	Ends map[kafka.TopicIDPartition]int64
-	// BadFrames counts the frames with a wrong checksum that a later round follows.
+	// BadFrames counts the corrupt frames (blocks of entries). It omits those that a crash may have torn (journal_missing.go).
 	BadFrames int
 }
 

@@ -9,8 +9,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// StrayState is what the checkpoints said about a log before the whole log was renamed as a stray log. A replica keeps its old log in
-// this way while it re-replicates. With this state, RestoreStray can make the stray log the replica's log again.
+// A stray log is a partition's directory that was renamed instead of deleted. This file closes a log in such a way that it can be
+// served again, and restores it. Both steps first wait until the old log's entries are cancelled in the journal (the write-ahead log)
+// and in the durable floor (the record of how far it was fsynced).
+
+// StrayState is what the checkpoints said about a log before the whole log was renamed as a stray log: its start and end offsets, its
+// high watermark, and how far it was compacted. A replica keeps its old log in this way while it re-replicates. With this state,
+// RestoreStray can make the stray log the replica's log again.
 type StrayState struct {
 	Start      int64           `json:"start"`
 	End        int64           `json:"end"`

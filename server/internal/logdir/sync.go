@@ -14,8 +14,11 @@ import (
 // logs to a direct sync, which fsyncs their segment files (sync_direct.go). One round and one direct sync can run at the same time,
 // so small appends do not wait for the fsyncs of large ones. There is no goroutine while nothing is dirty.
 //
-// Rounds and direct syncs both let the next round start before they send responses. If more logs are dirty, another
-// goroutine runs that round meanwhile.
+// A full round is one that begins while no direct sync runs. Only a full round can start a direct sync, or cancel a removed log's
+// entries in the journal and in the durable floors, which record how far each log is fsynced (durable_floor.go).
+//
+// Rounds and direct syncs both let the next round start before they send responses. If more logs are dirty, another goroutine runs
+// that round meanwhile.
 type syncer struct {
 	dir *Dir
 
@@ -108,7 +111,8 @@ func (l *Log) SyncNow() {
 	}
 }
 
-// SyncEventually has the next checkpoint flush the log, after an append whose acknowledgement does not wait for the disk.
+// SyncEventually makes the next Dir.Checkpoint flush the log. Call it after an append whose acknowledgement does not wait for the
+// disk.
 func (l *Log) SyncEventually() { l.dir.recoveryPointMoved() }
 
 // flushOld flushes the logs that have unflushed records and were last flushed more than flush.ms ago.
@@ -198,7 +202,8 @@ func (s *syncer) hasWork() bool {
 	return len(s.dirty) > 0 || len(s.deferred) > 0 || s.floorDue
 }
 
-// nextRound takes the work of a round.
+// nextRound removes the queued work from the syncer, and returns it as the next group commit. During a direct sync it takes only the
+// dirty logs.
 func (s *syncer) nextRound() (r round) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -292,7 +297,7 @@ func (s *syncer) releaseBufferLater() {
 	s.arm()
 }
 
-// arm sets the timer for overdue. The caller holds mu.
+// arm schedules a call of overdue after floorSyncDelay, unless one is scheduled. The caller holds mu.
 func (s *syncer) arm() {
 	if s.closed || s.armed {
 		return
@@ -330,7 +335,7 @@ func (s *syncer) overdue() {
 	}
 }
 
-// close runs a last round for what is dirty, and waits for it.
+// close runs a last round of group commit for the dirty logs, and waits for it.
 func (s *syncer) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -63,8 +63,8 @@ func loadOf(items []syncItem) (load roundLoad) {
 	return load
 }
 
-// observe adds a round or a direct sync to the current sample. Journaled bytes count twice, because the background writer later
-// writes them to their segments, and competes with the rounds for the volume.
+// observe adds a write of the journal, or a set of direct fsyncs, to the current sample. Journaled bytes count twice, because the
+// background writer later writes them to their segments, and competes with the rounds for the volume.
 func (c *syncCost) observe(load roundLoad, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 )
 
 // directSync fsyncs the segment files of those logs in a round of group commit that do not go through the journal (the write-ahead
-// log). It fsyncs them in parallel, together with the durable floor entries of the previous direct sync. Meanwhile the following
-// rounds continue to write small appends to the journal.
+// log). It fsyncs them in parallel, together with the durable floor entries of the previous direct sync, which record how far its
+// logs were fsynced. Meanwhile the following rounds continue to write small appends to the journal.
 type directSync struct {
 	dir *Dir
 	// Guarded by syncer.mu.
@@ -55,7 +55,7 @@ func (x *directSync) init(d *Dir) {
 }
 
 // start begins to fsync the items that were not chosen for the journal. With floorDue it fsyncs the file of durable floors even if
-// there are no such items. Only a full round calls it.
+// there are no such items. The caller is a full round, that is, a group commit that began while no direct sync was running.
 func (x *directSync) start(items []syncItem, floorDue bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++
@@ -125,7 +125,7 @@ func (x *directSync) syncAll() error {
 	return cmp.Or(x.dir.classifyErrors(x.items), x.floorErr)
 }
 
-// work does jobs until there are none.
+// work does the fsyncs of this direct sync, one after another, until none is left. Several goroutines run it at once.
 func (x *directSync) work() {
 	for {
 		switch job := int(x.next.Add(1)) - 1; {

@@ -80,7 +80,7 @@ func (s *syncer) flush(r round, notices Notices) {
 	s.items = items[:0]
 }
 
-// beginFlushes returns an item for each log that can be flushed now.
+// beginFlushes begins a flush for each log of the round that can be flushed now, and returns these flushes.
 func (s *syncer) beginFlushes(r round) []syncItem {
 	d, items := s.dir, s.items[:0]
 	for _, l := range r.logs {
@@ -109,7 +109,7 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 	return items
 }
 
-// deferLog leaves a dirty log to the next full round.
+// deferLog queues a dirty log for the first round after the running direct sync.
 func (s *syncer) deferLog(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -263,7 +263,8 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 // syncedDirectly reports whether an ended flush has made the log's own files durable.
 func (it syncItem) syncedDirectly() bool { return it.err == nil && !it.removed && !it.journaled }
 
-// notify tells the owners about the ended flushes, or takes the directory offline.
+// notify tells the replicas that own the logs that their flushes have ended. If err is not nil, it takes the directory offline
+// instead.
 func (s *syncer) notify(items []syncItem, err error, notices Notices) {
 	d := s.dir
 	if err != nil {

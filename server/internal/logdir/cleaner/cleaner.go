@@ -90,7 +90,7 @@ func (s *Slot) Percent() int8 {
 	return -1
 }
 
-// State says how far a log is compacted.
+// State is the result of scanning a log: how far it is compacted, and whether that has failed.
 type State struct {
 	commitlog.Cleanable
 	// SatisfiedRequest is the last value of compaction.requested.ms for which the log was compacted completely, or 0.
@@ -174,7 +174,8 @@ func (c *Cleaner) Run(d *logdir.Dir) {
 	}
 }
 
-// takeThread counts one more thread, or lists the directory as waiting.
+// takeThread reserves one of limit cleaner threads for a directory. If none is free, it lists the directory as waiting and returns
+// false.
 func (c *Cleaner) takeThread(d *logdir.Dir, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

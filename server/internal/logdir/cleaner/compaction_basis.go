@@ -10,6 +10,9 @@ import (
 // basisUpdater keeps the compaction basis of a log correct during one pass of the cleaner. The basis records what compaction has
 // removed (replication.CompactionBasis). Followers use it to decide whether they can continue their logs from this one, so it is
 // saved before anything is removed.
+//
+// The basis has three offsets. Values may have been removed in favour of the records below Offset. All tombstones below Clean have
+// taken effect. Tombstones and transaction markers may have been removed below Purged, which must not exceed Clean.
 type basisUpdater struct {
 	log        *logdir.Log
 	generation uint32
@@ -26,8 +29,8 @@ type basisUpdater struct {
 	mayPurge bool
 }
 
-// replacementBound is the offset below which all records lie that have replaced removed values of a log. It equals
-// CompactionBasis.Offset, or is lower if that offset also includes the markers of their transactions.
+// replacementBound bounds the newer records for whose sake compaction has removed older values of a log: they all lie below it. It
+// equals CompactionBasis.Offset, or is lower if that offset also includes the markers of their transactions.
 type replacementBound struct {
 	below int64
 	// offset and generation are the CompactionBasis.Offset and the log's count of truncations for which below is valid.
@@ -66,8 +69,8 @@ func (c *basisUpdater) finish(firstDirty int64) error {
 	return c.log.SaveFirstDirty(firstDirty, c.generation)
 }
 
-// raise raises the basis to offset and the replacement bound to covered, applies change, and saves the basis durably. It returns
-// commitlog.ErrReplaced if the log was truncated since the pass began.
+// raise raises CompactionBasis.Offset to offset and replacementBound.below to covered, applies change, and saves the basis durably.
+// It returns commitlog.ErrReplaced if the log was truncated since the pass began.
 func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.CompactionBasis)) error {
 	log, err := c.log.Records(), error(nil)
 	epoch := max(log.EpochAt(offset-1), 0)

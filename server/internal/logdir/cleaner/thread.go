@@ -28,7 +28,8 @@ func (t *thread) keysFor(maxKeys int64) *commitlog.KeyMap {
 	return t.keys
 }
 
-// clean makes one pass over a log, or as many as compaction.requested.ms needs.
+// clean compacts a log once. If an operator has requested compaction with the topic setting compaction.requested.ms, it repeats that
+// while the log is due and the request is not satisfied.
 func (t *thread) clean(j *job) {
 	owner, wall := j.log.Owner(), j.cleaner.o.Wall
 	for !j.paused() {

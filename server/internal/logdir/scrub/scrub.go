@@ -73,7 +73,7 @@ func (s *Scrubber) Start(bytesPerSecond int64, pause time.Duration) {
 // Checked returns how many bytes all passes have read.
 func (s *Scrubber) Checked() int64 { return s.checked.Load() }
 
-// Wait implements commitlog.Limiter.
+// Wait implements commitlog.Limiter. It counts n bytes as checked, and waits as the scrubber's rate limit requires.
 func (s *Scrubber) Wait(ctx context.Context, n int) error {
 	s.checked.Add(int64(n))
 	return s.throttle.Wait(ctx, n)
