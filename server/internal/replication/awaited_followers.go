@@ -1,7 +1,7 @@
 package replication
 
-// AwaitedFollowers returns the followers that keep the high watermark from reaching offset. The high watermark waits for each of
-// them, and each is neither beyond the high watermark nor at offset yet.
+// AwaitedFollowers returns the followers that keep the high watermark from reaching offset. Of the followers that the high watermark
+// waits for, these are the slowest: their position is at or below the high watermark, and below offset.
 func (l *LeaderState) AwaitedFollowers(offset int64) (nodes []int32) {
 	for i := range l.followers {
 		if p := &l.followers[i]; l.awaits(p) && l.countedOffset(p) <= l.highWatermark && l.countedOffset(p) < offset {

@@ -34,7 +34,8 @@ func (b CompactionBasis) canContinueFrom(end int64, leader CompactionBasis) bool
 	return leader.Purged <= max(b.Clean, end) && b.Purged <= max(leader.Clean, end)
 }
 
-// MergedWith returns the basis that a follower's log has once it appends records from a leader with the given basis.
+// MergedWith returns the basis that a follower's log has once it appends records from a leader with the given basis. The log then
+// lacks both what its own compaction has removed, and what the leader's has removed from the fetched part.
 func (b CompactionBasis) MergedWith(log LogBounds, leader CompactionBasis) CompactionBasis {
 	end := log.EndOffset()
 	whole := end >= leader.Offset // compaction has removed nothing from the part that is to be fetched

@@ -36,7 +36,8 @@ func (l *LeaderState) leavesAsFull(p *followerState) bool {
 	return known >= l.minISR
 }
 
-// staysOutAsFull reports whether a replica must not join the ISR, because it might have to leave again at once.
+// staysOutAsFull reports whether a replica must not join the ISR because its disk is full, so that it might have to leave again at
+// once.
 func (l *LeaderState) staysOutAsFull(p *followerState) bool {
 	if !p.position.DiskFull {
 		return false

@@ -31,7 +31,8 @@ func (c LogComparison) Diverges(q FetchRequest) (EpochEnd, bool) {
 	return end, end.Epoch < q.LastEpoch || end.Offset < q.End
 }
 
-// OnlyInGap reports whether the leader epochs of the two logs agree, so that the logs count as diverging only because of InGap.
+// OnlyInGap reports whether the leader epochs of the two logs agree, so that the logs count as diverging only because the follower's
+// log ends in a range that compaction has removed from the leader's (InGap).
 func (c LogComparison) OnlyInGap(q FetchRequest) bool {
 	return c.Unelectable && c.InGap && c.End.Epoch >= q.LastEpoch && c.End.Offset >= q.End
 }

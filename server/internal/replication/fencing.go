@@ -29,7 +29,7 @@ const (
 	isolatedEvery = time.Minute
 )
 
-// PeerPoll is what a broker without a lease has learned by querying the other brokers once.
+// PeerPoll is what a broker that has lost contact with the controller has learned by querying the other brokers once.
 type PeerPoll struct {
 	Begun, Ended time.Duration
 	// Fenced and Unfenced count the brokers whose metadata shows this broker as fenced, and as unfenced. Silent counts the brokers

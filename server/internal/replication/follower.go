@@ -25,8 +25,8 @@ type LogBounds interface {
 // Membership says whether a replica is in the ISR, among the eligible leader replicas (ELR, KIP-966), or in neither.
 type Membership uint8
 
-// The memberships. The controller may elect an Eligible or InSync replica at any moment, so such a replica must keep every committed
-// record. An Unelectable replica may give up its log.
+// The values of Membership. The controller may elect an Eligible or InSync replica at any moment, so such a replica must keep every
+// committed record. An Unelectable replica may give up its log.
 const (
 	Unelectable Membership = iota
 	Eligible               // in the ELR
@@ -52,7 +52,8 @@ type Follower struct {
 	// partition in another cluster), whose leader may truncate committed records when an operator requests it.
 	Committed int64
 	Basis     CompactionBasis
-	// BasisDue is true until the leader of this epoch has confirmed the compaction basis, or has sent records.
+	// BasisDue is true until the leader of this epoch has sent records, or has confirmed that it has the records below Basis.Offset,
+	// which have replaced the values that compaction removed.
 	BasisDue bool
 	// OpenTransaction is true if the log waits for the marker of a transaction. That is possible even if all its records are deleted.
 	OpenTransaction bool
@@ -79,7 +80,7 @@ const (
 	VerifyingBoundary
 )
 
-// State returns what the follower has to do first.
+// State returns the first verification that is still due, or Fetching if there is none.
 func (f *Follower) State() FollowState {
 	switch {
 	case f.Membership == Unelectable && f.BasisDue && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
@@ -148,7 +149,7 @@ type FetchResponse struct {
 	// BoundaryOffset.
 	Boundary       BoundaryResult
 	BoundaryOffset int64
-	// Basis is the compaction basis that the leader has sent with the records.
+	// Basis says what compaction has removed from the leader's log. The leader sends it with the records.
 	Basis CompactionBasis
 }
 
@@ -259,8 +260,8 @@ func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 }
 
 // handleBasis handles the response in VerifyingBasis. The follower keeps its partly replicated log if the leader has the records
-// below the compaction basis. A leader that has no record of that epoch may have other records in their place, so the follower
-// re-replicates in that case too.
+// below Basis.Offset, in whose favour compaction has removed older values. A leader that has no record of that epoch may have other
+// records in their place, so the follower re-replicates in that case too.
 func (f *Follower) handleBasis(a *FetchResponse) FollowerAction {
 	switch {
 	case f.State() != VerifyingBasis: // the replica's membership has changed since the request
@@ -298,7 +299,7 @@ func (f *Follower) handleOutOfRange(a *FetchResponse) FollowerAction {
 	case a.Start > log.EndOffset(): // the leader has deleted what would come next
 		return restart(a.Start, OutOfRange)
 	case f.Membership != Unelectable && 0 <= a.Start && a.Start < f.Committed && log.StartOffset() == log.EndOffset():
-		return FollowerAction{Step: StepObject, To: a.Start} // as in handleDiverging, for a log that has no epoch left
+		return FollowerAction{Step: StepObject, To: a.Start} // the leader may lack committed records
 	case a.Start >= 0 && log.StartOffset() == log.EndOffset(): // an unclean election: the leader's log ends before this one begins
 		return restart(a.Start, OutOfRange)
 	}

@@ -28,7 +28,8 @@ type joinProgress struct {
 }
 
 // AwaitJoins decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
-// because nothing else ends such a wait. current has the same meaning as in ProposeISR.
+// because nothing else ends such a wait. current reports whether the newest metadata shows a broker as unfenced and with that broker
+// epoch. The high watermark waits for no other replica, because the controller would not let it join.
 func (l *LeaderState) AwaitJoins(now time.Duration, current func(ISRMember) bool) {
 	for i := range l.followers {
 		p := &l.followers[i]

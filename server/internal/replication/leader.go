@@ -185,7 +185,7 @@ func (l *LeaderState) BeginShutdown(end int64) { l.shutdownOffset = end }
 func (l *LeaderState) HasEpochStart() bool { return l.epochStart >= 0 }
 
 // Truncated records that the leader has truncated its own log, which now ends at end. Only the leader of a linked partition does
-// that, since it follows another cluster. The positions that the followers have reported no longer count.
+// that, since its log is a copy of a partition in another cluster. The positions that the followers have reported no longer count.
 func (l *LeaderState) Truncated(end int64) {
 	l.epochStart, l.highWatermark, l.localOffset = min(l.epochStart, end), min(l.highWatermark, end), min(l.localOffset, end)
 	l.shutdownOffset, l.minLogStart = min(l.shutdownOffset, end), 0
@@ -203,14 +203,15 @@ func (l *LeaderState) ISRWithinLog(end int64) bool {
 	})
 }
 
-// SetLocalOffset records how far the leader's own log counts towards the high watermark.
+// SetLocalOffset records how far the leader's own log counts towards the high watermark: its flushed offset or its log end offset,
+// depending on the topic's durability.
 func (l *LeaderState) SetLocalOffset(position int64) {
 	l.localOffset = position
 	l.advanceHighWatermark()
 }
 
-// Fetched records a follower's position. end is where the leader's log ends now. It returns NOT_LEADER_OR_FOLLOWER for a node that is not a
-// replica, or that has registered again since.
+// Fetched records a follower's position. end is where the leader's log ends now. It returns NOT_LEADER_OR_FOLLOWER for a node that is
+// not a replica, or that has registered again since.
 func (l *LeaderState) Fetched(f FollowerPosition, end int64, now time.Duration) error {
 	p := l.follower(f.Node)
 	switch {
@@ -261,8 +262,9 @@ func (l *LeaderState) Starved() (nodes []int32) {
 	return nodes
 }
 
-// WaiveBacklog lets replicas join the ISR at the high watermark, without reaching backlogEnd. A leader with a corrupt log may be
-// unable to send its later records, and needs a successor.
+// WaiveBacklog lets replicas join the ISR at the high watermark, without the uncommitted records that the leader had when the ISR
+// fell below min.insync.replicas (backlogEnd). A leader with a corrupt log may be unable to send its later records, and needs a
+// successor.
 func (l *LeaderState) WaiveBacklog() { l.backlogEnd = 0 }
 
 // HighWatermark returns the offset below which all records are committed.
@@ -318,7 +320,8 @@ func (l *LeaderState) Awaits(node int32) bool {
 
 func (l *LeaderState) awaits(p *followerState) bool { return l.InMaximalISR(p.node) || p.join.awaited }
 
-// InMaximalISR reports whether a replica is in the maximal ISR.
+// InMaximalISR reports whether a replica is in the committed ISR, or in a proposed ISR that the controller may have accepted
+// (KIP-497).
 func (l *LeaderState) InMaximalISR(node int32) bool {
 	if planted.Enabled && l.committedOnly {
 		return slices.Contains(l.isr, node)

@@ -6,8 +6,8 @@ import (
 )
 
 // If all followers stop fetching while the controller still receives their heartbeats, the failure is most likely on the leader's
-// side. Shrinking the ISR would block writes for as long as the failure lasts. So the leader resigns instead, provided that the
-// followers in the ISR reach min.insync.replicas without it.
+// side. Shrinking the ISR would block writes for as long as the failure lasts. So the leader resigns instead, provided that
+// min.insync.replicas is at least 2, and that the followers in the ISR reach it without the leader.
 
 // Resignation says how close a leader is to resigning.
 type Resignation uint8
@@ -15,8 +15,8 @@ type Resignation uint8
 const (
 	// NoResignation lets the ISR change as usual.
 	NoResignation Resignation = iota
-	// ResignationPending keeps the ISR from shrinking. Followers lose a leader at different moments, and after the first has left, too
-	// few would remain to take over.
+	// ResignationPending keeps the ISR from shrinking. The followers stop fetching at different moments. If the leader removed the
+	// first of them from the ISR, too few would remain to take over.
 	ResignationPending
 	// ResignationDue says that the followers have not fetched for so long that the leader should resign now.
 	ResignationDue

@@ -31,20 +31,20 @@ const (
 	NoHint DivergenceHint = iota
 	// LeaderMayLack says that the leader is unverified, and may lack acknowledged records.
 	LeaderMayLack
-	// LeaderYields says the same, and also that the leader has acknowledged nothing from the diverging offset on and waits to be
-	// replaced.
+	// LeaderYields says that the leader may lack acknowledged records, has acknowledged nothing from the diverging offset on, and
+	// waits to be replaced.
 	LeaderYields
 	// CannotCompare says that no record is known to differ. The follower's log ends in a range that compaction has removed from the
 	// leader's log (LogComparison.InGap).
 	CannotCompare
 )
 
-// yieldTimeout is how long an unverified leader waits to be replaced. The wait is bounded because the controller may be unavailable,
-// or may run a release that ignores objections.
+// yieldTimeout is how long a leader that has offered the leadership to a follower (LeaderYields) waits to be replaced. The wait is
+// bounded because the controller may be unavailable, or may run a release that ignores objections.
 const yieldTimeout = 5 * time.Second
 
-// LeaderYield decides whether an unverified leader offers the leadership to a follower with a longer log. The zero value is willing
-// to make that offer.
+// LeaderYield decides whether an unverified leader, which may have started on an older copy of its disk, offers the leadership to a
+// follower with a longer log. The zero value is willing to make that offer.
 type LeaderYield struct {
 	// closed is true once the leader makes no more offers: it has acknowledged a record without its followers, or its
 	// wait has timed out.
@@ -95,7 +95,7 @@ type LeaderDispute struct {
 	raised time.Duration
 }
 
-// objectionDelay is how long an objection may take to reach the controller.
+// objectionDelay is how long a follower's objection, its request to replace the leader, may take to reach the controller.
 const objectionDelay = 3 * time.Second
 
 // Raise opens or extends the dispute. Call it for each fetch response that the follower may object to.
@@ -114,8 +114,9 @@ func (d *LeaderDispute) Agreed(node int32) {
 	d.followers = slices.DeleteFunc(d.followers, func(id int32) bool { return id == node })
 }
 
-// Open reports whether a follower may be objecting. A dispute lasts longer than any lease that the controller grants before the
-// objection arrives. lease is the longest lease term so far, which a broker that has just started may learn only after Raise.
+// Open reports whether a follower may be requesting that the controller replace this leader. A dispute lasts longer than any lease
+// that the controller grants before the objection arrives. lease is the longest lease term so far, which a broker that has just
+// started may learn only after Raise.
 func (d *LeaderDispute) Open(now, lease time.Duration) bool {
 	return len(d.followers) > 0 && now < d.raised+max(yieldTimeout, objectionDelay+lease)
 }
