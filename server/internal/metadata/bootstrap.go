@@ -36,7 +36,8 @@ func BootstrapBatch(image *Image) (records [][]byte) {
 	return append(records, noteRecord(bootstrapNote))
 }
 
-// BootstrapIsReplicated reports whether the log began with the bootstrap metadata.
+// BootstrapIsReplicated reports whether the metadata log began with the bootstrap metadata, so that all nodes have the same first
+// users.
 func (i *Image) BootstrapIsReplicated() bool {
 	return i.Config(kafka.ResourceBroker, NotesBroker)[bootstrapNote] != ""
 }
@@ -60,7 +61,7 @@ func (l *Loader) replacesBootstrap(records [][]byte) bool {
 	return l.last.offset < 0 && len(records) > 0 && bytes.Equal(records[len(records)-1], noteRecord(bootstrapNote))
 }
 
-// RestoreRecords is Restore for records that are in memory.
+// RestoreRecords replaces the image by a snapshot whose records are in memory, as Restore does.
 func (l *Loader) RestoreRecords(endOffset int64, epoch int32, timestampMs int64, records [][]byte) error {
 	return l.Restore(endOffset, epoch, timestampMs, func(yield func([]byte, error) bool) {
 		for _, value := range records {

@@ -58,7 +58,7 @@ func NewDelta(base *Image) *Delta { return &Delta{base: base, next: *base} }
 // Base is the image that the delta began with.
 func (d *Delta) Base() *Image { return d.base }
 
-// Image is what Apply returned, nil before.
+// Image returns the image that Apply has built, or nil before Apply.
 func (d *Delta) Image() *Image { return d.applied }
 
 // Apply ends the delta and returns its image: offset, epoch and append time are those of the last record replayed.
@@ -71,7 +71,7 @@ func (d *Delta) Apply(offset int64, epoch int32, timestampMs int64) *Image {
 	return d.applied
 }
 
-// Empty reports whether nothing was touched.
+// Empty reports whether the replayed records have touched no part of the metadata.
 func (d *Delta) Empty() bool {
 	s := &d.touched
 	return len(d.topics)+len(s.configs)+len(s.brokers)+len(s.controllers)+len(s.features)+len(s.quotas)+len(s.acls)+

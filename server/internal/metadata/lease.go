@@ -7,10 +7,11 @@ import (
 
 // Lease says until when a broker may assume that it is still the leader of the partitions that its metadata image assigns to it.
 //
-// The controller moves the leaderships of a broker that sends no heartbeats only when the broker's session expires. So
-// the response to a heartbeat grants a lease for the rest of that session. The term counts from when the heartbeat was
-// sent, so a response that was delayed, or read after a pause, grants less time. A grant takes effect once the broker has
-// applied the metadata that the controller had then.
+// The controller moves the leaderships of a broker that sends no heartbeats when the broker's session expires. So the response to a
+// heartbeat grants a lease for the rest of that session. The term counts from when the heartbeat was sent, so a response that was
+// delayed, or read after a pause, grants less time. A grant takes effect once the broker has applied the metadata that the controller
+// had when it responded. The controller may act before the session expires, for example when the connection closes, so the broker
+// shortens the lease in those cases (EndBy).
 //
 // A Lease reads no clock and is not safe for concurrent use. The zero value has expired.
 type Lease struct {
@@ -58,7 +59,7 @@ func (l *Lease) EndBy(t time.Time) {
 	}
 }
 
-// Until returns the end of the lease.
+// Until returns the end of the lease, without the grants that still wait for metadata.
 func (l *Lease) Until() time.Time { return l.until }
 
 // LongestTerm returns the longest term of any grant so far.

@@ -49,7 +49,7 @@ func (a ACL) Entry() acl.Entry {
 		Host: a.Host, Operation: a.Operation, Permission: a.Permission}
 }
 
-// Covers reports whether the pattern of an ACL matches one of some sorted names.
+// Covers reports whether the resource pattern of an ACL matches any of names, which must be sorted.
 func (a ACL) Covers(names []string) bool { return copyrules.CoversAny(a.Entry(), names) }
 
 // OfClients reports whether an ACL is about topics, groups or transactional ids. The other ACLs grant permissions to
@@ -139,10 +139,12 @@ type RuleChange struct {
 	// Apply is true if the local rule is set to that value. Otherwise only the mark changes.
 	Apply   bool
 	MarkKey string
+	// follows is true if the new mark is "copy", so that the local rule follows the source.
 	follows bool
 }
 
-// Mark returns the new mark of the rule, nil if it gets none.
+// Mark returns the new value of the link setting that tracks the rule, "copy VALUE" or "own VALUE". It returns nil if the source
+// lacks the rule.
 func (c RuleChange) Mark() *string {
 	if c.Value == 0 {
 		return nil
@@ -150,7 +152,8 @@ func (c RuleChange) Mark() *string {
 	return new(ruleMark(c.follows, c.Value))
 }
 
-// Refused returns the change for a rule that this cluster cannot take. The link does not try it again.
+// Refused returns the change for a rule that this cluster has rejected. It only marks the rule as "own", so that the link does not
+// retry it.
 func (c RuleChange) Refused() RuleChange {
 	c.Apply, c.follows = false, false
 	return c
@@ -371,7 +374,8 @@ func (s ruleScope) coversFutureCopies(a ACL) bool {
 	return s.patterns.Match(name) && !a.Covers(s.others)
 }
 
-// servesOnlyCopies reports whether no client of this cluster's own topics can depend on a rule.
+// servesOnlyCopies reports whether an ACL or quota concerns only the topics that the link copies, so that no client of this cluster's
+// own topics can depend on it.
 func (s ruleScope) servesOnlyCopies(r Rule) bool {
 	own := s.foreign
 	if s.concernsTenant(r) {
@@ -399,8 +403,8 @@ func (s ruleScope) concernsTenant(r Rule) bool {
 	return s.tenants[principal] || s.tenants[acl.AnyUser] || principal == acl.AnyUser && len(s.tenants) > 0
 }
 
-// frozen reports whether a rule may concern the clients of a promoted topic. Those clients use this cluster now, and still need the
-// rule even if it is removed at the source.
+// frozen reports whether an ACL or quota may concern the clients of a promoted topic, a former copy that was made writable. Those
+// clients use this cluster now, and still need the rule even if it is removed at the source.
 func (s ruleScope) frozen(r Rule) bool {
 	if r.ACL.ResourceType == ACLTopic {
 		return r.ACL.Covers(s.promoted)

@@ -41,13 +41,13 @@ const (
 // earlier releases from registering, which would treat the copies as ordinary partitions.
 const LinkFeature = "millrace.version"
 
-// GenerationsLevel is the level of LinkFeature with which a broker registers if it stores the generation (LinkCopy.Generation) with
-// each log. The level is never finalized, so that a broker can be rolled back.
+// GenerationsLevel is the level of LinkFeature with which a broker registers if it marks each log with its link generation, which
+// identifies one copy of a linked partition (LinkCopy.Generation). The level is never finalized, so that a broker can be rolled back.
 const GenerationsLevel = 2
 
 // RulesLevel is the level of LinkFeature with which a broker registers if it can copy ACLs and quotas. The level is never finalized,
-// because earlier releases preserve the marks of rules like any other setting. The controller requires it of all brokers while a link
-// has link.sync.
+// because the link stores what it has copied in its own settings (link_rules.go), which earlier releases preserve. The controller
+// requires it of all brokers while a link has link.sync.
 const RulesLevel = 3
 
 // TieredLevel is the level of LinkFeature that is finalized when a linked topic is first tiered, or link.tiered is first set. That
@@ -112,8 +112,8 @@ type LinkCopy struct {
 	Tiered bool
 }
 
-// TierGeneration returns the link generation under which object storage has the partition's segments. It returns 0 if they are stored
-// where those of an ordinary partition are.
+// TierGeneration returns the link generation (LinkCopy.Generation) under which object storage has the partition's segments. It
+// returns 0 if they are stored where those of an ordinary partition are.
 func (c LinkCopy) TierGeneration() int64 {
 	if !c.Tiered {
 		return 0
@@ -140,8 +140,8 @@ func (c LinkCopy) Put(r *wire.PartitionRecord) {
 //
 // A log has the generation 0 if an earlier release created it, or if its mark was lost in a crash. The controller's state decides
 // then. A restart ends only when the members of the ISR have emptied their logs, and it clears the ELR. So every replica that can be
-// elected cleanly has the current generation. The same reasoning applies to a log with any mark while the records are this cluster's
-// own. The first ISR of a new copy is an exception, which the broker checks itself.
+// elected cleanly has the current generation. In LinkNone and LinkClosing, where the records are this cluster's own, a log with any
+// other generation is treated in the same way. The first ISR of a new copy is an exception, which the broker checks itself.
 func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	switch current := p.Copy().Generation; {
 	case current == 0 || current == generation:
@@ -152,9 +152,9 @@ func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	return !p.electable(broker) && len(p.Replicas) > 1
 }
 
-// LogDisposable reports whether an outdated log may be deleted. Any other outdated log may have the last intact records,
-// because the link generation with which it is marked may be wrong: a crash can lose the mark, and an earlier release
-// re-replicates without updating it.
+// LogDisposable reports whether a log from before the last restart of the copy (LogOutdated) may be deleted. Any other outdated log
+// may have the last intact records, because the link generation with which it is marked may be wrong: a crash can lose the mark, and
+// an earlier release re-replicates without updating it.
 func (p *Partition) LogDisposable(broker int32, generation int64) bool {
 	if generation > p.Copy().Generation {
 		return false
@@ -166,7 +166,7 @@ func (p *Partition) electable(broker int32) bool {
 	return slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker) || slices.Contains(p.LastKnownELR, broker)
 }
 
-// Link returns the settings of a link, nil if there is no such link.
+// Link returns the settings of a link, which copies topics from another cluster. It returns nil if there is no such link.
 func (i *Image) Link(name string) map[string]string { return i.Config(kafka.ResourceLink, name) }
 
 // LinkOf returns the name of the link that copies a topic, "" for none.

@@ -171,7 +171,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 	return nil
 }
 
-// Restore replaces everything by a snapshot that ends before endOffset.
+// Restore replaces the image, and any open metadata transaction, by a snapshot that ends before endOffset.
 func (l *Loader) Restore(endOffset int64, epoch int32, timestampMs int64, records iter.Seq2[[]byte, error]) error {
 	delta := NewDelta(Empty())
 	for value, err := range records {
@@ -259,7 +259,7 @@ func (l *Loader) Publish() bool {
 	return true
 }
 
-// Run publishes until the context ends.
+// Run passes each new image to the publishers, until the context ends.
 func (l *Loader) Run(ctx context.Context) {
 	for {
 		select {

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// QuotaKey is the canonical form of an entity: its parts by type, each as a length and the type, then 0 for the default
-// or 1, a length and the name.
+// QuotaKey returns a canonical string for a quota entity. The parts are sorted by type. Each is the length and the text of its type,
+// followed by the byte 0 for the default, or by the byte 1 and the length and the text of its name.
 func QuotaKey(entity []QuotaEntity) string {
 	entity = slices.SortedFunc(slices.Values(entity), func(a, b QuotaEntity) int { return cmp.Compare(a.Type, b.Type) })
 	var key strings.Builder

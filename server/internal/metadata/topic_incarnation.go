@@ -9,10 +9,11 @@ import "time"
 // recreate a deleted topic with the same id, and with different records at the same offsets. Therefore each position is stored with a
 // timestamp of the topic, its stamp. The position is invalid if the topic was created after that stamp.
 //
-// The creation time, Topic.CreatedMs, is the first generation of partition 0 (LinkCopy.Generation). A node takes it from the record
-// that creates the partition, whichever release the controller runs, and keeps it in its own snapshots. A snapshot of an earlier
-// release lacks it. A node that has loaded such a snapshot accepts every stamp, and stores the current generation as the stamp, which
-// is never lower than the creation time. So no node invalidates a position that another node has stored in the current incarnation.
+// The creation time, Topic.CreatedMs, is the first link generation of partition 0, a value that changes whenever the partition is
+// copied from scratch (LinkCopy.Generation). A node takes it from the record that creates the partition, whichever release the
+// controller runs, and keeps it in its own snapshots. A snapshot of an earlier release lacks it. A node that has loaded such a
+// snapshot accepts every stamp, and stores the current generation as the stamp, which is never lower than the creation time. So no
+// node invalidates a position that another node has stored in the current incarnation.
 
 // Stamp returns the timestamp to store with a position in the topic, such as a committed offset. It identifies the topic's
 // incarnation, and is positive unless the topic is nil.
