@@ -134,7 +134,11 @@ var zeroExtent = sync.OnceValue(func() []byte { return vfs.AlignedBuffer(journal
 // grow gives the buffer the capacity for n more bytes, and for the padding of their frame.
 func (j *journal) grow(n int) {
 	if n += len(j.buffer) + journalSector; n > cap(j.buffer) {
-		j.buffer = append(vfs.AlignedBuffer(max(n, min(2*cap(j.buffer), journalWriteMax))), j.buffer...)
+		size := max(n, 2*cap(j.buffer))
+		if n <= journalWriteMax { // only the end markers of very many logs need more
+			size = min(size, journalWriteMax)
+		}
+		j.buffer = append(vfs.AlignedBuffer(size), j.buffer...)
 	}
 }
 
