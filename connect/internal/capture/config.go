@@ -32,7 +32,7 @@ var (
 		connect.AtLeast(1))
 )
 
-// Mode is what clusterSnapshot.mode asks for.
+// Mode is what snapshot.mode asks for.
 type Mode struct {
 	Copies  bool // at the first start
 	Always  bool // at each start
@@ -40,7 +40,7 @@ type Mode struct {
 	Streams bool
 }
 
-// ModeOf returns the meaning of a value of clusterSnapshot.mode.
+// ModeOf returns the meaning of a value of snapshot.mode.
 func ModeOf(c connect.Config, name string) Mode {
 	switch name {
 	case "always":

@@ -15,5 +15,5 @@
 //	talk to the server    dial.go  link.go  server.go  history.go  fence.go  fence_mariadb.go  catalog.go  reading.go  retention.go  reader.go
 //	talk to the user      config.go  probe.go  inspect.go  progress.go
 //
-// A gap is a part of the history whose rows the log cannot give. It fails the task, or has its tables copied if clusterSnapshot.mode says so.
+// A gap is a part of the history whose rows the log cannot give. It fails the task, or has its tables copied if snapshot.mode says so.
 package mysql
