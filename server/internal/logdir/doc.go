@@ -161,7 +161,7 @@
 //	millrace-manifest          a summary of every log at a clean shutdown, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is released when the disk is full (free_space.go)
 //	millrace-reserve.tails     more space, for the buffers of many busy logs; it exists while the node runs (buffer_reserve.go)
-//	millrace-scrub-position    the last log that the scrubber has checked; its loss is harmless (scrub/position.go)
+//	millrace-scrub-position    the log after which the scrubber continues; its loss is harmless (scrub/position.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
 //	millrace-starts            the log start offsets with their topic ids (log_starts.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)

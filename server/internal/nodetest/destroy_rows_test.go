@@ -140,7 +140,7 @@ var destructions = map[string]destruction{
 	"logdir.spaceMonitor.releaseTailReserve": {noRecords, "a reserve"},
 	"logdir.durableFloor.replace":            {newerVersion, "the durable floors"},
 	"logdir.Dir.saveBasesNow":                {newerVersion, "the bases of compacted copies"},
-	"scrub.position.advance":                 {newerVersion, "the advisory position of the scrubber"},
+	"scrub.position.save":                    {newerVersion, "the advisory position of the scrubber"},
 	"logdir.Dir.RaiseStamp":                  {newerVersion, "the stamp of the directory"},
 	"logdir.Dir.writeStarts":                 {newerVersion, "the log starts"},
 	"logdir.Dir.bindStarts":                  {newerVersion, "the log starts with their topic ids"},

@@ -83,6 +83,27 @@ func TestAPassBeginsAfterTheLastLogThatWasChecked(t *testing.T) {
 	}
 }
 
+func TestALogThatTakesLongerThanARunDoesNotKeepTheOthersUnchecked(t *testing.T) {
+	const file = "d1/millrace-scrub-position"
+	disk := vfs.NewMem()
+	n := newNode(t, disk, func(o *Options) { o.Broker.ScrubBytesPerSecond = 1 }).load()
+	n.apply(topicRecords("t", idT, 3)...)
+	for range 2 {
+		check(t, "append", n.append("t", 1, -1, strings.Repeat("x", 600_000)).Err, nil)
+	}
+	scrubber := n.m.dirs[0].scrubber
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		scrubber.Pass()
+	}()
+	until(t, "the scrubber reads the large log", func() bool { return scrubber.Checked() > 0 })
+	n.close()
+	<-ended
+	last, err := vfs.ReadFile(disk, file)
+	check(t, "the log after which the next pass begins", []string{string(last), fmt.Sprint(err)}, []string{"t-1\n", "<nil>"})
+}
+
 // badSector is a disk that cannot read one byte of the first segment of t-0; from is its position, 0 for none.
 type badSector struct {
 	vfs.FS

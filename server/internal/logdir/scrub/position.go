@@ -29,6 +29,8 @@ type position struct {
 	checked map[*logdir.Log]bool
 	// savedAt is Scrubber.Checked at the last write of the file.
 	savedAt int64
+	// saves counts the writes of the file in this pass.
+	saves int
 }
 
 // resume returns the position at which a pass begins. The pass starts after the saved log, and wraps around to the logs
@@ -42,6 +44,14 @@ func resume(dir *logdir.Dir, checkedBytes int64) *position {
 	return &position{dir: dir, ahead: slices.Concat(logs[first:], logs[:first]), checked: map[*logdir.Log]bool{}, savedAt: checkedBytes}
 }
 
+// begin notes that the check of a log begins. The first large log of a pass is saved as if it were done, so a restart during its check
+// moves it to the end of the next pass. Otherwise a log that takes longer than the time between restarts would keep all others unchecked.
+func (p *position) begin(l *logdir.Log, checkedBytes int64) {
+	if p.saves == 0 && l == p.ahead[0] && l.Records().Size() >= saveEveryBytes {
+		p.save(l, checkedBytes)
+	}
+}
+
 // advance notes that a log is done, and saves the position if it has moved.
 func (p *position) advance(done *logdir.Log, checkedBytes int64) {
 	p.checked[done] = true
@@ -51,9 +61,14 @@ func (p *position) advance(done *logdir.Log, checkedBytes int64) {
 		p.ahead = p.ahead[1:]
 		delete(p.checked, last)
 	}
-	if last == nil || checkedBytes-p.savedAt < saveEveryBytes {
-		return
+	if last != nil && checkedBytes-p.savedAt >= saveEveryBytes {
+		p.save(last, checkedBytes)
 	}
+}
+
+// save makes the next pass begin after a log.
+func (p *position) save(last *logdir.Log, checkedBytes int64) {
+	p.saves++
 	p.savedAt = checkedBytes
 	if err := vfs.WriteFile(p.dir.FS(), p.dir.File(positionFile), []byte(last.Name().String()+"\n")); err != nil {
 		p.dir.Logger().Debug("the position of the scrubber was not saved", "dir", p.dir.Path, "err", err)

@@ -112,6 +112,7 @@ func (s *Scrubber) Pass() {
 		}
 		if !l.Lost() && !l.Removed() {
 			logs++
+			at.begin(l, s.Checked())
 			if !sharing.Covers(l) {
 				_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // Check has handled the error
 			}
