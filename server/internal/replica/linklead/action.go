@@ -9,6 +9,9 @@ import (
 // A linked partition replicates a partition of another cluster, the source. Its Leader does no I/O itself: it returns an Action,
 // which package replica performs. This file defines those actions.
 
+// Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The methods
+// that the steps name, such as Evaluate, Found and Done, are those of Leader.
+
 // Attempt numbers the attempts of a Leader. It increases with each new role, stop or failure, so that late results of an earlier
 // attempt can be ignored.
 type Attempt uint32
@@ -76,7 +79,11 @@ type Action struct {
 // Request is what the leader of a linked partition asks of the controller. It has the fields of AlterPartition whose names begin with
 // "link".
 type Request struct {
-	Raise                   int32
-	Open, Restart, Stale    bool
+	// Raise is the leader epoch that the leader requests, or 0.
+	Raise int32
+	// Open reports that the leader has finished the work of the partition's link state, such as a promotion. Restart asks to have all
+	// replicas emptied. Stale reports that the partition may have missed tombstones.
+	Open, Restart, Stale bool
+	// A log that reaches the offset CompleteEnd has all records that the source had at the time CompleteMs.
 	CompleteMs, CompleteEnd int64
 }

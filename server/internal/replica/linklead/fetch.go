@@ -13,6 +13,11 @@ import (
 // This file has the events of a linked partition that replicates from its source cluster. It compares the local log with the
 // source's, decides what to do where they diverge, and checks each fetch response before its records are stored.
 
+// Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. A hole is a
+// range at the end of the source's log from which compaction has removed all records. The boundary batch is the last batch of the
+// local log, which is fetched again to check that the source has the same one. An attempt (Attempt) lasts until the next change of
+// role, stop or failure, and results of an earlier attempt are ignored.
+
 // fetchState is the part of a Leader's state that is reset with each new attempt.
 type fetchState struct {
 	active bool // a fetcher is fetching the partition
@@ -104,8 +109,8 @@ func (l *Leader) raiseTo(epoch int32) Action {
 const staleLeaderTimeout = 10 * time.Second
 
 // sourceLeaderMayBeStale reports whether the source's leader may have been replaced without knowing it, and lacks records only for
-// that reason. That is assumed for up to staleLeaderTimeout if its leader epoch, theirs, is below ours, the last epoch in the local
-// log.
+// that reason. That is assumed for up to staleLeaderTimeout if sourceEpoch, that leader's epoch, is below localEpoch, the last epoch
+// in the local log.
 func (l *Leader) sourceLeaderMayBeStale(theirs, ours int32, now time.Time) bool {
 	if theirs < 0 || theirs >= ours {
 		return false

@@ -13,6 +13,11 @@ import (
 // finish its transactions before an ordinary partition becomes a copy (LinkClosing). The link generation is a number in the metadata;
 // a new one marks the logs of all replicas as outdated, so that they are emptied.
 
+// Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The
+// "opened" control record marks where the replicated records of a promoted partition end. A Stop is the reason why the replication
+// does not advance (stop.go). An attempt (Attempt) lasts until the next change of role, stop or failure, and results of an earlier
+// attempt are ignored.
+
 // Leader is the state machine of a replica for as long as it leads a linked partition. The package comment shows its events and
 // steps.
 type Leader struct {
@@ -21,16 +26,16 @@ type Leader struct {
 	attempt Attempt
 
 	stop Stop
-	// byFetch is true if a fetch response of the source has caused stop. Only another fetch response then clears stop; a successful
-	// lookup of the source's leader and offsets does not.
+	// byFetch is true if a fetch response of the source has caused the current Stop. Only another fetch response then clears it; a
+	// successful lookup of the source's leader and offsets does not.
 	byFetch bool
 	// stale is set once the partition may have missed tombstones. Invariant: it stays set while the state is LinkCopying.
 	stale bool
 	// pause is the last backoff before a StepEvaluate.
 	pause time.Duration
 
-	// raise is the leader epoch to request from the controller, or 0. doneAt is the log end offset after StepOpen or StepEmpty, and
-	// -1 before that step.
+	// raise is the leader epoch to request from the controller, or 0. stepEndOffset is the log end offset after StepOpen or
+	// StepEmpty, and -1 before that step.
 	raise  int32
 	doneAt int64
 	// truncatedInEpoch is the leader epoch of the last truncation. needsNewGeneration is true if all replicas must be emptied, which
@@ -65,7 +70,8 @@ type Config struct {
 // Log has the offsets of the leader's local log at the time of an event.
 type Log struct {
 	Start, End int64
-	// ClientEnd is the end offset that consumers see: End without the control records of promotions directly before it.
+	// ClientEnd is the end offset that consumers see: End without any "opened" control records directly before it. Such a record
+	// marks where a linked partition stopped replicating and became writable.
 	ClientEnd     int64
 	High, Flushed int64
 	LastEpoch     int32
@@ -131,8 +137,8 @@ func (l *Leader) stampAction(a Action) Action {
 	return a
 }
 
-// Evaluate chooses the next step from the link's state and the log. agreed says that no in-sync follower has records that the log
-// lacks, and undecided that the log has an open transaction.
+// Evaluate chooses the next step from the link's state and the log. isrWithinLog says that no in-sync follower has records that the
+// log lacks, and hasOpenTxn that the log has an open transaction.
 func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Action {
 	if attempt != l.attempt {
 		return Action{}
@@ -147,8 +153,8 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Acti
 	case state == metadata.LinkRestarting:
 		return l.reportIf(agreed, "the in-sync replicas have yet to delete their records")
 	case state == metadata.LinkClosing && undecided:
-		// The partition is about to become a copy, and must get its markers first. A commit is acknowledged before its marker is
-		// written, and the other cluster would abort a transaction that is still open at its promotion.
+		// The partition is about to become a copy, and must get its transaction markers first. A commit is acknowledged before its
+		// marker is written, and the other cluster would abort a transaction that is still open at its promotion.
 		return l.stopAt(WaitsFor("open transactions have to end"))
 	case state == metadata.LinkClosing:
 		return l.reportIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
@@ -168,8 +174,8 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, agreed, undecided bool) Acti
 	return l.stampAction(Action{Step: StepLookup})
 }
 
-// reportIf tells the controller that the partition has finished opening, restarting or closing, if ready is true. Otherwise the
-// partition waits, with the given reason.
+// reportIf tells the controller that the partition has finished the work of its link state (promotion, emptying its log, or becoming
+// a copy), if ready is true. Otherwise the partition waits, with the given reason.
 func (l *Leader) reportIf(ready bool, otherwise string) Action {
 	if !ready {
 		return l.stopAt(WaitsFor("%s", otherwise))
@@ -236,9 +242,9 @@ func (l *Leader) Failed(attempt Attempt, step Step, s Stop) Action {
 
 func (l *Leader) stopAt(s Stop) Action { return l.stopBy(false, s) }
 
-// stopBy records why the replication does not advance, and schedules the next attempt. fetch says that a fetch response has caused
-// the stop. A cause that needs an operator is not replaced by Waiting while the source is unavailable, because only a response of the
-// source can show that the cause is gone.
+// stopBy records why the replication does not advance, and schedules the next attempt. causedByFetch says that a fetch response has
+// caused the stop. A cause that needs an operator is not replaced by Waiting while the source is unavailable, because only a response
+// of the source can show that the cause is gone.
 func (l *Leader) stopBy(fetch bool, s Stop) Action {
 	if s.Cause != Waiting || l.stop.Cause <= Waiting {
 		l.stop, l.byFetch = s, fetch

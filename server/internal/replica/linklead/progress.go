@@ -21,7 +21,8 @@ type progress struct {
 	differs bool
 	// Compaction has left the source no records from holeFrom to holeEnd, its high watermark. holeEnd is 0 if there is no such hole.
 	holeFrom, holeEnd int64
-	missed            int64
+	// missed counts the offsets that the source deleted before this leader had copied them.
+	missed int64
 	// gapLag is the longest lag at which a compaction gap of the source was replicated recently. gapAt is the time of the last gap.
 	gapLag time.Duration
 	gapAt  time.Time
@@ -76,7 +77,8 @@ func (g *progress) recordSourceEnd(sourceEnd, high int64, now time.Time) {
 	g.updateCompleteAt(high)
 }
 
-// Heard reports the time of the fetcher's last response. A partition that this response has omitted was unchanged at that time.
+// Heard reports the time of the fetcher's last response. An incremental fetch response (KIP-227) omits unchanged partitions, so it
+// also confirms the known high watermark of an omitted partition.
 func (l *Leader) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
 
 // beginProgress initializes completeAt, the time since which the partition may be behind its source. For a partition that is empty on
@@ -97,10 +99,10 @@ func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 	l.progress.completeAt = now.Add(-max(0, now.Sub(since))) // on the monotonic clock, if now has one
 }
 
-// ProposeSave returns a request that stores the partition's progress in the metadata, or StepNone if none is due. It stores that the
-// partition may have missed tombstones or, for a compacted topic, the time up to which all records are replicated, from which the
-// next leader computes its lag. The stored time may lag by an eighth of delete.retention.ms. Call ProposeSave after every event. It
-// returns no further request before SaveEnded is called.
+// ProposeSave returns a request that stores the partition's progress in the metadata, or StepNone if nothing needs to be stored. It
+// stores that the partition may have missed tombstones or, for a compacted topic, the time up to which all records are replicated,
+// from which the next leader computes its lag. The stored time may lag by an eighth of delete.retention.ms. Call ProposeSave after
+// every event. It returns no further request before SaveEnded is called.
 func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.stale}
 	if l.saving || l.role.State != metadata.LinkCopying || stored.Stale {
