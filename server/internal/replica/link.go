@@ -30,7 +30,8 @@ type Sources interface {
 	Borrow(ctx context.Context, link string, node int32, lane int, request wire.Message) (response wire.Message, release func(), err error)
 }
 
-// ErrLinked refuses a write to a linked partition. Clients retry this error, so they continue once the topic is promoted.
+// ErrLinked refuses a write to a linked partition. Clients retry this error, so they continue once `millrace link promote` has ended
+// the replication and made the topic writable.
 var ErrLinked = kafka.NotLeaderOrFollower.Errorf("the topic is a copy of a topic in another cluster, and read-only until `millrace link promote`")
 
 // linkSettings are the settings of a topic that say how it is linked.

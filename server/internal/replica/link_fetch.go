@@ -14,6 +14,11 @@ import (
 // This file fetches the records of a linked partition from the source cluster and appends them. It uses the same fetchers (package
 // fetcher) as replication within the cluster.
 
+// Terms: A linked partition is a read-only copy of a partition in another cluster, the source. Its leader is driven by a state
+// machine (package linklead), whose actions are named StepFollow, StepStore and so on. An attempt (linklead.Attempt) lasts until the
+// next change of role, stop or failure, and results of an earlier attempt are ignored. A wakeList collects the waiting requests that
+// a change unblocks, to complete them once no lock is held.
+
 // sourceFetch is the state of a linked partition's leader while it fetches from one broker of the source cluster, in one leader epoch
 // of that cluster. It implements fetcher.Replica.
 type sourceFetch struct {
@@ -33,13 +38,16 @@ type sourceFetch struct {
 	lastUncommittedBytes atomic.Int64
 }
 
+// Position, and the methods that follow, implement fetcher.Replica. This leader is only a consumer to the source, so it is neither in
+// the source's ISR nor a replica that a reassignment adds.
 func (a *sourceFetch) Position() fetcher.Position { return fetcher.Position{End: a.offset.Load()} }
 func (a *sourceFetch) Throttled() bool            { return a.link.throttle.Limited() }
 func (a *sourceFetch) InSync() bool               { return false }
 func (a *sourceFetch) Arriving() bool             { return false }
 
-// MustOpen implements fetcher.Replica. It returns true only for a response with records, because the fetcher may then drop the
-// response, and records are the only part that Apache Kafka sends again.
+// MustOpen implements fetcher.Replica. It reports whether the partition's idle log must be opened before the response can be stored.
+// It returns true only for a response with records, because the fetcher may then drop the response, and records are the only part
+// that Apache Kafka sends again.
 func (a *sourceFetch) MustOpen(got *wire.FetchResponsePartitions) bool {
 	return len(got.Records) > 0 && a.leader.p.slowToOpen()
 }
@@ -107,6 +115,7 @@ func (d linkDir) Store(fetched []fetcher.Answer) {
 		c.writeMu.Lock()
 		if fetched[i].FetchOffset == a.offset.Load() && c.fetchOf(a.turn) != nil {
 			a.handleResponse(fetched[i].Response, wake)
+			// Tell the fetcher whether to delay the next fetch of this partition.
 			fetched[i].Later = a.shouldPause(len(fetched[i].Response.Records))
 		}
 		c.writeMu.Unlock()
@@ -153,6 +162,7 @@ func (c *linkLeader) store(a *linklead.Action, wake *wakeList) error {
 		if err := p.beforeReplicatedAppend(len(a.Batches)); err != nil {
 			return err
 		}
+		// Append as the leader of a linked partition. Under load, the log may buffer a durable topic's batches in memory.
 		info, err := p.log.Link(a.Role.Epoch).Holding(p.Durable() && p.dir.UnderLoad()).Append(a.Batches, time.Now())
 		if err != nil {
 			return err

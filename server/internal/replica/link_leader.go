@@ -16,7 +16,13 @@ import (
 
 // A linked partition replicates a partition of another cluster, the source. Package linklead is the state machine that decides what
 // its leader does. This file performs the resulting actions on the log and sends the requests to the controller. link_lookup.go
-// queries the source, and link_fetch.go fetches from it. Actions of one kind are batched over all partitions for which they are due.
+// queries the source, and link_fetch.go fetches from it. Actions of one kind are batched over all partitions that need them.
+
+// Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The link
+// state of a partition is LinkCopying while it replicates, LinkOpening during its promotion, LinkRestarting while it is emptied to
+// replicate from scratch, and LinkClosing while an ordinary partition becomes a copy. An attempt (linklead.Attempt) lasts until the
+// next change of role, stop or failure, and results of an earlier attempt are ignored. A wakeList collects the waiting requests that
+// a change unblocks, to complete them once no lock is held.
 
 // linkLeader is the state of a replica while it leads a linked partition.
 type linkLeader struct {
@@ -65,6 +71,7 @@ func (p *Partition) updateLinkLeader(r *role) {
 	}
 	config := linklead.Config{Stored: r.linkCopy, Compact: s.log.Compact, TombstoneMs: s.log.TombstoneRetention, TruncateLimit: s.link.truncateLimit}
 	config.Tiered = s.Tier.Enabled
+	// Planted bugs are deliberate errors that test the simulator (simulation.go). They are never active in production.
 	if m := p.dir.manager; m.hasPlantedBug(ForgetsLag) || m.hasPlantedBug(TrustsWayBack) && r.linkCopy.CompleteMs == 0 {
 		config.Stored = metadata.LinkCopy{CompleteMs: m.wall().UnixMilli()}
 	}
@@ -154,8 +161,8 @@ func (c *linkLeader) logState() linklead.Log {
 	}
 }
 
-// stepAll runs the queued steps of the linked partitions in this directory: it passes the event Evaluate or Found to each state
-// machine, and performs the resulting action.
+// stepAll runs the queued steps of the linked partitions in this directory: it passes the event Evaluate (choose the next step) or
+// Found (a lookup at the source has finished) to each state machine, and performs the resulting action.
 func (d *logDir) stepAll(runs []*linkAction) {
 	wake := newWakeList()
 	for _, r := range runs {
@@ -177,8 +184,8 @@ func (d *logDir) stepAll(runs []*linkAction) {
 	d.StartSync()
 }
 
-// awaitsRemoteState reports whether a tiered, linked partition with an empty log must wait for object storage. Only that can say at
-// which offset the replication continues, and which leader epoch the last record has.
+// awaitsRemoteState reports whether a tiered, linked partition with an empty log must wait for object storage. Only object storage
+// can say at which offset the replication continues, and which leader epoch the last record has.
 func (p *Partition) awaitsRemoteState() bool {
 	if !p.disk.Online() {
 		return false
@@ -286,7 +293,8 @@ func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeL
 // other clusters.
 func (c *linkLeader) queueLookup(a linklead.Action) error {
 	log := c.p.log
-	// First remove any leader epoch of this cluster in which nothing was written, because it is not a part of the source's history.
+	// First remove any leader epoch that began in the local cluster and has no records, because such an epoch is not a part of the
+	// source's history.
 	if log.LastEpoch() >= 0 {
 		if err := log.Link(a.Role.Epoch).TruncateTo(log.EndOffset()); err != nil {
 			return err
@@ -383,12 +391,14 @@ func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
 	return errs
 }
 
-// request returns the action's request to the controller. To the report that a promotion is complete, so that the partition may
-// accept writes, it adds the time and the offset at which the replicated records end, because the log shows that offset only until
-// retention deletes it.
+// request returns the action's request to the controller. When the request reports that the partition's promotion (its change from a
+// read-only copy to a writable partition) is complete, it also carries the time and the offset at which the replicated records end.
+// The metadata has to keep that offset, because the log shows it only until retention deletes it.
 func (r *linkAction) request() linklead.Request {
 	request := r.Request
 	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {
+		// A promotion raises the leader epoch into a new range of PromotedEpoch epochs, so the replicated records end with the
+		// previous range.
 		if _, end := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1); end >= 0 {
 			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wall().UnixMilli(), end
 		}
@@ -436,8 +446,9 @@ func (p *Partition) linkStatus() *LinkStatus {
 	return nil
 }
 
-// linkedEpochEnd returns the end of a leader epoch that is later than all epochs in a linked partition's log, but not later than the
-// current one. The result is the log's last epoch, which ends at the log end offset. ok is false for any other epoch.
+// linkedEpochEnd serves OffsetForLeaderEpoch for a linked partition, whose log has only the leader epochs of its source cluster. It
+// handles a requested epoch that is later than all epochs in the log, but not later than the current one. The result is the log's
+// last epoch, which ends at the log end offset. ok is false for any other epoch.
 func (p *Partition) linkedEpochEnd(r *role, epoch int32) (end EpochEnd, ok bool) {
 	offset, last := p.log.EndOffset(), p.log.LastEpoch()
 	if last < 0 {

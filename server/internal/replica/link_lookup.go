@@ -17,13 +17,17 @@ import (
 // the source, because its fetches name the leader epoch. That works from Kafka 2.1 on, whereas last_fetched_epoch in a fetch would
 // need 2.8.
 
+// Terms: A linked partition is a read-only copy of a partition in another cluster, the source. Promotion (`millrace link promote`)
+// ends the replication from the source, and makes the partition accept writes. An attempt (linklead.Attempt) lasts until the next
+// change of role, stop or failure, and results of an earlier attempt are ignored.
+
 // sourceLookup collects what the source cluster reports about one linked partition during a lookup.
 type sourceLookup struct {
 	linklead.SourceLog
 	action *linkAction
 	link   *link
 	node   int32 // the partition's leader in the source cluster
-	// next is the leader epoch that OffsetForLeaderEpoch must ask about next, or -1 once Common is final.
+	// next is the leader epoch that OffsetForLeaderEpoch must ask about next, or -1 once CommonEnd is final.
 	next int32
 	err  error
 }
@@ -166,7 +170,7 @@ func byTopic(all []*sourceLookup) (topics [][]*sourceLookup, index map[kafka.Top
 
 // detectSwaps detects a planned swap, in which the two clusters exchange their roles. In a swap, a topic here is "linked back": it
 // begins to replicate from the topic that used to be its copy. For each such topic, detectSwaps asks whether the other topic is still
-// a linked copy of this one, and sets Ahead accordingly.
+// a linked copy of this one, and sets SourceIsStillCopy accordingly.
 func (k *link) detectSwaps(ctx context.Context, node int32, all []*sourceLookup) error {
 	image, request := k.manager.image.Load(), wire.NewDescribeConfigsRequest()
 	topics, _ := byTopic(all)
@@ -233,8 +237,8 @@ func (k *link) listOffsets(ctx context.Context, node int32, all []*sourceLookup,
 	return nil
 }
 
-// compareEpochs sends one OffsetForLeaderEpoch request that asks, for each lookup, where the leader epoch in its field next ended at
-// the source. From the response it lowers Common, the offset up to which the two logs can agree, and finds the epoch to ask about
+// compareEpochs sends one OffsetForLeaderEpoch request that asks, for each lookup, where the leader epoch nextEpochToQuery ended at
+// the source. From the response it lowers CommonEnd, the offset up to which the two logs can agree, and finds the epoch to ask about
 // next.
 func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLookup) error {
 	request := wire.NewOffsetForLeaderEpochRequest()

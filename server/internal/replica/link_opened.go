@@ -14,9 +14,10 @@ import (
 // clients. They see a gap at its offset, like one that compaction leaves. While it is the last record, they also see the partition
 // end before it, because they could never reach an end offset after it.
 
-// readAsClient is readAsConsumer for ordinary clients: it hides the opened records, which promotions of linked partitions have
-// appended.
+// readAsClient is readAsConsumer for ordinary clients: it hides each "opened" control record, which a linked partition appends when
+// it stops replicating from another cluster and becomes writable.
 func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
+	// A partition whose leader epoch is below PromotedEpoch was never promoted, and so has no opened record.
 	if p.currentRole().epoch < linkproto.PromotedEpoch || p.log == nil || linkproto.IsLink(req.ClientID) {
 		return p.readAsConsumer(req, it, r, maxBytes, first, wake)
 	}
@@ -72,8 +73,8 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 }
 
 // hideOpened shortens a slice, which was read from the offset from, so that it ends before its first opened record, the control
-// record of a linked partition's promotion. If the slice begins with such a record, it becomes empty, passed is the record's header,
-// and the caller must read again from NextOffset. After an error the slice is empty too.
+// record of a linked partition's promotion. If the slice begins with such a record, it becomes empty, skippedHeader is the record's
+// header, and the caller must read again from NextOffset. After an error the slice is empty too.
 func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (passed *record.Header, err error) {
 	if s.Range == nil || p.currentRole().epoch < linkproto.PromotedEpoch {
 		return nil, nil
@@ -107,8 +108,8 @@ func (memoryRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false 
 func (memoryRange) Intact() error                          { return nil }
 func (memoryRange) Release()                               {}
 
-// ClientEnd converts an end offset of a partition to the one that consumers see, which excludes the control records that promotions
-// of a linked partition have left at the end of the log.
+// ClientEnd converts an end offset of a partition to the one that consumers see, which excludes any "opened" control records at the
+// end of the log. A linked partition appends such a record when it stops replicating from another cluster and becomes writable.
 func (m *Manager) ClientEnd(topic string, partition int32, end int64) int64 {
 	p, err := m.find(topic, kafka.TopicID{}, partition)
 	if err != nil || p.log == nil {

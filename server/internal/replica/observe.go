@@ -20,6 +20,10 @@ import (
 // records. The watchdog must work while a disk hangs, so nothing here touches a disk, opens an idle log, or waits for a lock that is
 // held during I/O.
 
+// Terms: A position is a number that changes while work makes progress; the watchdog reports a stall when it stops changing. A stray
+// log is a renamed log directory that the broker keeps but does not serve. The scrubber reads logs in the background to verify their
+// checksums.
+
 // Wait describes pending work of a partition: what it waits for, and a position that advances when it makes progress.
 type Wait = tiering.Wait
 
@@ -184,9 +188,9 @@ func joinNodes(nodes []int32) string {
 	return strings.Join(names, ", ")
 }
 
-// followerWaits describes what the out-of-sync followers wait for, except those that a throttle holds back. One of them may get no
-// records for a while because the others fill the fetch responses or use up a throttle. So they all report the sum of their log end
-// offsets as their position, and the watchdog sees each as advancing while any of them does.
+// followerWaits describes what the out-of-sync followers wait for, except those that a replication throttle delays. One of them may
+// get no records for a while because the others fill the fetch responses or use up a throttle. So they all report the sum of their
+// log end offsets as their position, and the watchdog sees each as advancing while any of them does.
 func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
 	if len(lagging) == 0 || m.shuttingDown.Load() {
 		return nil

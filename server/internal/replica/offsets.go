@@ -5,6 +5,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Terms: A leader is confirmed if it is sure that it has not been replaced: either it has a lease from the controller (lease.go), or
+// the other replicas have confirmed its leadership for this request (leader_confirmation.go). A linked partition is a read-only copy
+// of a partition in another cluster, the source. Promotion (`millrace link promote`) ends the replication from the source, and makes
+// the partition accept writes.
+
 // OffsetHandler handles the requests whose response may state that an offset does not exist, such as ListOffsets and
 // OffsetForLeaderEpoch. Only a broker that is sure to be the leader may state that (lease.go), so the handler carries the
 // Confirmation that was obtained for one request.
@@ -52,6 +57,8 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	if err := p.checkReader(role, q.CurrentLeaderEpoch, q.ReplicaID != debuggingReplica); err != nil {
 		return none, err
 	}
+	// This special timestamp is not Kafka's. It requests the offset after the last record that consumers receive
+	// (readable_records.go).
 	if q.Timestamp == TimestampReadableEnd {
 		end, err := p.readableEnd(role.epoch, q.Isolation)
 		return OffsetResult{Offset: end, Timestamp: -1, LeaderEpoch: -1}, err
@@ -77,6 +84,8 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 			return foundAt(found, true, none), err
 		}
 	}
+	// limit is the offset up to which the caller may see the log. endUncertainErr is set if committed records may exist beyond limit,
+	// and is returned in place of any result that such records could change.
 	limit, unknown := p.log.EndOffset(), error(nil)
 	if q.ReplicaID == consumerReplica {
 		if !p.highWatermarkKnown() { // check this before reading the high watermark, which can only rise
@@ -91,7 +100,9 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 		unknown = p.checkLeader(role, o.confirmed)
 	}
 	if q.ReplicaID == consumerReplica && (q.Timestamp >= 0 || q.Timestamp == kafka.TimestampMax) {
-		limit = p.clientEnd(limit) // hide a promotion's control record: it has a timestamp, but a consumer cannot read it
+		// A partition that used to replicate from another cluster may end with a control record that marks the end of that
+		// replication. The record has a timestamp, but a consumer cannot read it, so the search excludes it.
+		limit = p.clientEnd(limit) // see link_opened.go
 	}
 	switch q.Timestamp {
 	case kafka.TimestampLatest:
@@ -155,7 +166,9 @@ func (o OffsetHandler) OffsetForLeaderEpoch(topic string, partition, currentEpoc
 		return EpochEnd{-1, -1}, err
 	}
 	end, err := p.epochEndFor(role, epoch)
-	final := epoch < role.epoch && !role.copiesSource() // the end of an earlier epoch of this cluster needs no confirmed leader
+	// The end of an earlier leader epoch is final, so this broker may report it without being sure that it still leads. That does not
+	// hold for a linked partition, whose epochs come from the source cluster and may still get records.
+	final := epoch < role.epoch && !role.copiesSource()
 	if err == nil && !final && p.checkLeader(role, o.confirmed) != nil {
 		return EpochEnd{-1, -1}, errMayBeBehind
 	}

@@ -15,6 +15,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
+// Terms: A linked partition is a read-only copy of a partition in another cluster, the source. The manager's clock is the monotonic
+// time since the Manager was created. A wakeList collects the waiting requests that a change unblocks, to complete them once no lock
+// is held.
+
 // Partition is one replica on this node. A node may have a hundred thousand, nearly all of them idle. So the struct has no maps,
 // channels or timers, and the state that only a busy partition needs is behind pointers.
 type Partition struct {
@@ -24,8 +28,8 @@ type Partition struct {
 	// log is disk.Records(). It is nil if the log could not be opened, and requests then get KAFKA_STORAGE_ERROR.
 	log   *commitlog.Log
 	index int32
-	// createdAt is when the replica was added to this node, in seconds of the manager's clock. written and served count the bytes
-	// from producers and to consumers since MeasureTraffic last read them (traffic.go).
+	// createdAt is when the replica was added to this node, in seconds of the manager's clock. bytesProduced and bytesConsumed count
+	// the bytes from producers and to consumers since MeasureTraffic last read them (traffic.go).
 	createdAt       int32
 	written, served atomic.Int64
 
@@ -40,8 +44,8 @@ type Partition struct {
 	// handover is set while this replica prepares to pass its leadership to another one (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
 	// ackedAlone is the end offset of the last records that this leader has accepted without waiting for its followers: with acks=0,
-	// or acknowledged above the high watermark. nextResignation is the earliest time at which the leader may resign again, and is
-	// guarded by mu (resign.go).
+	// or acknowledged above the high watermark. A leader resigns, which means that it gives up its leadership, when no follower can
+	// reach it. nextResignation is the earliest time at which the leader may resign again, and is guarded by mu (resign.go).
 	ackedAlone      atomic.Int64
 	nextResignation time.Duration
 	// deletions are the DeleteRecords requests that wait for followers to save the log start offset (delete_records.go). It changes
@@ -85,8 +89,9 @@ type Partition struct {
 	// cluster.
 	highWatermark atomic.Int64
 
-	// changes counts the calls of changed, so that a fetch notices a concurrent change. That prevents this sequence: 1. a fetch finds
-	// nothing new, 2. a record is appended, 3. the fetch makes the partition idle in its session, which then misses the record.
+	// changes counts the changes that a fetch could see (see the method changed), so that a fetch notices a concurrent change. That
+	// prevents this sequence: 1. a fetch finds nothing new, 2. a record is appended, 3. the fetch makes the partition idle in its
+	// session, which then misses the record.
 	changes atomic.Uint32
 	// lagQueued is true while the partition is queued for the next lag check (lag_check.go).
 	lagQueued atomic.Bool

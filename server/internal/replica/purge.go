@@ -43,7 +43,8 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query ve
 		if query.DryRun {
 			continue
 		}
-		// Compaction skips the segments that lie wholly below the log start offset. With this limit, no other segment is deleted.
+		// Compaction skips the segments that lie wholly below the log start offset. Retain deletes those segments, and no others,
+		// because its limit is the log start offset.
 		_, err = p.log.Retain(time.Now(), p.log.StartOffset())
 		if err := cmp.Or(err, p.log.UnlinkRetired(), p.log.Err()); err != nil {
 			return nil, fmt.Errorf("delete the replaced segments of %s: %w", p.tp(), err)

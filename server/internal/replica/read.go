@@ -15,7 +15,12 @@ import (
 // This file serves one partition of a fetch. It checks that this replica may serve the reader, checks whether the reader's log
 // diverges, records a follower's position, and reads the records. fetch.go handles the request as a whole.
 
-// read fills in r, the response for one partition of a fetch. first says that the first batch is returned even if it exceeds
+// Terms: A linked partition is a read-only copy of a partition in another cluster, the source. A replica is electable if it is in the
+// ISR or the ELR (KIP-966). A log's compaction basis records what compaction has removed from it (compaction_basis.go). A wakeList
+// collects the waiting requests that a change unblocks, to complete them once no lock is held. The reader is the consumer or follower
+// that fetches; its replica id is negative for a consumer.
+
+// read fills in r, the response for one partition of a fetch. minOneBatch says that the first batch is returned even if it exceeds
 // maxBytes.
 func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	if req.ReplicaID == consumerReplica {
@@ -24,7 +29,8 @@ func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartit
 	return p.readLog(req, it, r, maxBytes, first, wake)
 }
 
-// partitionRead is the state of the read of one partition for a fetch. it is the requested partition, and out is its response.
+// partitionRead is the state of the read of one partition for a fetch. requested is the partition's entry in the request, and out is
+// its entry in the response.
 type partitionRead struct {
 	*Partition
 	req *FetchRequest
@@ -34,7 +40,7 @@ type partitionRead struct {
 	// get records from object storage.
 	readRole *role
 	remote   *tiering.Partition
-	// from is the first offset to read. first says that the first batch is returned even if it exceeds maxBytes.
+	// from is the first offset to read. minOneBatch says that the first batch is returned even if it exceeds maxBytes.
 	from     int64
 	maxBytes int
 	first    bool
@@ -84,6 +90,7 @@ func (p *Partition) logGeneration() uint32 {
 // respond fills in the response for a reader that has passed checkAccess: a preferred read replica, a diverging epoch, or records.
 func (x *partitionRead) respond() error {
 	r := x.out
+	// Nearest is the preferred read replica (KIP-392).
 	r.Nearest = x.preferredReadReplica(x.req, x.readRole, x.it.FetchOffset)
 	if r.Nearest == kafka.NoNode {
 		if err := x.checkDivergence(); err != nil {
@@ -160,6 +167,7 @@ func (x *partitionRead) checkDivergence() error {
 	c.Unelectable = x.req.ReplicaID >= 0 && !x.readRole.electable(x.req.ReplicaID)
 	c.InGap = c.Unelectable && x.endsInGap(q.End, end.Offset)
 	if at, diverges := c.Diverges(q); diverges {
+		// Doubt carries a hint that this leader may itself lack records (unverified_leader.go).
 		x.out.Diverging, x.out.Doubt = EpochEnd(at), int8(x.divergenceHint(q, end.Offset))
 		if c.OnlyInGap(q) {
 			x.out.Doubt = int8(replication.CannotCompare)
@@ -186,6 +194,7 @@ func (x *partitionRead) recordFollower() error {
 		// may ask the controller for another one (unverified_leader.go).
 		x.raiseDispute()
 	}
+	// Tell the follower whether only its fsynced offset counts towards the high watermark.
 	x.out.FlushAwaited = it.FlushedOffset >= 0 && x.Durable()
 	return nil
 }
@@ -216,12 +225,14 @@ func (x *partitionRead) readRecords() error {
 	}
 	throttled := reader >= 0 && x.sendsThrottled()
 	if throttled && x.mayThrottle(x.readRole, reader) {
+		// held is for how long the throttle withholds the records. Piece is the throttle's size limit for one read.
 		r.held = throttles.leader.Delay(time.Now())
 		if r.held > 0 {
 			return nil
 		}
 		x.maxBytes, x.first = min(x.maxBytes, throttles.leader.Piece()), true
 	}
+	// A replica that a reassignment adds has a throttle of its own until it is in sync (throttle.go).
 	arriving := x.readRole.isArriving(reader)
 	if arriving {
 		if piece := throttles.sending.Piece(); piece < x.maxBytes {
@@ -246,6 +257,7 @@ func (x *partitionRead) readRecords() error {
 	}
 	slice.PinForResponse()
 	r.Slice = slice
+	// Urgent records are exempt from the commit delay, which makes fetches wait for a group commit (commit_delay.go).
 	r.urgent = slice.Range != nil && (throttled || arriving || x.from < x.it.FetchOffset)
 	if throttled && slice.Range != nil {
 		throttles.leader.Count(int(slice.Range.Len()), time.Now())

@@ -21,6 +21,9 @@ import (
 // that part and refuses the rest. Otherwise the partition has no leader until the operator restores the files, accepts the loss, or
 // requests an unclean election.
 
+// Terms: A stray log is a renamed log directory that the broker keeps but does not serve. The ELR is the set of eligible leader
+// replicas (KIP-966).
+
 // corruptReplicas is the set of corrupt replicas on this node. Apply checks with each metadata image whether their repair can
 // proceed.
 type corruptReplicas struct {
@@ -74,8 +77,8 @@ const (
 	repairRebuild                   // replace the log by an empty one, and re-replicate it from the leader
 )
 
-// nextRepairStep decides from the partition's metadata what the node self does next about its corrupt replica. serves says that a
-// part of the log can still be read.
+// nextRepairStep decides from the partition's metadata what this node, whose id is self, does next about its corrupt replica.
+// partlyReadable says that a part of the log can still be read.
 func nextRepairStep(part *metadata.Partition, self int32, serves bool) repairStep {
 	dir, _ := part.Directory(self)
 	electable := slices.Contains(part.ISR, self) || slices.Contains(part.ELR, self)

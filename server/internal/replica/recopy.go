@@ -56,7 +56,7 @@ func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32,
 
 func (p *Partition) recopy(ctx context.Context, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	m := p.dir.manager
-	// Set the flag before querying the other replicas. If two replicas are to be re-replicated at once, at least one then sees the
+	// Set recopying before querying the other replicas. If two replicas are to be re-replicated at once, at least one then sees the
 	// other.
 	if !p.recopying.CompareAndSwap(false, true) {
 		return nil, verifyproto.Refuse(kafka.ReassignmentInProgress, "another request is setting this replica aside")
@@ -159,8 +159,9 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 }
 
 // mayLeave reports whether an operator's re-replication may end this replica's leadership, in which case acks=1 must wait for the
-// high watermark. The controller may accept a request after it has timed out here, so a request counts for the rest of its partition
-// epoch. That does not apply while the ISR is below min.insync.replicas, because acks=1 would then wait forever.
+// high watermark. The controller may accept the request to leave the ISR even after that request has timed out on this broker, so the
+// result stays true for the rest of the partition epoch in which it was sent. That does not apply while the ISR is below
+// min.insync.replicas, because acks=1 would then wait forever.
 func (p *Partition) mayLeave(r *role) bool {
 	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.underMinISR(p.topic.settings.Load())
 }

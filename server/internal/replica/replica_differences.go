@@ -18,6 +18,9 @@ import (
 // `millrace cluster verify` and the background scrubber compare the replicas of a partition (verify.go). This file stores the result
 // on the broker whose replica differs from the others, so that the difference is still reported after a restart.
 
+// Terms: A comparison checks that the replicas of a partition have the same records (verify.go). The scrubber reads logs in the
+// background to verify their checksums.
+
 // differencesFile lists the replicas in a log directory that a comparison has found to differ. An entry stays until a complete
 // comparison no longer finds a difference, even if the replica is re-replicated in the meantime. Earlier releases and Apache Kafka
 // ignore the file.
@@ -30,7 +33,7 @@ type Difference struct {
 	Topic     string        `json:"-"`
 	TopicID   kafka.TopicID `json:"topicId"`
 	Partition int32         `json:"partition"`
-	// Text and Tie are copied from the verifyproto.Difference that the comparison has reported.
+	// Text describes the difference. Text and Tie are copied from the verifyproto.Difference that the comparison has reported.
 	Text    string `json:"text"`
 	Tie     bool   `json:"tie,omitempty"`
 	FoundMs int64  `json:"foundMs"`

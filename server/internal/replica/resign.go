@@ -14,11 +14,14 @@ import (
 // After a resignation, the broker's heartbeats say that it is unreachable. The controller then gives it no leadership back, and asks
 // the other brokers to probe it. That state ends when their probes arrive.
 
+// Terms: A handover is the transfer of the leadership to another in-sync replica. A probe is an empty fetch.
+
 // resignInterval is the minimum time between two resignations of one replica. It keeps the leadership from rotating when all brokers
 // have the same fault.
 const resignInterval = time.Minute
 
-// resignIfUnreachable begins a resignation if one is due. It returns true while the ISR must not shrink. The caller holds mu.
+// resignIfUnreachable makes this leader give up its leadership if none of its followers can reach it. It returns true while the ISR
+// must not shrink. The caller holds mu.
 func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	m, r := p.dir.manager, p.role.Load()
 	state, successor := p.leaderState.Resignation(now, m.lagLimits(), m.broker.SyncStallTimeout, m.isSilentSince)

@@ -19,6 +19,9 @@ import (
 //
 // controller/restored_dirs.go has the controller's side.
 
+// Terms: A replica is electable if it is in the ISR or the ELR (KIP-966). A replica is leaderless if its partition has neither a
+// leader nor an electable replica.
+
 // heartbeatReports has the replicas that the broker's heartbeats report on. mu guards the maps. It is never held during I/O, and no
 // other lock is taken under it.
 type heartbeatReports struct {

@@ -23,8 +23,8 @@ import (
 //  1. It registers as a broker whose logs cannot be trusted, which removes it from every ISR and ELR (controller/restored_dirs.go).
 //  2. Each replica compares its last batch with the leader's before its position counts (boundary_batch.go).
 //
-// An empty marker file in each log directory makes these steps survive a crash. Its name says which step is due. Kafka ignores both
-// names.
+// An empty marker file in each log directory makes these steps survive a crash. Its name says which step comes next. Kafka ignores
+// both names.
 const (
 	unregisteredFile = "millrace-without-metadata"
 	uncomparedFile   = "millrace-uncompared"
@@ -38,7 +38,7 @@ type historyCheck struct {
 	// unregistered is true if Load has found unregisteredFile, so that the broker must register with untrusted logs.
 	unregistered bool
 	// uncompared is true from a start with either marker file until all partitions of this broker have had all their replicas in
-	// sync.
+	// sync. Until then, the broker's logs may differ from those of the other replicas at the same offsets and leader epochs.
 	uncompared atomic.Bool
 }
 

@@ -14,6 +14,9 @@ import (
 // state of the records in memory. That state is valid until another node leads the partition, which may be several leader epochs
 // later. So these methods, unlike those for coordinators, keep working for as long as this node's leadership is uninterrupted.
 
+// Terms: A LeaderLog is a handle on a partition that this node leads (leader_log.go). A view (type visibility) says up to which
+// offset a reader may read. minOne says that the first batch is returned even if it exceeds maxBytes.
+
 // CurrentLeaderLog returns a handle on a partition that this node leads, in its current leader epoch.
 func (m *Manager) CurrentLeaderLog(id kafka.TopicID, partition int32) (*LeaderLog, error) {
 	p, err := m.find("", id, partition)
@@ -113,8 +116,8 @@ func (l *LeaderLog) fetch(offset int64, maxBytes int, readCommitted, minOne bool
 	return s, aborted, err
 }
 
-// readShared reads batches for a share group from object storage or the local log. It skips the "opened" control records that
-// promotions of linked partitions have appended (link_opened.go).
+// readShared reads batches for a share group from object storage or the local log. It skips the "opened" control records that mark
+// where a partition stopped replicating from another cluster and became writable (link_opened.go).
 func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne bool,
 	ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
 	for ; ; offset = s.NextOffset {

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
 
-// Fetch sessions skip idle partitions, and the lag check skips quiescent ones. The checks in this file run only in the simulator.
-// They visit the skipped partitions anyway, and report to Simulation.Skipped if skipping one has lost information.
+// Fetch sessions skip idle partitions, and the lag check skips the partitions that it has nothing to check for (Partition.quiescent).
+// The checks in this file run only in the simulator. They visit the skipped partitions anyway, and report to Simulation.Skipped if
+// skipping one has lost information.
 
 func (m *Manager) checksSkipped() bool { return m.simulation != nil && m.simulation.Skipped != nil }
 
@@ -18,6 +19,8 @@ func (m *Manager) checksSkipped() bool { return m.simulation != nil && m.simulat
 // read.
 func (m *Manager) checkIdlePartitions(req *FetchRequest) {
 	req.session.EachIdle(func(it FetchPartition, hasNews func(*fetchsession.Result) bool) {
+		// twin is a copy of the request that reads only this partition. The field counts of its response is the Partition that was
+		// read.
 		twin := &FetchRequest{
 			Version: req.Version, ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, MaxBytes: req.MaxBytes,
 			Isolation: req.Isolation, ClientID: req.ClientID, Rack: req.Rack, Authorize: req.Authorize,
@@ -35,6 +38,7 @@ func (m *Manager) checkIdlePartitions(req *FetchRequest) {
 	})
 }
 
+// knowsPosition reports whether this leader treats the follower as idle and already has the position that the fetch would report.
 func (p *Partition) knowsPosition(req *FetchRequest, it *FetchPartition) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

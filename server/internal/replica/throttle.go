@@ -20,9 +20,9 @@ import (
 // *.replication.throttled.replicas. Replicas that are in sync or about to join the ISR are never delayed, because writes wait for
 // them, but their bytes count. A third rate is for copies between the log directories of a broker (KIP-113).
 //
-// In addition, a replica that a reassignment adds is throttled automatically until it is in sync. It is called an "arriving" replica.
-// No setting has to name it, and none has to be removed afterwards. Arriving replicas have their own rate in each direction, which is
-// at most that of KIP-73.
+// In addition, a replica that a reassignment adds is throttled automatically until it is in sync. Kafka calls it an adding replica,
+// and names such as ArrivalRate refer to it. No setting has to name it, and none has to be removed afterwards. Adding replicas have
+// their own rate in each direction, which is at most that of KIP-73.
 
 // Rates are the replication throttles of a broker, in bytes per second. NoRate means no limit.
 type Rates struct{ Leader, Follower, Directories int64 }
@@ -74,7 +74,7 @@ type throttledList struct {
 	pairs map[[2]int32]struct{} // partition and broker
 }
 
-// has reports whether the setting lists the replica of a partition on a broker. The parsed text is cached in the pointer of.
+// has reports whether the setting lists the replica of a partition on a broker. The parsed text is kept in cache.
 func (text throttledText) has(of *atomic.Pointer[throttledList], partition, broker int32) bool {
 	switch text {
 	case "":

@@ -26,8 +26,10 @@ func (p *Partition) checkStartKnown(r *role) error {
 		}
 		return nil
 	}
-	begun := p.log.EndOffset() > 0 // read this before restoring, which is set before the log is restarted
+	begun := p.log.EndOffset() > 0 // read this before p.restoring, which is set before the log is restarted
 	t := p.tiering.Load()
+	// The offsets are known if the log has begun and is not being restarted, or if in this leader epoch an empty log has been made to
+	// begin after the records in object storage (Settled).
 	if begun && p.restoring.Load() == 0 || t != nil && t.Epoch() == r.epoch && t.Settled() || !p.topic.settings.Load().Tier.Enabled {
 		return nil
 	}

@@ -15,6 +15,10 @@ import (
 // them. The code here starts and ends that work when a replica's role changes, and directs reads below the local log start offset to
 // it.
 
+// Terms: A linked partition is a read-only copy of a partition in another cluster, the source. A wakeList collects the waiting
+// requests that a change unblocks, to complete them once no lock is held. Partition.tiering is the state of tiered storage that a
+// leader has; a follower has none.
+
 // tieredReplica adapts a Partition to tiering.Replica.
 type tieredReplica struct{ *Partition }
 
@@ -178,6 +182,7 @@ func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r 
 	}
 	s, aborted, err := t.Read(it.FetchOffset, max(0, maxBytes), first, nil)
 	if errors.Is(err, tier.ErrComing) || !waited && tiering.MayCome(err) {
+		// The records are still being loaded from object storage, so the fetch waits.
 		r.coming = true
 		return it.FetchOffset, nil
 	}

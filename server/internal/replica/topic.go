@@ -46,9 +46,9 @@ type settings struct {
 	link linkSettings
 }
 
-// applyInterimSettings stores settings that are safe with both the old and the new roles of a metadata delta, until next replaces
-// them. They use the higher min.insync.replicas, because the high watermark must not advance under a minimum that never applied to
-// that ISR. They also keep a new leader from deleting the objects of a topic whose tiering is being turned on again.
+// applyInterimSettings stores settings that are safe with both the old and the new roles of a metadata delta, until the new settings,
+// next, replace them. They use the higher min.insync.replicas, because the high watermark must not advance under a minimum that never
+// applied to that ISR. They also keep a new leader from deleting the objects of a topic whose tiering is being turned on again.
 func (t *topic) applyInterimSettings(next *settings) {
 	old := t.settings.Load()
 	both := *old

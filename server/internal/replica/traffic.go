@@ -21,8 +21,8 @@ const (
 	shortPeriod = 10 * time.Minute
 )
 
-// trafficMeter turns the byte counters of each replica (Partition.written and served) into moving averages. It has no timer and
-// stores nothing for an idle replica. The averages are updated only when MeasureTraffic is called.
+// trafficMeter turns the byte counters of each replica (Partition.bytesProduced and bytesConsumed) into moving averages. It has no
+// timer and stores nothing for an idle replica. The averages are updated only when MeasureTraffic is called.
 type trafficMeter struct {
 	mu sync.Mutex
 	at time.Duration // the time of the last measurement, by the manager's clock
@@ -68,8 +68,9 @@ func (m *Manager) MeasureTraffic() {
 // its load.
 const minPeriod = time.Minute
 
-// average updates a moving average over period. old is the previous average, and bytes were transferred in the time since then, which
-// is since. While the replica's age is below the period, the result is the mean since its creation.
+// average returns the new value of a moving average, in bytes per second, over the given period. previous is its last value, elapsed
+// is the time since that value was computed, and bytes is what was transferred in that time. While age, the age of the replica, is
+// below the period, the result is the mean since the replica was created.
 func average(old float64, bytes int64, since, age, period time.Duration) float64 {
 	window := max(min(age, period), since)
 	kept := old * (window - since).Seconds()

@@ -15,9 +15,12 @@ import (
 // either keeps a copy of the records or objects, which asks the controller for another leader. The rules are in
 // replication/unverified_leader.go.
 
-// unverifiedLeadership is the state of a replica that was elected while it was unverified: after its broker's start, and before it
-// was known to have all committed records. It lasts until the replica applies a fetch response of another leader, or rejoins the ISR
-// under one.
+// Terms: A replica is electable if it is in the ISR or the ELR (KIP-966). A leader yields when it waits to be replaced by a follower
+// with a longer log. A dispute is the time during which a follower may be objecting.
+
+// unverifiedLeadership is the state of a leader that may lack committed records. Its broker has recently started, possibly on an
+// older copy of its disk, and the replica was elected before it had been in sync with another leader. The state lasts until the
+// replica applies a fetch response of another leader, or rejoins the ISR under one.
 type unverifiedLeadership struct {
 	// since is the leader epoch in which the unverified replica was elected.
 	since int32
@@ -44,9 +47,10 @@ func (p *Partition) updateVerification(old, r *role) {
 	}
 }
 
-// verifyAgainstLeader is called after a fetch response has matched an unverified follower's log (agrees), or has caused a truncation.
-// A matching log that has records of the leader's epoch and reaches the leader's high watermark has all committed records. This is
-// how a replica that never left the ISR becomes verified.
+// verifyAgainstLeader is called after a fetch response has matched the follower's log (logMatches is true), or has caused a
+// truncation. It matters only for an unverified replica, one that is not known to have had all committed records since its broker
+// started. A matching log that has records of the leader's epoch and reaches the leader's high watermark has all committed records.
+// This is how a replica that never left the ISR becomes verified.
 func (p follower) verifyAgainstLeader(epoch int32, agrees bool, high int64) {
 	if !p.unverified.Load() {
 		return

@@ -37,6 +37,7 @@ func (m *Manager) notePolls(req *FetchRequest, now time.Time) {
 	})
 	var last *topic
 	for i := range req.Responses {
+		// The field counts is the Partition that was read for this response, or nil.
 		if p := req.Responses[i].counts; p != nil && p.topic != last {
 			last = p.topic
 			last.usage.Polled(req.Client, now)

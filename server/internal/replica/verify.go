@@ -18,6 +18,9 @@ import (
 // Package compare runs the algorithm, and this file delivers its queries to the brokers. verify_handlers.go computes a replica's
 // responses, verify_jobs.go lets that work outlast a single request, and verify_scrub.go has the scrubber's part.
 
+// Terms: The scrubber reads logs in the background to verify their checksums. A job is the work for one query on one broker. A
+// verifyproto.Ask is a query, and a verifyproto.Answer is its response.
+
 // VerifyTransport sends an encoded verifyproto request to another broker, in the tagged field verifyproto.Tag, and returns the
 // encoded response.
 type VerifyTransport func(ctx context.Context, node int32, query []byte) ([]byte, error)
@@ -29,8 +32,8 @@ const (
 	maxJobStall = 10 * time.Minute
 )
 
-// queryNode runs a verification job on another broker, and polls until it has the result. wanted is called before each poll, and
-// aborts the job by returning the reason why the result is no longer needed.
+// queryNode runs a verification job on another broker, and polls until it has the result. checkStillNeeded is called before each
+// poll, and aborts the job by returning the reason why the result is no longer needed.
 func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.Ask, wanted func() error) (verifyproto.Answer, error) {
 	if c := m.simulation; c != nil {
 		return c.RunVerifyJob(node, query)
@@ -58,7 +61,7 @@ func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.A
 }
 
 // compare compares the replicas of a partition that this node leads, as a verifyproto.CompareAsk requests. It adds the bytes that it
-// reads on this node to read.
+// reads on this node to bytesRead.
 func (p *Partition) compare(ctx context.Context, query verifyproto.CompareAsk, read *atomic.Int64) (*verifyproto.Result, error) {
 	if query.Background { // the scrubbers of all replicas may request a comparison at the same time
 		done, err := p.dir.manager.verifier.takeTurn(ctx, p)
@@ -103,7 +106,7 @@ func (p *Partition) auditTier(ctx context.Context, query verifyproto.CompareAsk,
 	}
 }
 
-// comparedPartition adapts a Partition to compare.Cluster. read counts the bytes that the comparison reads on this node.
+// comparedPartition adapts a Partition to compare.Cluster. The field read counts the bytes that the comparison reads on this node.
 type comparedPartition struct {
 	*Partition
 	read *atomic.Int64

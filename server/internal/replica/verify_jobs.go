@@ -19,6 +19,9 @@ import (
 // the sender repeats its request to poll for the result. A job that is no longer polled is cancelled. This file also has the state
 // that jobs share.
 
+// Terms: A comparison checks that the replicas of a partition have the same records (verify.go). The scrubber reads logs in the
+// background to verify their checksums. A verifyproto.Ask is a query, and a verifyproto.Answer is its response.
+
 // maxVerifyJobs bounds the jobs on a broker, including finished ones whose result has not been collected.
 const maxVerifyJobs = 256
 
@@ -56,7 +59,7 @@ func (v *verifier) init(transport VerifyTransport, memory *budget.Budget) {
 	v.pauses, v.throttles = map[cleanerPause]time.Duration{}, map[int64]*sharedThrottle{}
 }
 
-// verifyJob is the background work for one query of a comparison. read counts the bytes that it has read.
+// verifyJob is the background work for one query of a comparison. The field read counts the bytes that it has read.
 type verifyJob struct {
 	// lease is a timer that cancels the job when no request has polled it for verifyproto.Lease.
 	lease    *time.Timer

@@ -23,7 +23,11 @@ import (
 // replica. The other brokers' scrubbers then skip the partition, and no byte is read twice. If the comparison is not due or fails, a
 // scrubber reads its own log.
 
-// maxScrubWait is how long a scrubber waits for a leader's comparison while that reads nothing from the scrubber's directory.
+// Terms: A comparison checks that the replicas of a partition have the same records. It is due for a replica that no comparison has
+// scrubbed within the scrub interval. The allowance limits how much comparing one pass may request.
+
+// maxScrubWait is how long a scrubber waits for a leader's comparison while that comparison reads nothing from the scrubber's
+// directory.
 const maxScrubWait = time.Hour
 
 // scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.Sharing, and counts the partitions that were
@@ -66,8 +70,8 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 
 func (s *scrubPass) Counts() (compared, leftOut int) { return s.compared, s.leftOut }
 
-// Covers implements scrub.Sharing. It requests a comparison of the log's replicas if one is due, and reports whether the scrubber can
-// skip the log.
+// Covers implements scrub.Sharing. It requests a comparison of the log's replicas unless there has been one within the scrub
+// interval, and reports whether the scrubber can skip the log.
 func (s *scrubPass) Covers(l *logdir.Log) bool {
 	p, owned := l.Owner().(*Partition)
 	if !owned {

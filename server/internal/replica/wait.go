@@ -55,6 +55,7 @@ func (w *wakeList) add(f *parkedFetch) {
 func (w *wakeList) run() {
 	for i, req := range w.appends {
 		w.appends[i] = nil
+		// The request of a coordinator is completed on a goroutine of its own, because its callback may wait for a disk.
 		if req.beside != nil {
 			req.beside.Go(req.finish)
 			continue
@@ -135,14 +136,15 @@ func (req *AppendRequest) release() bool {
 // arm starts the request's timeout timer, unless it has no timeout. The caller still holds the reference of Append.
 //
 // In Kafka, a client's timeout applies only to the other replicas: the leader's own write never times out, and some clients send a
-// timeout of 0. So if the request waits for no other replica, its timeout is at least sync, the time that an fsync of the local disk
-// may take.
+// timeout of 0. So if the request waits for no other replica, its timeout is at least fsyncTimeout, the time that an fsync of the
+// local disk may take.
 func (req *AppendRequest) arm(sync time.Duration) {
 	if req.Timeout == noTimeout {
 		return
 	}
 	req.pending.Add(timerRef)
 	timeout := req.Timeout
+	// others is true if the request waits for other replicas.
 	if !req.others {
 		timeout = max(timeout, sync)
 	}
@@ -203,7 +205,7 @@ type watcher struct {
 	throttled bool
 	// awaitsRemote is true while the records are being loaded from object storage. The end of that load wakes the fetch.
 	awaitsRemote atomic.Bool
-	// found is how many bytes were available at the last check, when the readable records ended at the offset seen. Only the
+	// found is how many bytes were available at the last check, when the readable records ended at the offset checkedEnd. Only the
 	// goroutine that checks the fetch uses them.
 	found, seen int64
 	queued      bool
