@@ -10,6 +10,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. A spilled producer is one whose state was moved from memory to a file (spill.go). The flushed offset is the
+// offset below which the batches are durable.
+
 // Origin is the source of the records that are appended. The records of clients are validated most strictly.
 type Origin int8
 
@@ -31,7 +35,7 @@ type AppendOptions struct {
 	// process is killed before that, they are missing from the file, as after a power loss.
 	Hold bool
 	// Verified enables transaction verification (KIP-890): a client's transactional batch is appended only if its transaction is
-	// already open in this partition, or if Guard is the value that BeginVerification returned.
+	// already open in this partition, or if the field Guard has the value that BeginVerification returned.
 	Verified bool
 	Guard    Guard
 	// RefuseGap makes a batch that skips sequences fail with ErrOvertakes, also if the log does not know its producer.
@@ -62,8 +66,8 @@ type AppendInfo struct {
 	Position int64
 }
 
-// ErrOvertakes refuses a batch that would overtake an earlier batch of its producer. Its code is NOT_ENOUGH_REPLICAS, because all
-// producers retry that error at the same leader.
+// ErrOvertakes refuses a batch that would be stored before an earlier batch of its producer, which is still missing. Its code is
+// NOT_ENOUGH_REPLICAS, because all producers retry that error at the same leader.
 var ErrOvertakes = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
 
 // ErrUnexpectedOffset says that batches from a leader do not continue the log.
@@ -236,9 +240,9 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 	return info, nil
 }
 
-// write appends batches that already have their offsets to the active segment, after a roll if one is due. It then updates the
-// producer state and publishes the new log end offset. producer says that some batch affects the producer state, and hold that the
-// batches may be buffered in memory. The caller holds mu.
+// write appends batches that already have their offsets to the active segment, after a roll if that segment is full or too old. It
+// then updates the producer state and publishes the new log end offset. producer says that some batch affects the producer state, and
+// mayBuffer that the batches may be buffered in memory. The caller holds mu.
 func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
 	l.assertEpochs(h, batches)
 	l.writes.Add(1)
@@ -340,13 +344,14 @@ func (l *Log) updateProducers(h *hotState, seg *segment.Segment, batches []byte)
 	return nil
 }
 
-// affectsProducers reports whether a batch may change the producer state: it has a producer id, or it is a control batch, which may
-// be the record that marks the promotion of a linked partition and clears that state (linked.go).
+// affectsProducers reports whether a batch may change the producer state: the batch has a producer id, or is a control batch. One
+// kind of control batch clears that state: the one that is written when a mirror of another cluster's partition is promoted to take
+// writes (linked.go).
 func affectsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Control() }
 
 // applyProducerBatch applies one batch to the producer state. bytes is needed only for a control batch. If the batch aborts a
-// transaction, and its offset is at or above unindexed, the transaction is added to the transaction index of seg. Below that offset
-// the index has its entries already.
+// transaction, and its offset is at or above firstUnindexed, the transaction is added to the transaction index of seg. Below that
+// offset the index has its entries already.
 func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
 	if header.ProducerID < 0 {
 		if record.Batch(bytes).IsOpened() {

@@ -62,9 +62,9 @@ type CleanOptions struct {
 type Removals struct {
 	// Covered is the offset up to which the pass has collected keys. Each record that supersedes a removed one lies below it.
 	Covered int64
-	// Decided is the offset after the last marker of the transactions that the pass has found open at Covered, or Covered if there
-	// are none. A transactional record supersedes another only if its transaction commits, so the removals depend on these markers
-	// too.
+	// Decided is the offset after the last marker of the transactions that the pass has found open at KeysCollectedTo, or
+	// KeysCollectedTo itself if there are none. A transactional record supersedes another only if its transaction commits, so the
+	// removals depend on these markers too.
 	Decided int64
 	// Purged says that this pass has removed a tombstone or a marker because its delete horizon has passed.
 	Purged bool
@@ -258,21 +258,21 @@ type cleanerPass struct {
 	segs       []*segment.Segment // the segments that may be compacted
 	bound      int64              // the offset at which segs end
 	keys       *KeyMap
-	// covered is the offset up to which keys has every key of the dirty part. All records from that offset on are retained.
+	// covered is the offset up to which the KeyMap has every key of the dirty part. All records from that offset on are retained.
 	covered int64
-	// openAtCovered has the transactions that are open at covered, by producer id. decided is the offset after the last of their
-	// markers, or covered if there are none.
+	// openAtCovered has the transactions that are open at keysCollectedTo, by producer id. txnsDecidedTo is the offset after the last
+	// of their markers, or keysCollectedTo if there are none.
 	openAtCovered map[int64]openTxn
 	decided       int64
-	// all is segs followed by the newer segments, up to the log end offset end. The pass lists the aborted transactions, audits the
-	// transaction indexes and rewrites segments from this one list, so that no index entry escapes the audit when the log start
-	// offset moves.
+	// all has the segments that may be compacted (segs) followed by the newer ones, up to the log end offset in the field end. The
+	// pass lists the aborted transactions, audits the transaction indexes and rewrites segments from this one list, so that no index
+	// entry escapes the audit when the log start offset moves.
 	all     []*segment.Segment
 	end     int64
 	version logVersion
-	// aborts are the aborted transactions that begin below bound, by first offset.
+	// aborts are the aborted transactions that begin below firstUncleanable, by first offset.
 	aborts []AbortedTxn
-	// sawAbort is true if an abort marker lies between the first dirty offset and decided.
+	// sawAbort is true if an abort marker lies between the first dirty offset and txnsDecidedTo.
 	sawAbort bool
 	// purged is true once a tombstone or a marker was dropped.
 	purged    bool
@@ -350,7 +350,7 @@ func (p *cleanerPass) run() error {
 	return nil
 }
 
-// eachBatch calls do for the batches of a segment, beginning at or shortly before the offset from. It verifies their CRCs, because a
+// eachBatch calls do for the batches of a segment, beginning at or shortly before the given offset. It verifies their CRCs, because a
 // damaged batch must not be rewritten with a valid CRC.
 func (p *cleanerPass) eachBatch(seg *segment.Segment, from int64, do func(b *segment.Batch, bytes []byte) (more bool, err error)) error {
 	f, err := seg.Log.Acquire()
@@ -405,8 +405,8 @@ func (p *cleanerPass) throttle(bytes int) error {
 	return p.ctx.Err()
 }
 
-// readKeys puts the keys of the dirty part into the KeyMap, from the offset from on, until the map is full. It sets p.covered to the
-// offset that it has reached, and p.openAtCovered to the transactions that are open there.
+// readKeys puts the keys of the dirty part into the KeyMap, beginning at the given offset, until the map is full. It sets
+// p.keysCollectedTo to the offset that it has reached, and p.openAtCovered to the transactions that are open there.
 func (p *cleanerPass) readKeys(from int64) error {
 	txns := newCleanTxns(p.aborts)
 	full := false
@@ -445,8 +445,8 @@ func (p *cleanerPass) readKeys(from int64) error {
 	return nil
 }
 
-// findMarkers reads on from p.covered, the offset up to which the keys were collected, until the transactions that are open there
-// have ended. It sets p.decided to the offset after the last of their markers.
+// findMarkers reads on from p.keysCollectedTo, the offset up to which the keys were collected, until the transactions that are open
+// there have ended. It sets p.txnsDecidedTo to the offset after the last of their markers.
 func (p *cleanerPass) findMarkers() error {
 	p.decided = p.covered
 	segs, end := p.all, p.end

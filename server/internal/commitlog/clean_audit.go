@@ -12,6 +12,9 @@ import (
 // Compaction removes the records that the transaction indexes list as aborted. Those indexes have no checksum, and a wrong one would
 // make a pass destroy committed records or keep aborted ones. So a pass first audits them against the markers in the log
 // (txn_audit.go).
+//
+// Terms: A pass (cleanerPass) is one run of the log cleaner over a log. It collects the last offset of each key up to the offset
+// keysCollectedTo, and then rewrites the segments below that offset.
 
 // listAborts reads the aborted transactions from the transaction indexes, once for the whole pass. It reads every index instead of
 // stopping by an entry's last stable offset, so that a wrong value there cannot hide later entries.
@@ -44,7 +47,7 @@ func (p *cleanerPass) verifyAborts() error {
 	return p.audit(to)
 }
 
-// audit compares the transaction indexes with the markers in the log, up to the offset to. If it has rebuilt one, it returns
+// audit compares the transaction indexes with the markers in the log, up to the given offset. If it has rebuilt an index, it returns
 // ErrReplaced, since the pass has listed its aborted transactions from the wrong index.
 func (p *cleanerPass) audit(to int64) error {
 	rebuilt, err := p.auditOnce(to)
@@ -65,7 +68,7 @@ func (p *cleanerPass) audit(to int64) error {
 	return nil
 }
 
-// auditOnce compares the transaction indexes with the batches up to the offset to, and at least until all transactions of the
+// auditOnce compares the transaction indexes with the batches up to the given offset, and at least until all transactions of the
 // segments to be rewritten have ended. It reports whether it has rebuilt an index.
 func (p *cleanerPass) auditOnce(to int64) (rebuilt bool, err error) {
 	version, segs := p.log.version(), p.all

@@ -21,6 +21,10 @@ import (
 //
 // At startup, a .swap file replaces the segments whose offsets its batches cover. So its last batch must reach the end of the last
 // old segment. If compaction has removed the records there, the file ends with an empty batch.
+//
+// Terms: A pass (cleanerPass) is one run of the log cleaner over a log. It collects the last offset of each key up to the offset
+// keysCollectedTo, and then rewrites the segments below that offset. dirSeq counts the changes of the entries in the log's directory,
+// so that a flush knows whether to fsync the directory.
 
 // cleanOutput is the new segment into which a group of old segments is compacted.
 type cleanOutput struct {
@@ -205,8 +209,8 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	return o.seg.Finish(modified)
 }
 
-// replaceSegments replaces the segments old by with, the finished output of their compaction. If that fails before the new segment is
-// in the log's segment list, its files are removed.
+// replaceSegments replaces the old segments with the finished output of their compaction. If that fails before the new segment is in
+// the log's segment list, its files are removed.
 func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
 		l.discardOutput(with)
@@ -265,8 +269,8 @@ func (l *Log) discardOutput(output *segment.Segment) {
 	}
 }
 
-// swapSegments puts the new segment into the log's segment list in place of the old ones, and renames those to .deleted. before and
-// after are their sizes. taken is false if the list is unchanged.
+// swapSegments puts the new segment into the log's segment list in place of the old ones, and renames those to .deleted. The results
+// before and after are the sizes of the old segments and of the new one. swapped is false if the list is unchanged.
 func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) (before, after int64, taken bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,6 +9,9 @@ import (
 )
 
 // This file gives tiered storage access to the closed segments of a log, so that it can copy them to object storage.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes.
 
 // ClosedSegment is a segment that is not appended to any more.
 type ClosedSegment struct {
@@ -84,8 +87,8 @@ func (l *Log) SizeFrom(offset int64) (int64, error) {
 	return sizeOf(segs), nil
 }
 
-// CloseOlder rolls the active segment if all its records are below the high watermark, and its newest record is older than the given
-// time (than, in ms). An idle log would otherwise keep its last segment forever, since only closed segments are copied and deleted.
+// CloseOlder rolls the active segment if all its records are below the high watermark, and its newest record is older than the time
+// thresholdMs. An idle log would otherwise keep its last segment forever, since only closed segments are copied and deleted.
 func (l *Log) CloseOlder(than, highWatermark int64, now time.Time) error {
 	l.viewMu.Lock()
 	idle := l.size == 0 || l.hot == nil && l.maxTime >= than && l.maxTime <= now.UnixMilli()

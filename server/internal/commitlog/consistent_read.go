@@ -15,8 +15,8 @@ type fileLayout struct {
 
 func (l *Log) layout() fileLayout { return fileLayout{l.version(), l.start.Load()} }
 
-// changedSince reports whether records at or above the offset from may have been removed or replaced since Log.layout returned was.
-// It waits for a removal that is in progress.
+// changedSince reports whether records at or above the given offset may have been removed or replaced since Log.layout returned the
+// given earlier layout. It waits for a removal that is in progress.
 func (l *Log) changedSince(was fileLayout, from int64) bool {
 	if l.removals.Load() > 0 {
 		l.mu.Lock()
@@ -28,8 +28,9 @@ func (l *Log) changedSince(was fileLayout, from int64) bool {
 		now.start != was.start && from < now.start
 }
 
-// beginRemoval tells readers that files are about to be removed or truncated. Readers detect such a change by Log.generation, which
-// is incremented only afterwards. So until done is called, changedSince waits for mu, which the caller must hold for that long.
+// beginRemoval tells readers that files are about to be removed or truncated. Readers detect such a change by
+// Log.truncationGeneration, which is incremented only afterwards. So until done is called, changedSince waits for mu, which the
+// caller must hold for that long.
 func (l *Log) beginRemoval() (done func()) {
 	l.removals.Add(1)
 	return func() { l.removals.Add(-1) }

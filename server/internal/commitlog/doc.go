@@ -69,9 +69,10 @@
 //
 // # Copies of other clusters
 //
-// The leader of a linked partition copies a partition of another cluster. It appends as a follower does, with the offsets and epochs
-// of the source (linked.go). At promotion it appends a control record, the opened record. That record ends the copy and clears the
-// producer state: on the leader, on followers and in every replay.
+// A linked partition mirrors a partition of another cluster, the source: its leader copies the source's batches. The leader appends
+// as a follower does, with the offsets and epochs of the source (linked.go). Promotion makes the partition take writes of its own;
+// the leader then appends a control record, the opened record. That record ends the copy and clears the producer state: on the
+// leader, on followers and in every replay.
 //
 // # Locks
 //

@@ -9,6 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. A log is tiered if object storage has its records below the log start offset.
+
 // epochCache has the start offset of each leader epoch, like Kafka's LeaderEpochFileCache. It is saved in the epoch file,
 // leader-epoch-checkpoint. Invariant: epochs and offsets both ascend strictly. entries is changed under both Log.mu and Log.viewMu,
 // and may be read under either. Log.viewMu guards the other fields.
@@ -112,7 +115,7 @@ func (e *epochCache) truncateEnd(end int64) {
 	if n < len(e.entries) {
 		e.entries, e.changed = e.entries[:n:n], true
 	}
-	if n == 0 { // with no epoch left, a leader could not detect that the past epochs diverge from its own
+	if n == 0 { // with no epoch left, a leader could not detect that the epochs below the log start offset diverge from its own
 		e.forgetPast()
 	}
 }
@@ -120,7 +123,7 @@ func (e *epochCache) truncateEnd(end int64) {
 // maxPastEpochs bounds the epoch file of a tiered log.
 const maxPastEpochs = 1000
 
-// truncateStart moves the entries that begin below start, the new log start offset, to past. The epoch that contains start then
+// truncateStart moves the entries that begin below start, the new log start offset, to belowStart. The epoch that contains start then
 // begins there.
 func (e *epochCache) truncateStart(start int64) {
 	i := sort.Search(len(e.entries), func(i int) bool { return e.entries[i].Start > start })
@@ -138,7 +141,7 @@ func (e *epochCache) forgetPast() {
 	}
 }
 
-// history returns past followed by entries, as one new list.
+// history returns all known epochs as one new list: those below the log start offset (belowStart), followed by entries.
 func (e *epochCache) history() []EpochEntry {
 	all := slices.Clone(e.past)
 	for _, entry := range e.entries {
@@ -162,9 +165,9 @@ func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	}
 }
 
-// DropUntieredPast drops the epochs below the log start offset, unless the log is tiered. The owner calls it after Open, once the
-// topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch file was last written
-// before the log start offset advanced.
+// DropUntieredPast drops the epochs below the log start offset, unless the log is tiered. The code that has opened the log calls it
+// after Open, once the topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch
+// file was last written before the log start offset advanced.
 func (l *Log) DropUntieredPast() {
 	tiered := l.Config().Tiered
 	l.viewMu.Lock()
@@ -192,8 +195,8 @@ func (l *Log) History() ([]EpochEntry, error) {
 
 // epochsByVote decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and the epoch of
 // a batch lies outside of its CRC, so either may have changed on the disk. If only one batch contradicts the file, the batch is as
-// likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and outvoted is true. right has
-// the epochs according to the batches in [from, to).
+// likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and fileIsWrong is true.
+// batchEpochs has the epochs according to the batches in [from, to).
 func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (right []EpochEntry, outvoted bool) {
 	var found epochCache
 	against := 0
@@ -212,7 +215,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 			if at != b.LeaderEpoch {
 				against++
 			}
-			if at != epochAt(file, b.LastOffset()) { // no epoch begins inside a batch, so this alone outvotes the file
+			if at != epochAt(file, b.LastOffset()) { // no epoch begins inside a batch, so this alone proves the file wrong
 				against += 2
 			}
 			found.assign(b.LeaderEpoch, b.BaseOffset)
@@ -227,8 +230,9 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
-// epochVote returns the function that a batchChain calls when the leader epoch of a batch contradicts known, the entries of the epoch
-// file. That function compares all flushed batches with the file (epochsByVote), and corrects the log's epochs if the file is wrong.
+// epochVote returns the function that a batchChain (the check that each batch continues the previous one) calls when the leader epoch
+// of a batch contradicts the epoch file, whose entries are in the parameter known. That function compares all flushed batches with
+// the file (epochsByVote), and corrects the log's epochs if the file is wrong.
 func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
 		right, outvoted := epochsByVote(segs, known, start, flushed)
@@ -239,9 +243,9 @@ func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment,
 	}
 }
 
-// correctEpochs repairs the epoch cache after the epoch file was found to be wrong. The epochs that begin before the given offset are
-// replaced by right, the epochs that the batches have. The next flush saves them. It does nothing if the log was truncated or has
-// become cold meanwhile.
+// correctEpochs repairs the epoch cache after the epoch file was found to be wrong. The epochs that begin before the offset in the
+// parameter below are replaced by batchEpochs, the epochs that the batches have. The next flush saves them. It does nothing if the
+// log was truncated or has become cold meanwhile.
 func (l *Log) correctEpochs(h *hotState, generation uint32, right []EpochEntry, below int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -64,8 +64,8 @@ func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is
 // (syncSnapshot), because a second fsync succeeds whether or not they are on the disk.
 func isTransient(err error) bool { return IsFull(err) || vfs.IsOutOfFiles(err) }
 
-// IsHeld reports whether an error says that the disk had no space for appends that are held in memory (AppendOptions.Hold). Nothing is
-// lost: they can be written once there is space.
+// IsHeld reports whether an error says that the disk had no space to write the appends that are buffered in memory
+// (AppendOptions.Hold). Nothing is lost: they can be written once there is space.
 func IsHeld(err error) bool { return errors.Is(err, segment.ErrHeld) }
 
 // classifiedError wraps an error of the file system so that it also matches KAFKA_STORAGE_ERROR and, unless the disk is full,

@@ -15,8 +15,13 @@ import (
 
 // A flush makes appended batches durable in one of two ways. Either it fsyncs the segment files (Flush.Sync), or the owner copies the
 // new bytes into the journal, the write-ahead log of the log directory, and fsyncs only that (Flush.JournalRuns,
-// Flush.MarkJournaled). In the second case SyncFiles fsyncs the segment files later. A checkpoint also makes the indexes and the
-// producer snapshots durable, and then advances the recovery point.
+// Flush.MarkJournaled). In the second case SyncFiles fsyncs the segment files later. A checkpoint (PrepareCheckpoint) also makes the
+// indexes and the producer snapshots durable, and then advances the recovery point.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. The flushed offset is the offset below which the batches are durable. dirSeq counts the changes of the
+// entries in the log's directory, so that a flush knows whether to fsync the directory. An interim snapshot is a producer snapshot
+// whose offset is not the base offset of a segment; the next snapshot replaces it.
 
 // Flush is one flush of a log. BeginFlush records what must become durable, Sync fsyncs it without holding a lock, and EndFlush
 // publishes the result. Meanwhile the log can be appended to, and even truncated; after a truncation the flush has no effect.
@@ -40,9 +45,10 @@ type Flush struct {
 	journaled  bool
 }
 
-// flushPart is one segment file that a flush must make durable. size is its length when the flush began. The bytes from the position
-// from on are durable neither in the file nor in the journal. journalable says that the journal may make them durable instead of an
-// fsync. rollbacks is the segment's count of failed writes when the flush began: a later one needs another fsync.
+// flushPart is one segment file that a flush must make durable. The field size is the length of the file when the flush began. The
+// field from is the position of the first byte that is durable neither in the file nor in the journal, the write-ahead log of the log
+// directory. journalable says that the journal may make them durable instead of an fsync. rollbacks is the segment's count of failed
+// writes when the flush began: a later one needs another fsync.
 type flushPart struct {
 	seg         *segment.Segment
 	size, from  int64
@@ -134,7 +140,8 @@ func (f *Flush) progress() {
 	}
 }
 
-// Run is a range of bytes in the file of the segment with the base offset Base.
+// Run is a range of bytes that a flush copies into the journal, the write-ahead log of the log directory. The range lies in the file
+// of the segment with the base offset Base.
 type Run struct {
 	Base, Position int64
 	Length         int
@@ -168,7 +175,7 @@ func (f *Flush) JournalRuns(yield func(i int, r Run) bool) {
 	}
 }
 
-// ReadRun reads the bytes of a run.
+// ReadRun reads the bytes of range r, which JournalRuns has yielded with the index i.
 func (f *Flush) ReadRun(i int, r Run, into []byte) error {
 	return f.part(i).seg.Log.ReadAt(into[:r.Length], r.Position)
 }
@@ -180,8 +187,8 @@ func (f *Flush) MarkJournaled() { f.journaled = true }
 // End is the offset below which the log is durable once the flush has succeeded.
 func (f *Flush) End() int64 { return f.end }
 
-// saveEpochs writes the epoch file if it is out of date, and fsyncs it and its directory. right is the offset below which the file is
-// correct, whether or not the write has succeeded; it is math.MaxInt64 if no epoch is missing.
+// saveEpochs writes the epoch file if it is out of date, and fsyncs it and its directory. validBelow is the offset below which the
+// file is correct, whether or not the write has succeeded; it is math.MaxInt64 if no epoch is missing.
 func (l *Log) saveEpochs() (right int64, err error) {
 	l.epochFileMu.Lock()
 	defer l.epochFileMu.Unlock()
@@ -224,7 +231,7 @@ func syncFile(fsys vfs.FS, name string) error {
 
 // EndFlush takes the result of Sync, and returns the offset up to which the log is durable. The flush has no effect if the log was
 // truncated since it began. A failed flush is final, and the log takes no more writes. Two errors are exempt, and may be retried: a
-// lack of space for appends that are held in memory (IsHeld), and a lack of file descriptors.
+// lack of space for appends that are buffered in memory (IsHeld), and a lack of file descriptors.
 func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.log != l {
 		return l.flushed.Load()
@@ -291,11 +298,11 @@ func (l *Log) needsJournal() bool {
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
-// HeldEnd returns the offset after the last append that may have been held in memory (AppendOptions.Hold). Until Flushed reaches that
-// offset, a kill of the process may lose the unflushed records.
+// HeldEnd returns the offset after the last append that may have been buffered in memory (AppendOptions.Hold). Until Flushed reaches
+// that offset, a kill of the process may lose the unflushed records.
 func (l *Log) HeldEnd() int64 { return l.heldEnd.Load() }
 
-// WriteHeld writes the appends that are held in memory into their file. They stay in memory if that fails.
+// WriteHeld writes the appends that are buffered in memory into their file. They stay in memory if that fails.
 func (l *Log) WriteHeld() error {
 	l.viewMu.Lock()
 	if l.hot == nil {

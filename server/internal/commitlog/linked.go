@@ -19,10 +19,11 @@ import (
 // source's.
 func (l *Log) Link(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
-// Open promotes a linked partition, a copy from another cluster, so that it takes writes. As the leader of epoch it appends, in one
-// write, an abort marker for each open transaction and then the opened record, which marks the promotion. They begin at the log end
-// offset, or at from if that is higher. It returns the number of aborted transactions and the new log end offset. If the epoch has
-// records already, Open was called before, and appends nothing.
+// Open promotes a linked partition: the partition stops mirroring a partition of another cluster, and takes writes. As the leader of
+// the given epoch, the method appends, in one write, an abort marker for each open transaction and then the opened record, a control
+// record that marks the promotion. They begin at the log end offset, or at the offset in the parameter from if that is higher. The
+// method returns the number of aborted transactions and the new log end offset. If the epoch has records already, the partition was
+// promoted before, and nothing is appended.
 func (l *Log) Open(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,6 +23,9 @@ import (
 
 // A log is hot while its segment list, leader epochs and producer state are in memory (hotState), and cold while it keeps only the
 // numbers of its Summary. Cool makes an idle log cold, and its next use wakes it, which loads the state from the files.
+//
+// Terms: The journal is the write-ahead log of the log directory. Damage is the corruption or loss of records that were once durable.
+// To seal a segment is to write its indexes in their final form.
 
 // Options say which log to open and how. The owner is the code that opens the log and keeps its checkpoints, normally package logdir.
 type Options struct {
@@ -123,9 +126,9 @@ type Log struct {
 	// segmentTruncations is incremented at the beginning and at the end of each truncation inside a segment. If it changes, a file
 	// position that a reader has found earlier may hold other bytes by now.
 	segmentTruncations atomic.Uint32
-	// removals is positive while files are being removed that readers still find in the segment list. Without it, a truncation could
-	// remove a transaction index, and a reader could find no aborted transactions there, see an unchanged generation, and return that
-	// result.
+	// removals is positive while files are being removed that readers still find in the segment list. Without this counter, a
+	// truncation could remove a transaction index, and a reader could find no aborted transactions there, see an unchanged
+	// truncationGeneration, and return that result.
 	removals atomic.Int32
 	// writes is incremented at the beginning and at the end of each write of batches, so it is odd while one is in progress.
 	writes atomic.Uint32
@@ -141,8 +144,8 @@ type Log struct {
 	// reader could load it again. That would clean up the files of a running pass as if a crash had left them, and the scan would
 	// keep old Segment objects, which no longer follow the renames of their files.
 	activeScans atomic.Int32
-	// opened caches the last search for the control records that mark a promotion of a linked partition (opened_record.go). It is nil
-	// before the first search.
+	// opened caches the last search for the control records that mark where a mirror of another cluster's partition was promoted to
+	// take writes (opened_record.go). It is nil before the first search.
 	opened atomic.Pointer[openedSearch]
 
 	// Guarded by viewMu.
@@ -169,7 +172,7 @@ type hotState struct {
 	boundaries boundaryCache
 	dirty      []*segment.Segment // the segments with bytes that are not fsynced
 	// completedTxns has the transactions that have ended, but whose marker the high watermark may not have passed yet. They still
-	// hold back the last stable offset. The slice is sorted by marker offset, and is changed in place.
+	// keep the last stable offset from advancing. The slice is sorted by marker offset, and is changed in place.
 	completedTxns []txn
 	// dirSeq counts the changes of the directory's entries, and dirSynced is the value of dirSeq that the last fsync of the directory
 	// covered.
@@ -599,8 +602,8 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 	if err := l.checkActiveExists(h); err != nil {
 		return err
 	}
-	// Write the appends that are held in memory before the next segment gets any records. Otherwise a kill could leave a hole between
-	// the two segments, which would look like a gap from compaction.
+	// Write the appends that are buffered in memory before the next segment gets any records. Otherwise a kill could leave a hole
+	// between the two segments, which would look like a gap from compaction.
 	if err := old.Log.WriteHeld(); err != nil {
 		return l.fail("write the end of a segment", err)
 	}

@@ -13,18 +13,21 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// An opened record is the control record that marks where a linked partition was promoted (linked.go). Some clients deliver a control
-// record to the application as a message, so consumers must not receive it. Within its leader epoch only abort markers precede it.
-// The log therefore finds it from the start offsets of the epochs, and stores nothing extra.
+// An opened record is the control record that marks where a linked partition, a mirror of a partition in another cluster, was
+// promoted: from there on it no longer mirrors, and is open for writes (linked.go). Some clients deliver a control record to the
+// application as a message, so consumers must not receive it. Within its leader epoch only abort markers precede it. The log
+// therefore finds it from the start offsets of the epochs, and stores nothing extra.
 
-// Opened has the offsets of a log's opened records, ascending. Each is a control record that marks the promotion of a linked
-// partition.
+// Opened has the offsets of a log's opened records, ascending. Each is a control record that marks where a mirror of another
+// cluster's partition was promoted to take writes.
 type Opened []int64
 
-// Has reports whether the record at an offset is an opened record, the control record of a promotion.
+// Has reports whether the record at an offset is an opened record, the control record that marks where a mirror partition was
+// promoted to take writes.
 func (o Opened) Has(offset int64) bool { return slices.Contains(o, offset) }
 
-// Within reports whether an opened record, the control record of a promotion, lies in [from, to).
+// Within reports whether [from, to) has an opened record, the control record that marks where a mirror partition was promoted to take
+// writes.
 func (o Opened) Within(from, to int64) bool {
 	return slices.ContainsFunc(o, func(at int64) bool { return from <= at && at < to })
 }
@@ -47,9 +50,9 @@ type openedSearch struct {
 	minEnd, maxEnd int64
 }
 
-// Opened returns the offsets of the opened records, the control records that mark a promotion of a linked partition. Only leader
-// epochs from linkproto.PromotedEpoch on can have one, and it reads the first batch headers of each such epoch once. A record that
-// was found stays in the result after retention has deleted it, until the log is closed.
+// Opened returns the offsets of the opened records, the control records that mark where a mirror of another cluster's partition was
+// promoted to take writes. Only leader epochs from linkproto.PromotedEpoch on can have one, and it reads the first batch headers of
+// each such epoch once. A record that was found stays in the result after retention has deleted it, until the log is closed.
 func (l *Log) Opened() (Opened, error) {
 	last, end, known := l.LastEpoch(), l.end.Load(), l.opened.Load()
 	switch {
@@ -144,14 +147,14 @@ func parseAnyHeader(head []byte) (record.Header, error) {
 	return record.ParseHeader(head)
 }
 
-// isOpened reports whether a batch is an opened record, the control record of a promotion. The header suffices: every other control
-// batch of a topic is a transaction marker, which has a producer id.
+// isOpened reports whether a batch is an opened record, the control record that marks where a mirror partition was promoted to take
+// writes. The header suffices: every other control batch of a topic is a transaction marker, which has a producer id.
 func isOpened(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
 
-// EndBeforeOpened shortens a slice so that it ends before its first opened record, the control record of a promotion, which consumers
-// must not receive. The slice thus stays one range of a file. If the slice begins with that record, it becomes empty, and NextOffset
-// is the offset after the record. opened is the header of the record, or nil if the slice has none. After an error the slice is
-// unchanged.
+// EndBeforeOpened shortens a slice so that it ends before its first opened record, the control record that marks where a mirror
+// partition was promoted to take writes. Consumers must not receive that record. The slice thus stays one range of a file. If the
+// slice begins with that record, it becomes empty, and NextOffset is the offset after the record. opened is the header of the record,
+// or nil if the slice has none. After an error the slice is unchanged.
 func (s *Slice) EndBeforeOpened() (opened *record.Header, err error) {
 	var unread []byte // the buffered bytes from position at on
 	buf, next := make([]byte, 8<<10), int64(0)

@@ -12,6 +12,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A spilled producer is one whose state was moved from memory to a file (spill.go). An opened record is the control record
+// that marks where a mirror of another cluster's partition was promoted to take writes (linked.go).
+
 // A producer snapshot in Kafka's format has only the last batch of each producer. But a producer that got no response, because the
 // node was killed or stopped, resends all its in-flight batches, and the first of them must be recognized as a duplicate too. Kafka
 // refuses it as out of order. The producer can then only give up, or restart with a new epoch and write the records a second time.
@@ -185,9 +188,9 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 	return nil
 }
 
-// lastBatches searches the log for the last batches of some producers, which must be in memory. before maps each producer id to the
-// offset at which its search ends, and all searches begin at the offset from. The result has at most keptBatches data batches for
-// each producer, all of its current epoch. Of data batches only the headers are read.
+// lastBatches searches the log for the last batches of some producers, which must be in memory. All searches begin at the offset in
+// the parameter from. The parameter before maps each producer id to the offset at which its search ends. The result has at most
+// keptBatches data batches for each producer, all of its current epoch. Of data batches only the headers are read.
 func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
 	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {

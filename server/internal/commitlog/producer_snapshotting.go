@@ -9,6 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A spilled producer is one whose state was moved from memory to a file (spill.go). An interim snapshot is a producer snapshot
+// whose offset is not the base offset of a segment; the next snapshot replaces it.
+
 // pendingFile is the name of a producer snapshot while it is being written. The next startup removes one that a crash has left.
 const pendingFile = "snapshot.tmp"
 
@@ -152,9 +155,10 @@ func (l *Log) awaitSnapshot(h *hotState) error {
 	return l.completeSnapshot(h)
 }
 
-// advanceSnapshot writes a part of the pending snapshot before batches are appended. The part is proportional to their size, so that
-// the snapshot is complete when the segment is half full, and the next roll does not wait for it. The record that marks the promotion
-// of a linked partition clears the producer state, so the snapshot is completed before such a record. The caller holds mu.
+// advanceSnapshot writes a part of the pending (incrementally written) producer snapshot before batches are appended. The part is
+// proportional to their size, so that the snapshot is complete when the segment is half full, and the next roll does not wait for it.
+// The control record that is written when a mirror of another cluster's partition is promoted to take writes clears the producer
+// state, so the snapshot is completed before such a record. The caller holds mu.
 func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
@@ -188,8 +192,8 @@ func (h *hotState) abandonSnapshot() {
 	}
 }
 
-// dropSnapshots removes the .snapshot files for whose offsets which returns true. A file that cannot be removed stays in h.snapshots,
-// so that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
+// dropSnapshots removes the .snapshot files whose offsets shouldDrop selects. A file that cannot be removed stays in h.snapshots, so
+// that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
 func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed error) {
 	if h.pending != nil && which(h.pending.offset) {
 		h.abandonSnapshot()

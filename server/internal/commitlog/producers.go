@@ -11,6 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 )
 
+// Terms: A spilled producer is one whose state was moved from memory to a file (spill.go). An opened record is the control record
+// that marks where a mirror of another cluster's partition was promoted to take writes (linked.go).
+
 // keptBatches is how many of a producer's last batches are remembered: as many as an idempotent producer may have in flight, so that
 // each can be recognized as a duplicate.
 const keptBatches = 5
@@ -64,8 +67,7 @@ func (p *producer) add(m batchMetadata) {
 	p.n++
 }
 
-// expired reports whether the producer has not written after the time limit, in ms. A producer with an open transaction never
-// expires.
+// expired reports whether the producer has not written after the time cutoffMs. A producer with an open transaction never expires.
 func (p *producer) expired(limit int64) bool { return p.txnFirst < 0 && p.timestamp <= limit }
 
 func (p *producer) entry() SnapshotEntry {
@@ -87,7 +89,8 @@ type txn struct {
 
 func byFirstOffset(a, b txn) int { return cmp.Compare(a.first, b.first) }
 
-// endMarker is the content of the control record that ends a transaction.
+// endMarker is the content of a transaction marker, the COMMIT or ABORT control record that ends a transaction (Kafka's
+// EndTransactionMarker).
 type endMarker struct {
 	found            bool // false if compaction has emptied the batch, or it has another kind of control record
 	commit           bool
@@ -97,9 +100,9 @@ type endMarker struct {
 // producerTable is the state of a log's idempotent and transactional producers, like Kafka's ProducerStateManager. It is guarded by
 // Log.mu.
 //
-// At most limit producers are resident in memory, or more while the disk is full. Beyond that, the least recently used ones are
-// spilled to a file (spill.go). A producer is never dropped to save space: it expires only by time, and not while it has an open
-// transaction.
+// The field limit is the maximum number of producers that are resident in memory; there may be more while the disk is full. Beyond
+// that, the least recently used ones are spilled to a file (spill.go). A producer is never dropped to save space: it expires only by
+// time, and not while it has an open transaction.
 type producerTable struct {
 	limit    int
 	resident map[int64]*producer
@@ -140,16 +143,18 @@ func (ps *producerTable) report() {
 	}
 }
 
-// forgetAll empties the table at an opened record, which marks the promotion of a linked partition (linked.go). The producer ids
-// before that record were assigned by the source cluster, and this cluster assigns the same ids to other producers.
+// forgetAll empties the table at an opened record: the control record that is written when a mirror of another cluster's partition is
+// promoted to take writes (linked.go). The producer ids before that record were assigned by the source cluster, and this cluster
+// assigns the same ids to other producers.
 func (ps *producerTable) forgetAll() {
 	ps.close()
 	*ps = producerTable{limit: ps.limit, newSpill: ps.newSpill, stats: ps.stats, changed: true, cleared: true}
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
-// used reports whether a truncation may have to reload the producer state: the table has producers, or the promotion of a linked
-// partition has cleared it (forgetAll). Truncating the record of that promotion would restore the earlier producers.
+// used reports whether the producer state may have to be reloaded after a truncation. That is so if the table has producers. It is
+// also so if the table was emptied when this partition stopped mirroring a partition of another cluster and began to take writes
+// (forgetAll): a truncation that removes the control record of that event must bring the earlier producers back.
 func (ps *producerTable) used() bool { return ps.cleared || ps.count() > 0 }
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }
@@ -385,8 +390,8 @@ func (ps *producerTable) finishRestore() {
 	ps.report()
 }
 
-// expire runs one step of a scan that removes the producers which have not written after the time limit, in ms. from is a producer
-// id: pass math.MinInt64 in the first call, and then the returned next, until done is true.
+// expire runs one step of a scan that removes the producers which have not written after the time cutoffMs. The parameter from is a
+// producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true.
 func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err error) {
 	before := ps.count()
 	if from == math.MinInt64 {

@@ -11,6 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. Damage is the corruption or loss of records that were once durable. A scrub is a background read of the
+// whole log that verifies its batches.
+
 // AbortedTxn is an aborted transaction: its producer and its first offset are what a reader needs.
 type AbortedTxn = segment.AbortedTxn
 
@@ -102,14 +106,14 @@ func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 }
 
 func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
-	if offset == l.end.Load() && offset >= l.start.Load() && l.isColdAndUsable() { // a reader that waits at the end does not wake a cold log
+	if offset == l.end.Load() && offset >= l.start.Load() && l.isColdAndUsable() { // a reader at the end does not load a cold log
 		return Slice{NextOffset: offset}, nil
 	}
 	h, err := l.wake()
 	if err != nil {
 		return Slice{}, err
 	}
-	if limit, err = l.readableLimit(offset, limit); err != nil { // after wake, which may have found missing segments
+	if limit, err = l.readableLimit(offset, limit); err != nil { // after the load, which may have found missing segments
 		return Slice{}, err
 	}
 	l.viewMu.Lock()
@@ -237,7 +241,7 @@ func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 // errTruncated says that the log was truncated during a read.
 var errTruncated = errors.New("the log was truncated while it was read")
 
-// fileRange is a range of a segment's file, which may include appends that are still held in memory. It keeps the file open, so a
+// fileRange is a range of a segment's file, which may include appends that are still buffered in memory. It keeps the file open, so a
 // segment that is renamed or unlinked meanwhile stays readable until Release.
 //
 // Appends never change the bytes of a range. A truncation does, because later appends reuse the positions. So ReadAt and Intact fail

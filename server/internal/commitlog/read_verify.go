@@ -13,6 +13,9 @@ import (
 
 // A fetch normally sends the bytes of a file without inspecting them. Batches that an earlier process wrote may have been corrupted
 // on the disk since, so they are verified when they are first read. Reads of a range that is found corrupt are refused from then on.
+//
+// Terms: Damage is the corruption or loss of records that were once durable. A batchChain checks that the offsets and the leader
+// epoch of each batch continue those of the previous batch.
 
 // VerifyReadsAt makes every read that begins at offset verify its batches, even those that this process has written. The leader calls
 // it for a follower that makes no progress. It replaces the offset of an earlier call.
@@ -20,7 +23,7 @@ func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
 
 // verifyBatches verifies the batches between the file positions position and stop of a segment, for a read at offset. It returns the
 // position at which the good batches end, and the offset after them. If the first batch is bad, it returns the error of a read at a
-// damaged offset. Reads of bad batches are refused from then on, and Damaged reports true.
+// damaged offset. Reads of bad batches are refused from then on, and Log.Damaged reports true.
 func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, truncations uint32,
 	segs []*segment.Segment) (good, next int64, err error) {
 	p := readVerifier{gaps: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}

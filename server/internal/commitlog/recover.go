@@ -18,13 +18,17 @@ import (
 // (loadCold). After an unclean shutdown it validates every batch above the recovery point. The durable floor, the offset up to which
 // the log is known to have been fsynced, decides what a bad batch means. Above it, the batch is a write that the crash has torn, and
 // the log is truncated there. Below it, the batch is damage, and nothing is truncated.
+//
+// Terms: Damage is the corruption or loss of records that were once durable. A hole is a range of offsets that is missing between two
+// segments. A scrub is a background read of the whole log that verifies its batches. A batchChain checks that the offsets and the
+// leader epoch of each batch continue those of the previous batch.
 
 // recoveryScope says which parts of a log can be trusted when it is loaded from its files.
 type recoveryScope struct {
 	start         int64 // the log start offset from the checkpoint; -1 if it has none
 	startSaved    bool  // no records at or above start were deleted on purpose (Options.StartSaved)
 	trusted       int64 // the recovery point: everything below is durable with its indexes
-	floor         int64 // the durable floor: everything below was fsynced. Invariant: trusted <= floor
+	floor         int64 // the durable floor: everything below was fsynced. Invariant: recoveryPoint <= durableFloor
 	clean         bool  // the log was closed cleanly, so everything is durable
 	policyUnknown bool  // it is not known whether the topic is compacted
 	cold          bool  // the log was cold, so its segments can be compared with its Summary
@@ -530,8 +534,8 @@ func (sc *recoveryScan) noteHole(i int) {
 	sc.end = seg.Base
 }
 
-// read validates the batches of a segment and rebuilds its indexes, except for the batches below the offset trusted. Gaps between
-// offsets below gapsBelow are accepted as the result of compaction.
+// read validates the batches of a segment and rebuilds its indexes, except for the batches below the offset in the parameter trusted,
+// which are known to be durable. Gaps between offsets below gapsBelow are accepted as the result of compaction.
 func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Recovery, error) {
 	fresh := true
 	check := func(b *segment.Batch, bytes func() ([]byte, error)) error {
@@ -580,7 +584,8 @@ func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
 	return right, outvoted
 }
 
-// check validates that a batch continues the previous one. It also checks the CRC, unless the batch lies below the offset trusted.
+// check validates that a batch continues the previous one. It also checks the CRC, unless the batch lies below the offset in the
+// parameter trusted, and so is known to be durable.
 func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, error)) error {
 	var raw []byte
 	if b.LastOffset() >= trusted {
@@ -743,9 +748,9 @@ type offsetJump struct {
 	from, base, next int64
 }
 
-// isBadJump reports whether j, the last valid batch in the segment with index i, has a corrupt base offset. It has if one of two
-// offsets lies strictly between j.from and j.next: the durable floor (the offset up to which the log was fsynced, always the end of a
-// batch), or the base offset of the batch or segment that follows.
+// isBadJump reports whether j, the last valid batch in the segment with index i, has a corrupt base offset. The base offset is
+// corrupt if one of two offsets lies strictly between j.from and j.next: the durable floor (the offset up to which the log was
+// fsynced, always the end of a batch), or the base offset of the batch or segment that follows.
 func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) bool {
 	follows := int64(-1)
 	if r.Size == r.FileSize && i+1 < len(sc.segs) {

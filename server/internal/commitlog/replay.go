@@ -13,6 +13,10 @@ import (
 
 // When a log is loaded, its leader epochs, producer state and transaction indexes are read from their files as far as those can be
 // trusted. The rest is rebuilt by replaying the batches. The durable floor is the offset up to which the log is known to be fsynced.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. A scrub is a background read of the whole log that verifies its batches. An interim snapshot is a producer
+// snapshot whose offset is not the base offset of a segment; the next snapshot replaces it.
 
 // readEpochs loads the entries of the epoch file that can be trusted (recoveryScope.epochsValidBelow) into h; later entries may be
 // from before a truncation. It returns all entries of the file, or nil if the file is missing or unreadable. The epochs must then
@@ -63,8 +67,8 @@ func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	}
 	start := l.start.Load()
 	h.epochs.truncateStart(start)
-	// The file may be older than the log start offset, and lack the last epochs below it. Its past epochs are complete only if it has
-	// the epoch of the log's first record.
+	// The file may be older than the log start offset, and lack the last epochs below it. Its epochs below that offset are complete
+	// only if the file has the epoch of the log's first record.
 	if !clean && (start == end || epochAt(file, start) != epochAt(h.epochs.entries, start)) {
 		h.epochs.forgetPast()
 	}
@@ -305,8 +309,8 @@ func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error
 	return bytes()
 }
 
-// replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above unindexed are
-// added to the transaction indexes.
+// replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above firstUnindexed
+// are added to the transaction indexes.
 func (l *Log) replay(h *hotState, from, to, unindexed int64) error {
 	l.viewMu.Lock()
 	h.completedTxns = slices.DeleteFunc(h.completedTxns, func(t txn) bool { return t.last >= from })

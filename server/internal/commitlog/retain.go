@@ -12,14 +12,18 @@ import (
 // Retention deletes a segment in three steps. It raises the log start offset. Once the log's owner (package logdir) has saved that
 // offset durably, the segment is retired: it leaves the log, and its files are renamed to .deleted. They are unlinked after
 // file.delete.delay.ms.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. A log is tiered if object storage has its records below the log start offset. dirSeq counts the changes of
+// the entries in the log's directory, so that a flush knows whether to fsync the directory.
 
 // Retain applies retention.ms and retention.bytes. It deletes whole segments, the oldest first, and only below the high watermark.
 // Their files are renamed now, and are unlinked by the first Retain after file.delete.delay.ms; NextRetention says when that is. With
-// Options.SavesStart, Retain only raises the log start offset, and StartSaved removes the segments. freed is the size of the segments
-// that this call has removed from the log. Retain also expires idle producers, and forgets the completed transactions that the high
-// watermark has passed.
+// Options.SavesStart, Retain only raises the log start offset, and MarkStartOffsetSaved removes the segments. freed is the size of
+// the segments that this call has removed from the log. Retain also expires idle producers, and forgets the completed transactions
+// that the high watermark has passed.
 //
-// A cold log, whose state is not in memory, is loaded only if its summary shows that a segment may be due.
+// A cold log, whose state is not in memory, is loaded only if its summary shows that a segment may have to be deleted.
 func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error) {
 	c := l.Config()
 	if !l.Hot() && !l.retentionDue(&c, now) {
@@ -88,7 +92,7 @@ func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	return l.retire(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
 }
 
-// StartUnsaved reports whether the log start offset has advanced since it was last saved durably (StartSaved).
+// StartUnsaved reports whether the log start offset has advanced since it was last saved durably (MarkStartOffsetSaved).
 func (l *Log) StartUnsaved() bool { return l.start.Load() > l.savedStart.Load() }
 
 // SavedStart returns the log start offset that the log would have after a crash.
@@ -162,8 +166,8 @@ func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int
 	return len(h.segs), nil
 }
 
-// retire removes the first n segments from the log, and renames their files to .deleted. at is the time in ms from which the files
-// may be unlinked; with 0 the next Retain sets it. The caller holds mu.
+// retire removes the first n segments from the log, and renames their files to .deleted. The parameter at is the time in ms from
+// which the files may be unlinked; if it is 0, the next Retain sets that time. The caller holds mu.
 func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
 	if n == 0 {
 		return 0, nil

@@ -15,6 +15,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms: Damage is the corruption or loss of records that were once durable. The durable floor is the offset up to which the log is
+// known to have been fsynced. A batchChain checks that the offsets and the leader epoch of each batch continue those of the previous
+// batch.
+
 // Salvage is a plan that makes a damaged log valid again by giving up the records that it lacks. The lost offsets become gaps, as if
 // compaction had removed them, and each gap ends with an empty batch. So every other record keeps its offset, no offset is given out twice,
 // and the checkpoints and the committed offsets of consumers stay true.
@@ -47,8 +51,9 @@ type filePiece struct {
 	batch    []byte
 }
 
-// PlanSalvage reads a log that should have the offsets from start up to o.Floor, and returns the plan for its repair. It changes
-// nothing. With a negative start the log begins where its first segment does. The directory may be missing.
+// PlanSalvage reads a log that should have the offsets from start up to o.DurableFloor (the offset up to which the log is known to
+// have been fsynced), and returns the plan for its repair. It changes nothing. With a negative start the log begins where its first
+// segment does. The directory may be missing.
 func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !isMissing(err) {
@@ -201,8 +206,8 @@ func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment
 	return ch.wrongEpoch(b) == ""
 }
 
-// fillUpTo gives up the offsets between the end of the segments so far and the offset to. It puts the empty batches into new
-// segments, so that an intact segment need not be rewritten.
+// fillUpTo records as lost the offsets between the end of the segments so far and the given offset. It puts the empty batches into
+// new segments, so that an intact segment need not be rewritten.
 func (s *Salvage) fillUpTo(to int64) {
 	for ch := &s.c.chain; ch.next < to; {
 		if n := len(s.edits); n == 0 || s.edits[n-1].base != ch.next {
@@ -212,7 +217,7 @@ func (s *Salvage) fillUpTo(to int64) {
 	}
 }
 
-// fill gives up the offsets below to that are still missing, and ends the gap with an empty batch. That batch has only the last of
+// fill records the missing offsets up to the given one as lost, and ends the gap with an empty batch. That batch has only the last of
 // the offsets, because the log of a follower may end at any of the others.
 func (s *Salvage) fill(e *segmentEdit, to int64) {
 	ch := &s.c.chain

@@ -18,6 +18,9 @@ import (
 
 // A scrub reads a whole log in the background to find corruption before a consumer or a follower needs the records. Each range that
 // is corrupt or missing becomes a Damage. Reads of those offsets then fail with CORRUPT_MESSAGE, and the rest of the log is served.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. The flushed offset is the offset below which the batches are durable.
 
 // Limiter throttles the I/O of a scrub or of compaction.
 type Limiter interface {
@@ -42,7 +45,7 @@ type batchChain struct {
 	epochs           []EpochEntry // the entries of the epoch file
 	epochsValidBelow int64        // epochs can be trusted below this offset
 	// vote, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all batches, and
-	// whether these overrule the file (epochsByVote).
+	// whether the file is wrong rather than the batch (epochsByVote).
 	vote func() (epochs []EpochEntry, outvoted bool)
 }
 
@@ -146,7 +149,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
 		ch.next, ch.epochs, ch.compactedBelow, ch.copiedGapsBelow = seg.Base, view.epochs, l.compactedBelow.Load(), l.copiedGapsBelow.Load()
-		if ch.vote != nil { // a scrub votes at most once
+		if ch.vote != nil { // a scrub compares the epoch file with all batches at most once
 			ch.vote = view.vote
 		}
 		// The audit of the transaction indexes must begin at the first segment to know which transactions are open. If compaction or

@@ -40,14 +40,14 @@ const (
 type spillTable struct {
 	h     *segment.Handle
 	pages []spillPage     // in the order of the file
-	order []int32         // indexes into pages, sorted by low; the first page begins at math.MinInt64
+	order []int32         // indexes into pages, sorted by lowestID; the first page begins at math.MinInt64
 	holes []int32         // indexes of unused pages; they outlast a step of expiry only if the disk is full
 	used  int             // the number of producers
 	walks []*producerWalk // the running iterations, which are told of every insertion and removal
 	buf   [2][spillPageBytes]byte
 }
 
-// spillPage describes one page of the file. It has the producers whose ids lie from low up to the low of the next page.
+// spillPage describes one page of the file. It has the producers whose ids lie from lowestID up to the lowestID of the next page.
 type spillPage struct {
 	low    int64
 	oldest int64  // a lower bound for the timestamps of the page's producers that can expire

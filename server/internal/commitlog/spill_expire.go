@@ -15,9 +15,9 @@ import (
 // that the next insertion does not split them again.
 const spillMergeSlots = spillPageSlots * 3 / 4
 
-// expire runs one step of a scan that removes the producers whose last write is not after the time limit, and shrinks the file. from
-// is a producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true. It reads only pages that
-// change.
+// expire runs one step of a scan that removes the producers whose last write is not after the time cutoffMs, and shrinks the file.
+// The parameter from is a producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true. It reads
+// only pages that change.
 func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error) {
 	if len(s.pages) == 0 {
 		return 0, true, nil
@@ -92,7 +92,7 @@ func (s *spillTable) mergeable(rank int) bool {
 	return lower == 0 || upper == 0 || lower+upper <= spillMergeSlots
 }
 
-// merge moves the producers of the page at position rank into the previous one, and adds the emptied page to s.holes.
+// merge moves the producers of the page at position rank into the previous one, and adds the emptied page to s.freePages.
 func (s *spillTable) merge(f vfs.File, rank int) error {
 	to, from := s.order[rank-1], s.order[rank]
 	if s.pages[from].used != 0 {
@@ -122,7 +122,7 @@ func (s *spillTable) merge(f vfs.File, rank int) error {
 	return nil
 }
 
-// shrink moves the last pages of the file into the unused ones (s.holes), and truncates the file.
+// shrink moves the last pages of the file into the unused ones (s.freePages), and truncates the file.
 func (s *spillTable) shrink(f vfs.File) error {
 	if len(s.holes) == 0 {
 		return nil

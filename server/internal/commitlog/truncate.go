@@ -11,8 +11,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Readers and flushes run without Log.mu, so every truncation increments Log.generation. Work that began at an earlier generation
-// notices that, and is repeated or has no effect.
+// Readers and flushes run without Log.mu, so every truncation increments Log.truncationGeneration. Work that began at an earlier
+// generation notices that, and is repeated or has no effect.
+//
+// Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
+// its offsets and sizes. The flushed offset is the offset below which the batches are durable. The journal is the write-ahead log of
+// the log directory. An interim snapshot is a producer snapshot whose offset is not the base offset of a segment; the next snapshot
+// replaces it.
 
 // TruncateTo truncates the log so that it ends at offset, or before the batch that contains it. The producer state and the leader
 // epochs return to their state at that point. A flush that is in progress has no effect. An offset at or above the log end offset
@@ -277,7 +282,7 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 	return nil
 }
 
-// replaceAll removes all segments, and renames an empty file (made) so that it becomes the only segment, which begins at offset. The
+// replaceAll removes all segments, and renames the file emptyFile so that it becomes the only segment, which begins at offset. The
 // order protects against a power loss. The first segment is removed last, and the new one is durable before it has a successor: a log
 // that kept only later segments would seem to begin there, as if retention had deleted the rest. The producer snapshots are also
 // removed before the first segment, or a transaction in one of them would stay open in the new log forever. The change cannot be

@@ -12,6 +12,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Terms: A scrub is a background read of the whole log that verifies its batches. Damage is the corruption or loss of records that
+// were once durable.
+
 // txnAudit compares the transaction indexes with the batches that a scrub or a compaction pass reads from the start of the log, and
 // rebuilds the indexes that differ. Kafka's transaction index has no checksum, and a segment without aborted transactions has no
 // index file. So only the batches can show that an index is wrong or lost.

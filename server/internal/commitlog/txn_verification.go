@@ -48,7 +48,8 @@ func (v *verifications) pending() bool { return len(v.open) > 0 }
 
 // BeginVerification is called before a producer's transactional batch, with the header h, is appended. It returns NoGuard if the
 // transaction is already open in this partition. Otherwise it returns the guard that the append must present after the coordinator
-// has confirmed the transaction. implicit says that the producer adds partitions to its transactions by writing to them.
+// has confirmed the transaction. The parameter implicit says that the producer adds partitions to its transactions by writing to
+// them.
 func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) (Guard, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -22,7 +22,7 @@ type validatedAppend struct {
 	rebuilt      *[]byte          // the pooled buffer of a re-encoded batch, or nil
 	handles      *segment.Handles // limits the number of re-encoded batches of the log directory
 	memory       *budget.Budget   // may be nil
-	charged      int64            // the bytes of rebuilt that are charged to memory
+	charged      int64            // the bytes of reencoded that are charged to memory
 }
 
 // release frees the buffer of a re-encoded batch.
@@ -147,8 +147,8 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 //	       | version | type |                 | version | coordinator epoch |
 //	       +---------+------+                 +---------+-------------------+
 //
-// Type 0 is an abort and 1 a commit; the other types are the control records of the Raft quorum and the opened record (linked.go).
-// All fields are big-endian.
+// Type 0 is an abort and 1 a commit; the other types are the control records of the Raft quorum and the record that marks the
+// promotion of a mirror partition (linked.go). All fields are big-endian.
 func markerOf(batch []byte, h *record.Header) endMarker {
 	if !h.Control() || h.Count == 0 {
 		return endMarker{}

@@ -79,7 +79,7 @@ type Follower struct {
 // Follow returns the Follower for the fetcher of a leader epoch.
 func (l *Log) Follow(epoch int32) Follower { return Follower{log: l, writer: followerIn(epoch)} }
 
-// Holding returns a copy of f whose appends may be buffered in memory if hold is true (see AppendOptions.Hold).
+// Holding returns a copy of f whose appends may be buffered in memory if mayBuffer is true (see AppendOptions.Hold).
 func (f Follower) Holding(hold bool) Follower {
 	f.hold = hold
 	return f

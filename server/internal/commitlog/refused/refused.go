@@ -65,8 +65,8 @@ func (b *Batch) key() uint64 { return maphash.Comparable(seed, b.stream) }
 type refusal struct {
 	epoch    int16
 	sequence int32
-	// leaderEpoch is the epoch of the leader that held the batch back (HoldBack), or kafka.NoEpoch if it was refused for another
-	// reason.
+	// leaderEpoch is the epoch of the leader that refused the batch because an earlier one may be missing (HoldBack), or
+	// kafka.NoEpoch if it was refused for another reason.
 	leaderEpoch int32
 }
 
@@ -94,7 +94,7 @@ func (bs *Batches) Overtakes(b *Batch) bool {
 	return found && IsLater(b.sequence, last.sequence)
 }
 
-// IsLater reports whether sequence comes after than. Sequence numbers wrap around from math.MaxInt32 to 0.
+// IsLater reports whether sequence comes after other. Sequence numbers wrap around from math.MaxInt32 to 0.
 func IsLater(sequence, than int32) bool {
 	distance := (sequence - than) & math.MaxInt32
 	return distance > 0 && distance <= math.MaxInt32/2
@@ -110,8 +110,8 @@ func (bs *Batches) WasHeldBack(b *Batch, leaderEpoch int32) bool {
 // HoldBack records that a leader has refused b only because an earlier batch may be missing.
 func (bs *Batches) HoldBack(b *Batch, leaderEpoch int32) { bs.remember(b, leaderEpoch) }
 
-// Record records the outcome of appending b, other than a HoldBack. err is nil if the log has the batch, and otherwise the reason why
-// it was not appended.
+// Record records the outcome of appending b, other than a refusal for a gap in the sequence numbers (HoldBack). err is nil if the log
+// has the batch, and otherwise the reason why it was not appended.
 func (bs *Batches) Record(b *Batch, err error) {
 	switch {
 	case err != nil && isRetried(kafka.CodeOf(err)):

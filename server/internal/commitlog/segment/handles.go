@@ -12,6 +12,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms: The tail of a file is its last appended bytes while they are buffered in memory and not yet written (buffered_appends.go).
+
 // Handles is the cache of open files of one log directory, so that a node with a million files does not need a million file
 // descriptors. It keeps at most limit files open, and closes the least recently used ones first, with two exceptions:
 //
@@ -66,7 +68,7 @@ type Handle struct {
 	listed bool // the handle is in tailManager.listed; tailManager.mu guards this field
 	// views counts the pins that belong to a View. It is incremented after pins, and decremented before it.
 	views atomic.Int32
-	// tail has the appended bytes that are held in memory and not yet in the file (held_appends.go). It is nil while the file is
+	// tail has the appended bytes that are buffered in memory and not yet in the file (held_appends.go). It is nil while the file is
 	// acquired. Changing it needs openMu, and beginning a tail also needs cache.mu.
 	tail atomic.Pointer[tail]
 

@@ -12,7 +12,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// Holding configures the buffering of appends in memory. A file may hold its last bytes, its tail, in memory instead of writing them,
+// Terms: A file is pinned, and so stays open, between Handle.Acquire and Handle.Release.
+
+// Holding configures the buffering of appends in memory. A file may keep its last bytes, its tail, in memory instead of writing them,
 // so that a small batch needs no write or read system call of its own. This is for logs that are made durable by other means than
 // their files: by the journal, the write-ahead log of package logdir.
 //
@@ -25,32 +27,32 @@ import (
 //
 // A View reads both the file and its tail. A tail is written with one system call, and then freed:
 //
-//   - by an append that finds it full, gets no memory, or may not be held;
+//   - by an append that finds it full, gets no memory, or may not be buffered;
 //   - by Acquire, and therefore by an fsync and a truncation. An acquired file has no tail;
 //   - by a periodic sweep, when the tail is old, when the directory has become idle, or when memory is short.
 type Holding struct {
-	// Budget is the memory budget that the tails are charged to. If it is nil, nothing is held.
+	// Budget is the memory budget that the tails are charged to. If it is nil, nothing is buffered.
 	Budget *budget.Budget
-	// Limit is the maximum number of bytes that all files of the directory hold together. LimitHeld changes it.
+	// Limit is the maximum number of bytes that all files of the directory buffer together. LimitHeld changes it.
 	Limit int64
 	// AtLimit is called by a sweep if an append has reached Limit since the previous sweep. It may be nil.
 	AtLimit func()
 	// WithReserve runs an operation that should succeed on a full disk: a rename, a truncation, or the write of bytes for which there
-	// was space when they were accepted. If the disk is full, it frees reserved space if it can, and retries. If it is nil, the
-	// operation runs once.
+	// was space when they were accepted. If the disk is full, it frees the disk space that the log directory keeps in reserve if it
+	// can, and retries. If the field is nil, the operation runs once.
 	WithReserve func(write func() error) error
 	// Later runs f once, after a delay, unless the directory closes before.
 	Later func(delay time.Duration, f func())
 }
 
 const (
-	// maxTailBytes is the size of the largest tail. maxHeldAppendBytes is the largest append that is held: for a larger one the
+	// maxTailBytes is the size of the largest tail. maxHeldAppendBytes is the largest append that is buffered: for a larger one the
 	// system call is not the main cost.
 	maxTailBytes       = 128 << 10
 	maxHeldAppendBytes = 32 << 10
 
 	sweepEvery = 200 * time.Millisecond
-	// A tail is written once it is oldSweeps sweeps old. All tails are written quietSweeps sweeps after the directory's last held
+	// A tail is written once it is oldSweeps sweeps old. All tails are written quietSweeps sweeps after the directory's last buffered
 	// append.
 	oldSweeps   = 25
 	quietSweeps = 3
@@ -69,7 +71,7 @@ type tailManager struct {
 	bytes, limit atomic.Int64 // the memory of all tails, and its maximum
 	tails        atomic.Int64 // the number of tails; each pins a descriptor, so at most half of Handles.limit
 	metLimit     atomic.Bool  // an append has reached limit since the last sweep
-	// sweeps counts the sweeps, and serves as the clock for the age of tails. lastHeld is its value at the last held append.
+	// sweeps counts the sweeps, and serves as the clock for the age of tails. lastHeld is its value at the last buffered append.
 	sweeps, lastHeld atomic.Int64
 
 	mu       sync.Mutex
@@ -77,7 +79,7 @@ type tailManager struct {
 	sweeping bool      // a sweep is scheduled
 }
 
-// SetHolding enables the holding of appends in memory. Call it before the first file is used.
+// SetHolding enables the buffering of appends in memory. Call it before the first file is used.
 func (hs *Handles) SetHolding(h Holding) {
 	hs.holder.Holding = h
 	hs.LimitHeld(h.Limit)
@@ -132,7 +134,8 @@ func (o *tailManager) note(h *Handle) {
 	}
 }
 
-// sweep writes the tails that are due. A tail that cannot be written stays in memory, and the next fsync of its file gets the error.
+// sweep writes the in-memory tails that are old, and more of them while their memory is above the limit. It writes all tails if the
+// directory is idle or memory is short. A tail that cannot be written stays in memory, and the next fsync of its file gets the error.
 func (o *tailManager) sweep() {
 	if o.metLimit.Swap(false) && o.AtLimit != nil {
 		o.AtLimit()
@@ -172,8 +175,9 @@ func (o *tailManager) unlistWritten() bool {
 	return o.sweeping
 }
 
-// Hold appends b to the in-memory tail; at is its position, the current end of the file. It returns false if b cannot be held, and
-// the caller must write it now. An error means that the earlier tail could not be written, and that b was not appended.
+// Hold appends b to the in-memory tail; the parameter at is the position of b, the current end of the file. It returns false if b
+// cannot be buffered, and the caller must write it now. An error means that the earlier tail could not be written, and that b was not
+// appended.
 func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	o := &h.cache.holder
 	if o.Budget == nil || len(b) > maxHeldAppendBytes {

@@ -15,7 +15,7 @@ type Recovery struct {
 	FileSize int64
 }
 
-// Recover scans the segment and rebuilds its indexes. The batches below the offset trusted are known to be durable with their index
+// Recover scans the segment and rebuilds its indexes. The batches below recoveryPoint are known to be durable with their index
 // entries, so of them only those from the last index entry on are read. check is called for every batch that is read, and an error
 // for which IsBad is true ends the scan before that batch. Recover changes only index files. The caller decides whether to truncate
 // the bad part.
@@ -56,7 +56,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 			r.Bad = err
 			break
 		}
-		// Both indexes are being rebuilt, and this batch may get an offset index entry below the trusted offset. After another crash,
+		// Both indexes are being rebuilt, and this batch may get an offset index entry below the recovery point. After another crash,
 		// recovery would trust the time index up to that entry although it may be incomplete. So it gets its temporary name first.
 		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < trusted {
 			if err := s.BeginIndexRebuild(); err != nil {
@@ -85,9 +85,8 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	return r, nil
 }
 
-// trustIndex keeps the index entries of batches that end below the offset trusted, and returns the last of them; the scan begins at
-// its batch. If the offset index does not match the log, or the time index is missing or out of order, all entries of both are
-// discarded.
+// trustIndex keeps the index entries of batches that end below recoveryPoint, and returns the last of them; the scan begins at its
+// batch. If the offset index does not match the log, or the time index is missing or out of order, all entries of both are discarded.
 func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
 	forget := func() (OffsetEntry, error) {

@@ -15,6 +15,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms: The journal is the write-ahead log of the log directory. A file is pinned, and so stays open, between Handle.Acquire and
+// Handle.Release. To seal a segment is to write its indexes in their final form.
+
 // Segment is one segment of a log. The log guarantees one writer at a time. There may be any number of readers.
 type Segment struct {
 	Base    int64 // offset of the first record that it can hold
@@ -298,8 +301,9 @@ type RollOptions struct {
 	Now           time.Time
 }
 
-// ShouldRoll reports whether a new segment is due before the append: this one would grow too large, is too old, has a full index, or the
-// offset is too far from its base for 32 bits. Age is measured by the timestamps of the records, or by the wall clock if they have none.
+// ShouldRoll reports whether a new segment must begin before the append: this one would grow too large, is too old, has a full index,
+// or the offset is too far from its base for 32 bits. Age is measured by the timestamps of the records, or by the wall clock if they
+// have none.
 func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 	size := s.Size()
 	if size > o.MaxBytes-int64(o.AppendBytes) {
@@ -366,7 +370,8 @@ var ErrPartial = errors.New("the segment ends with the incomplete bytes of a fai
 
 // Append writes batches with one write, and adds them to the indexes. If the write fails, the file is truncated to its old size;
 // ErrPartial means that this failed too. Index entries that cannot be written for lack of disk space or of a file descriptor stay in
-// memory, and are retried with the next entry. With hold, the batches may be buffered in memory, at most until the file is fsynced.
+// memory, and are retried with the next entry. With mayBuffer, the batches may be buffered in memory, at most until the file is
+// fsynced.
 func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.Time) error {
 	if _, err := s.MaxTime(); err != nil { // so that timeKnown is set
 		return err
@@ -426,7 +431,8 @@ func (s *Segment) write(b []byte, at int64) error {
 	return nil
 }
 
-// index accounts for an appended batch: it updates the segment's timestamps, and adds index entries if they are due.
+// index accounts for an appended batch: it updates the segment's timestamps, and adds index entries if more than interval bytes were
+// appended since the last entry.
 func (s *Segment) index(b *Batch, interval int64) error {
 	s.mu.Lock()
 	if b.Position == 0 {
@@ -510,7 +516,7 @@ func (s *Segment) SyncIndexes() error {
 }
 
 // WithOpenFiles opens the log file and its indexes, and runs f while they stay open. So f cannot fail halfway for lack of a file
-// descriptor, or of disk space for appends that are held in memory. An error that is not f's means that f did not run.
+// descriptor, or of disk space for appends that are buffered in memory. An error that is not f's means that f did not run.
 func (s *Segment) WithOpenFiles(f func() error) error {
 	for _, h := range []*Handle{s.Log, s.Offsets.index.h, s.Times.index.h, s.Txns.h} {
 		_, err := h.Acquire()
@@ -563,9 +569,10 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 	}
 }
 
-// Boundary finds where a read that begins at the batch boundary from must end. It returns the last batch boundary at or before the
-// file position max such that all batches before it end below the offset limit. next is the offset after the last of those batches,
-// or -1 if there is none. first is the batch at from, if any.
+// Boundary finds where a read must end. The parameters from and max are file positions: the start of the first batch, and the
+// position that the read must not pass. The result is the last batch boundary at or before max such that all batches before that
+// boundary end below the offset in the parameter limit. next is the offset after the last of those batches, or -1 if there is none.
+// first is the batch at which the read begins, if any.
 func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, first Batch, err error) {
 	f, err := s.Log.View()
 	if err != nil {

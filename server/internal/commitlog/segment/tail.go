@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// tail has the last appended bytes of a file, which are held in memory and not yet written (held_appends.go). A change needs both
+// tail has the last appended bytes of a file, which are buffered in memory and not yet written (held_appends.go). A change needs both
 // Handle.openMu and mu; a read needs one of them. mu is never held during I/O, so a write that hangs stops no reader.
 type tail struct {
 	at    int64 // the file position of its first byte

@@ -174,7 +174,7 @@ func (x *TxnIndex) All() ([]AbortedTxn, error) {
 }
 
 // Collect appends to dst the aborted transactions that overlap the offsets [from, to). done says that no later segment can have
-// another one. It checks the entries as Checked does.
+// another one. It checks the entries as ValidatedEntries does.
 func (x *TxnIndex) Collect(dst []AbortedTxn, from, to int64) (all []AbortedTxn, done bool, err error) {
 	entries, err := x.Checked()
 	if err != nil {
