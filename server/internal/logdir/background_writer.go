@@ -5,13 +5,16 @@ import (
 	"time"
 )
 
+// Terms:
+//   - A drain fsyncs the logs whose appends are in a full journal file, so that the file can be reused (journal_drain.go).
+
 // backgroundWriter makes the kernel write segment data to the disk at a steady rate. It handles the bytes that are durable only in
 // the journal, the directory's write-ahead log. Otherwise these bytes would stay in the page cache until the kernel, or a drain of
 // the journal, writes them all at once. The journal's next fsync would queue behind that burst: 32 MiB take a quarter of a second on
 // a cloud volume. The background writer does not fsync, so it makes nothing durable.
 type backgroundWriter struct {
 	mu sync.Mutex
-	// due are the logs with at least drainBytes in Log.unwritten, the oldest first.
+	// queued has the logs with at least writeBackBytesPerLog in Log.bytesToWriteBack, the oldest first.
 	due []*Log
 	// credit is how many bytes the writer may write now. It grows with the bytes written to the journal, so the rate
 	// follows the load.
@@ -71,7 +74,7 @@ func (d *Dir) writeBackDue() {
 	}
 }
 
-// next takes the next log to write back from the queue. It returns nil when no log is due, or the credit is used up.
+// next takes the next log to write back from the queue. It returns nil when the queue is empty, or the credit is used up.
 func (w *backgroundWriter) next() *Log {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,8 +91,8 @@ func (w *backgroundWriter) next() *Log {
 	return l
 }
 
-// pauseAfter sleeps after fsyncs that started at begun, for nine times their duration but at most for limit. So the fsyncs of a
-// journal drain or a checkpoint take about a tenth of the volume's time.
+// pauseAfter sleeps between background fsyncs. It sleeps nine times as long as the last fsyncs took, which started at the time
+// begun, but no longer than limit. So the fsyncs of a journal drain or a checkpoint take about a tenth of the volume's time.
 func (d *Dir) pauseAfter(begun time.Time, limit time.Duration) {
 	pause := min(9*d.syncTime(begun, roundLoad{}), limit)
 	if pause < time.Millisecond {

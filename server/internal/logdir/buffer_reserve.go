@@ -7,11 +7,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Under load, a log buffers small appends in memory, as the tail of its active segment. These appends are durable in the journal and
-// are acknowledged, so the disk must have space for them, whatever other programs write. Half of the reserve file (log.reserve.bytes)
-// is meant for them. That is too little for hundreds of busy logs. So when the buffers reach that limit, the directory reserves more
-// space in a second file, provided that the disk has plenty. The second file is deleted together with the reserve, at a shutdown, and
-// before a start replays the journal.
+// Under load, a log buffers small appends in memory, as the tail of its active segment. These appends are durable in the journal
+// (the directory's write-ahead log) and are acknowledged, so the disk must have space for them, whatever other programs write. The
+// reserve file (log.reserve.bytes) occupies space that is released when the disk is full, and half of it is meant for them. That is
+// too little for hundreds of busy logs. So when the buffers reach that limit, the directory reserves more space in a second file,
+// provided that the disk has plenty. The second file is deleted together with the reserve, at a shutdown, and before a start replays
+// the journal.
 
 const (
 	tailReserveFile = "millrace-reserve.tails"
@@ -32,7 +33,8 @@ func (r *spaceMonitor) limitTails() {
 	r.dir.handles.LimitHeld(min(reserved, r.tailMemory()))
 }
 
-// reserveForTails creates the second reserve file, and raises the limit of the buffers. After a failure the limit stays as it is.
+// reserveForTails creates a file that reserves disk space for the appends that logs buffer in memory, and then lets the logs buffer
+// that much more. After a failure the limit stays as it is.
 func (r *spaceMonitor) reserveForTails() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,7 +50,7 @@ func (r *spaceMonitor) reserveForTails() {
 	}
 }
 
-// releaseTailReserve deletes the second reserve file. The caller holds mu.
+// releaseTailReserve deletes the file that reserves additional disk space for buffered appends. The caller holds mu.
 func (r *spaceMonitor) releaseTailReserve() error {
 	r.tailReserve = 0
 	r.limitTails()
@@ -58,7 +60,8 @@ func (r *spaceMonitor) releaseTailReserve() error {
 	return nil
 }
 
-// close deletes the second reserve file at a shutdown. Call it after the logs have written their buffers for the last time.
+// close deletes, at a shutdown, the file that reserves additional disk space for buffered appends. Call it after the logs have
+// written their buffers for the last time.
 func (r *spaceMonitor) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,6 +12,9 @@ import (
 // setting when the broker restarts. So each log with such records gets a cache mark, which is stored in the file of
 // durable floors (durable_floor.go). After an unclean shutdown the broker lists the marked logs in its registration, and
 // the controller removes those replicas from the ISR and the ELR.
+//
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
 
 // mark durably sets the cache mark of a replica, which says that its log may have records that were acknowledged without an fsync.
 func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
@@ -34,7 +37,8 @@ func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
 	return nil
 }
 
-// unmark removes the cache mark of a replica. The removal need not be durable at once.
+// unmark removes the cache mark of a replica, which says that its log may have records that were acknowledged without an fsync. The
+// removal need not be durable at once.
 func (f *durableFloor) unmark(log kafka.TopicIDPartition) error {
 	return f.append(func(b []byte) []byte { return f.unmarked(b, log) })
 }
@@ -55,7 +59,8 @@ func (f *durableFloor) isMarked(log kafka.TopicIDPartition) bool {
 	return marked
 }
 
-// beginCached sets the log's cache mark, before its first append with durability=cache.
+// beginCached durably records that the log may have records that were acknowledged without an fsync. It runs before the log's first
+// append with durability=cache.
 func (l *Log) beginCached() error {
 	d := l.dir
 	if err := d.floor.mark(l.key()); err != nil {
@@ -69,8 +74,9 @@ func (l *Log) beginCached() error {
 	return nil
 }
 
-// endCached removes the cache mark of a log that was flushed with durability=disk. It does so only after the broker has registered,
-// because the registration must report a mark from before the restart.
+// endCached removes the mark that says that the log may have records that were acknowledged without an fsync. Call it when the log
+// was flushed with durability=disk. It does so only after the broker has registered, because the registration must report a mark
+// from before the restart.
 func (l *Log) endCached() error {
 	if !l.cached.Load() || l.dir.host.BrokerEpoch() < 0 {
 		return nil

@@ -14,6 +14,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+//   - A stray log is a partition's directory that was renamed instead of deleted.
+//   - A replica claims its log at startup, when the metadata assigns that replica to this broker (Set.Claim).
+//   - "A start" is a startup of the broker.
+
 // Kafka's checkpoint files in a log directory. Each has lines of `topic partition offset`.
 const (
 	recoveryPointFile = "recovery-point-offset-checkpoint"
@@ -91,7 +99,7 @@ func (c *checkpoint) endSave(err error) {
 	c.removing = nil
 }
 
-// keep makes later saves list the offset of a log that could not be opened.
+// keep makes later saves of the checkpoint list the offset of a log that is not in Dir.Logs, such as one that could not be opened.
 func (c *checkpoint) keep(tp kafka.TopicPartition, id kafka.TopicID, offset int64) {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
@@ -177,7 +185,8 @@ func (d *Dir) StartMoved() { d.logStarts.changed(d) }
 
 func (d *Dir) recoveryPointMoved() { d.recoveryPoints.changed(d) }
 
-// saveHighWatermarks writes replication-offset-checkpoint, and then raises the directory's timestamp (stamp.go).
+// saveHighWatermarks writes replication-offset-checkpoint, and then advances the timestamp that records when the directory was last
+// in use (stamp.go).
 func (d *Dir) saveHighWatermarks() {
 	if err := d.saveHighWatermarksNow(); err != nil {
 		d.handleSaveError(&d.highWatermarks, err)
@@ -330,8 +339,8 @@ const (
 	maxIdleRecoveryPoints = 256
 )
 
-// prepareRecoveryPoints advances the recovery points of the logs that have grown enough or have become idle. again is true if any
-// recovery point was behind its log, so that another checkpoint should follow.
+// prepareRecoveryPoints advances the recovery points of the logs that have grown enough or have become idle. The result again is
+// true if any recovery point was behind its log, so that another checkpoint should follow.
 func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 	idle, logs := 0, d.Logs()
 	for _, l := range logs {
@@ -385,8 +394,8 @@ func (d *Dir) CompactFloor() error {
 	})
 }
 
-// save writes one checkpoint file. It lists the logs of Dir.Logs, the logs in also, and the entries in checkpoint.kept. value returns
-// the offset of a log, and whether to list the log at all.
+// save writes one checkpoint file. It lists the logs of Dir.Logs, those in extraLogs, and the entries in checkpoint.kept. The
+// function value returns the offset of a log, and whether to list the log at all.
 func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64, listed bool)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -429,7 +438,7 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 }
 
 // readCheckpoint reads one checkpoint file. A missing file counts as empty. So does a malformed file, with a warning that includes
-// the text in without, which describes the consequence.
+// the argument consequence.
 //
 // That is safe for these files. Without recovery points, a start reads the logs from their beginning, and the durable floors still
 // say how far each was fsynced. And a partition with a single replica does not need its saved high watermark, because that equals the

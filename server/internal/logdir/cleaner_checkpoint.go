@@ -8,6 +8,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Terms:
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+
 // cleanerCheckpoint is Kafka's cleaner-offset-checkpoint, which records how far each log is compacted. A log stays in it when its
 // topic is no longer compacted, so that log recovery does not mistake the offset gaps from compaction for lost records.
 type cleanerCheckpoint struct {
@@ -55,7 +58,7 @@ func (d *Dir) changeCleaned(change func(offsets map[kafka.TopicPartition]int64))
 func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 	d := l.dir
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
-		// While a truncation is being prepared, bounded limits the offset. After the truncation, the generation differs.
+		// While a truncation is being prepared, clampToRewriteLimit limits the offset. After the truncation, the generation differs.
 		bounded, ok := d.floor.bounded(l, offset)
 		if ok && l.log.TruncationGeneration() == generation && !l.Removed() {
 			offsets[l.name] = bounded
@@ -76,7 +79,7 @@ func (d *Dir) forgetCompacted(made []*Log) error {
 // has removed). The basis bounds the gaps that the log has replicated from its leaders. It also replaces a missing entry of the
 // cleaner checkpoint, a file that operators delete to have all logs compacted again.
 //
-// Both results are limited to durable, the offset below which the log was fsynced, because a gap above it may be the
+// Both results are limited to the argument durable, the offset below which the log was fsynced, because a gap above it may be the
 // result of a crash.
 func (d *Dir) inferCompacted(o *commitlog.Options, durable int64) {
 	basis := d.bases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition})

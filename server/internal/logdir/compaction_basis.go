@@ -12,6 +12,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+
 // basisFile stores the compaction basis of each log that has one, as a line
 // `topic-id partition epoch offset clean purged complete-end`. The file is created when the first log gets a basis. Earlier releases
 // read and write only the first four fields.
@@ -109,7 +112,7 @@ func (l *Log) claimBasis() {
 }
 
 // forgetBasis drops the compaction basis of a removed log. Call it after the log's directory is renamed, because until then a crash
-// brings the log back. The replica may have a new log with a basis of its own by now, which stays. With unclaimed, the caller
+// brings the log back. The replica may have a new log with a basis of its own by now, which stays. With noNewerLog, the caller
 // guarantees that there is no such log, and any basis of the replica is dropped.
 func (l *Log) forgetBasis(unclaimed bool) {
 	b := &l.dir.bases
@@ -121,7 +124,7 @@ func (l *Log) forgetBasis(unclaimed bool) {
 	}
 }
 
-// SaveBases makes the compaction bases of all logs durable, in one write.
+// SaveBases durably saves, in one write, the records of what compaction has removed from each log.
 func (d *Dir) SaveBases() error {
 	err := d.saveBasesNow()
 	if err != nil {
@@ -130,8 +133,8 @@ func (d *Dir) SaveBases() error {
 	return err
 }
 
-// unsaved reports whether the bases have changes that the file lacks, and returns the change count. With clone it also returns a copy
-// of the bases in that case.
+// unsaved reports whether the bases have changes that the file lacks, and returns the change count. If they have, and the argument
+// clone is true, it also returns a copy of the compaction bases.
 func (b *basisCheckpoint) unsaved(clone bool) (now map[kafka.TopicIDPartition]*CompactionBasis, changes uint64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -18,6 +18,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - The journal is the directory's write-ahead log (journal.go).
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - A round is one group commit (sync.go).
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+
 // Host is the part of the broker that uses a directory. Its methods are called from any goroutine, and must not wait for a disk.
 type Host interface {
 	Trash
@@ -230,11 +237,11 @@ type Stats struct {
 	SyncRounds, SyncedLogs int64
 	// Damage counts how often log recovery, readers and the scrubber have found corrupt or missing records.
 	Damage int64
-	// Held is the memory, in bytes, for appends that are durable in the journal (the write-ahead log) and not yet written
+	// BufferedBytes is the memory, in bytes, for appends that are durable in the journal (the write-ahead log) and not yet written
 	// to their segments.
 	Held int64
-	// Syncs is a histogram of the time spent in fsyncs: those of segments, and those of the journal as far as they did
-	// not overlap these.
+	// Syncs is a histogram of the time spent in fsyncs: those of segments and those of the journal. Time in which both ran counts
+	// once.
 	Syncs Latency
 	// Free and Total are the bytes of the file system, or -1 if they are unknown.
 	Free, Total int64

@@ -21,7 +21,7 @@
 // The drawing shows what each call leads to:
 //
 //	owner                          Dir                                       disk
-//	Admit, BeforeWrite, append ──► segment, or its buffer in memory under load
+//	BeforeWrite, append ─────────► segment, or its buffer in memory under load
 //	QueueSync, StartSync ────────► round ─┬─ small appends of many logs ───► journal      one synchronous write
 //	                                      └─ direct sync of the other logs ► segments in parallel, then durable floor
 //	Notices.Flushed ◄───────────── end of the journal's fsync, or of the direct sync

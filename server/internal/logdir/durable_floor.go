@@ -18,6 +18,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - A round is one group commit (sync.go).
+//   - A full round is one that begins while no direct sync runs.
+//   - A direct sync fsyncs segment files instead of the journal (sync_direct.go).
+//   - A drain fsyncs the logs whose appends are in a full journal file, so that the file can be reused (journal_drain.go).
+//   - "A start" is a startup of the broker.
+
 // floorFile is the name of the file that has the durable floors of all logs in a log directory.
 const floorFile = "millrace-durable-floor"
 
@@ -79,9 +86,9 @@ type durableFloor struct {
 	unwritten []byte
 	// dirty is true while the file has entries that are not fsynced.
 	dirty atomic.Bool
-	// pendingEnds has the replicas whose end marker is not durable yet, a state that persists only on a full disk. hasPendingEnds is
-	// true if there are any. A replica that comes back under the same topic id must not be flushed until then, or a start would apply
-	// the old durable floor and the old journal entries to it.
+	// pendingEnds has the removed replicas whose end marker, the entry that cancels their earlier entries, is not durable yet. That
+	// state persists only on a full disk. hasPendingEnds is true if there are any. A replica that comes back under the same topic id
+	// must not be flushed until then, or a start would apply the old durable floor and the old journal entries to it.
 	pendingEnds    map[kafka.TopicIDPartition]struct{}
 	hasPendingEnds atomic.Bool
 	// rewrittenSize is the size of the file after the last rewrite.
@@ -90,8 +97,8 @@ type durableFloor struct {
 	torn int
 	// savesStarts is true if the process that wrote the file saved log start offsets before it deleted segments.
 	savesStarts bool
-	// ended has the replicas that got an end marker while the journal had entries of them, each with the last run that
-	// the marker cancels.
+	// cancelledJournalRuns has the replicas that were removed or rewritten while the journal (the write-ahead log) had entries of
+	// them. The value is the last run (one use of a journal file) whose entries of that replica must not be replayed.
 	ended map[kafka.TopicIDPartition]uint64
 	// cached has the replicas with a cache mark, which may have records that were acknowledged from the page cache (cache_mark.go).
 	cached map[kafka.TopicIDPartition]struct{}
@@ -104,8 +111,8 @@ type durableFloor struct {
 	retryOnFDLimit func(func() error) error // Dir.RetryOnFDLimit
 }
 
-// openFloor reads the durable floors of a directory. It does not open the file for writing; rewrite does that. bad counts the entries
-// with a wrong checksum, except those at the end of the file, which a crash may have torn.
+// openFloor reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The result
+// bad counts the entries with a wrong checksum, except those at the end of the file, which a crash may have torn.
 func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
 	f = &durableFloor{fs: fsys, path: path.Join(dir, floorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
@@ -177,8 +184,8 @@ func parseCached(data []byte) map[kafka.TopicIDPartition]struct{} {
 	return cached
 }
 
-// eachFloor calls do for every entry with a correct checksum. bad counts the invalid entries before the last valid one, and torn
-// counts the invalid entries after it.
+// eachFloor calls do for every entry with a correct checksum. The result bad counts the invalid entries before the last valid one,
+// and the result torn counts the invalid entries after it.
 func eachFloor(data []byte, do func(log kafka.TopicIDPartition, flushed int64)) (bad, torn int) {
 	if len(data) < floorHeaderSize {
 		return 0, 0
@@ -257,9 +264,10 @@ func (f *durableFloor) bounded(l *Log, offset int64) (int64, bool) {
 	return offset, offset >= 0
 }
 
-// beginRewrite prepares for a truncation or replacement of a log's files. In one durable write, it appends an end marker that cancels
-// the log's journal entries up to run, and a new durable floor of at most keep. Until release is called, no later entry exceeds keep.
-// Unlike append, it returns an error on a full disk, although the entries are still written later.
+// beginRewrite prepares for a truncation or replacement of a log's files. In one durable write, it appends an end marker and a new
+// durable floor. The marker cancels the log's journal entries in the given run and earlier ones. The new durable floor is at most
+// the offset keep, and so is every later one until release is called. Unlike the method append, it returns an error on a full disk,
+// although the entries are still written later.
 func (f *durableFloor) beginRewrite(l *Log, keep int64, run uint64) error {
 	if err := f.lockWithDurableName(); err != nil {
 		return err
@@ -298,7 +306,8 @@ func (f *durableFloor) release(l *Log) {
 	}
 }
 
-// forgetReleased drops the limits of the logs whose rewrite is over. A full round calls it before it flushes any log.
+// forgetReleased drops the rewriteLimit of each log whose truncation or replacement is over. A group commit calls it while no flush
+// is in progress, before it flushes any log.
 func (f *durableFloor) forgetReleased() {
 	if f.numLimits.Load() == 0 {
 		return
@@ -335,8 +344,9 @@ func (f *durableFloor) writeWithReserve(write func() error) error {
 	return write()
 }
 
-// append appends the entries that add returns. add runs under mu, so that no entry of a replica can follow its end marker. A full
-// disk is not an error: deleting a topic to free space must work, and a durable floor that lags behind only detects less corruption.
+// append appends the entries that the function add returns. That function runs under mu, so that no entry of a replica can follow
+// its end marker. A full disk is not an error: deleting a topic to free space must work, and a durable floor that lags behind only
+// detects less corruption.
 func (f *durableFloor) append(add func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -375,8 +385,8 @@ func (f *durableFloor) put(entries []byte, sync bool) error {
 	return nil
 }
 
-// end writes the end markers of removed replicas, and fsyncs them unless the disk is full. It also retries the end markers for which
-// there was no space earlier.
+// end writes the end markers that cancel the durable floors of removed replicas, and fsyncs them unless the disk is full. It also
+// retries the end markers for which there was no space earlier.
 func (f *durableFloor) end(replicas []endedReplica) error {
 	err := f.append(func(b []byte) []byte {
 		for _, r := range replicas {
@@ -399,7 +409,8 @@ func (f *durableFloor) end(replicas []endedReplica) error {
 	return f.sync()
 }
 
-// isEnding reports whether an earlier replica with this topic id and partition has an end marker that is not durable yet.
+// isEnding reports whether an earlier replica with this topic id and partition was removed, and the entry that records the removal
+// (its end marker) is not durable yet.
 func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
 	if !f.hasPendingEnds.Load() {
 		return false
@@ -419,8 +430,8 @@ func (f *durableFloor) synced() {
 	}
 }
 
-// forgetEndsBefore forgets the end markers for runs of the journal before oldest, which is the oldest run that a start
-// can still find.
+// forgetEndsBefore forgets the end markers that only cancel journal entries which crash recovery can no longer find. The argument is
+// the number of the oldest run (one use of a journal file) that may still be on the disk.
 func (f *durableFloor) forgetEndsBefore(oldest uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -447,8 +458,8 @@ func (f *durableFloor) sync() error {
 	return nil
 }
 
-// rewrite replaces the file by one that has only the end markers, the cache marks, and the entries that live returns. It holds mu
-// while it does so, and therefore does not overlap the write of a round.
+// rewrite replaces the file by one that has only the end markers, the cache marks, and the entries that appendEntries adds. It holds
+// mu while it does so, and therefore does not overlap the write of a round.
 func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
 	if err := f.replace(live); err != nil {
 		return err

@@ -16,10 +16,11 @@ const maxFloorsPerWrite = 256
 type floorQueue struct {
 	mu    sync.Mutex
 	logs  []*Log
-	armed bool // writeQueuedFloors is due or running
+	armed bool // writeQueuedFloors is scheduled or running
 }
 
-// queueFloor queues the log for a durable floor entry. Call it when a flush through the journal has ended.
+// queueFloor queues the log for a background write of its durable floor, the offset up to which it is fsynced. Call it when a flush
+// through the journal has ended.
 func (l *Log) queueFloor() {
 	if l.floorQueued.Swap(true) {
 		return

@@ -15,10 +15,14 @@ import (
 //	compareManifest   one listing of the log directory finds the partition directories that are missing, and those that are new
 //	takeMoved         a log that was moved from another log directory gets its checkpoint entries from there
 //	compareSegments   in the background, one listing for each log finds an older copy or a deleted segment
+//
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
 
 // compareManifest compares the manifest with the partition directories on the disk. It removes the logs without a directory from
-// n.closed, and puts the directories that the manifest lacks into n.listed. A log without a directory counts as missing, as after a
-// crash, or is created again if it never had a record.
+// n.inManifest, and puts the directories that the manifest lacks into n.notInManifest. A log without a directory counts as missing,
+// as after a crash, or is created again if it never had a record.
 func (d *Dir) compareManifest(n *loadState) error {
 	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
@@ -57,9 +61,9 @@ func (d *Dir) noteStart(n *loadState, start savedOffset) {
 }
 
 // takeMoved completes the load state n for the logs that an operator has moved into this directory, with the checkpoint entries from
-// the directories that they came from. notes has the load state of each directory of s, or nil for one that has failed. Without these
-// entries, a moved log would serve records again that DeleteRecords has deleted, and its offset gaps from compaction would count as
-// corruption.
+// the directories that they came from. The slice states has the load state of each directory of the set, or nil for one that has
+// failed. Without these entries, a moved log would serve records again that DeleteRecords has deleted, and its offset gaps from
+// compaction would count as corruption.
 func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
 	compacted := map[kafka.TopicPartition]int64{}
 	for i, from := range s {
@@ -104,8 +108,8 @@ func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 	return names
 }
 
-// copyLoadState copies what the directory from knows about one log: its compaction basis, its checkpoint entries and its manifest
-// entry. It reports whether there was a manifest entry.
+// copyLoadState copies what another directory (the argument from) knows about one log: its compaction basis, its checkpoint entries
+// and its manifest entry. It reports whether there was a manifest entry.
 func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) (closed bool) {
 	basis := from.bases.of(l.key())
 	d.bases.mu.Lock()

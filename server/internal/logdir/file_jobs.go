@@ -14,6 +14,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Terms:
+//   - The journal is the directory's write-ahead log (journal.go).
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+
 // jobQueue runs the jobs that create, rename and delete the directories of logs. They run in order on a background goroutine, so that
 // a hung disk does not stop the broker from applying metadata. The goroutine exists only while there are jobs.
 type jobQueue struct {
@@ -42,7 +48,7 @@ type Job struct {
 // Wait waits until the job has run or was dropped.
 func (j *Job) Wait() { <-j.done }
 
-// Queue runs do after all jobs that were queued before. Once the directory is stopping, it drops the job.
+// Queue runs the function do after all jobs that were queued before. Once the directory is stopping, it drops the job.
 func (d *Dir) Queue(do func()) *Job {
 	f := &d.fileJobs
 	j := &Job{queue: f, do: do, done: make(chan struct{})}
@@ -60,7 +66,8 @@ func (d *Dir) Queue(do func()) *Job {
 	return j
 }
 
-// QueueUrgent runs do ahead of the jobs that wait, and between the logs of a job that creates many. Urgent functions may overlap.
+// QueueUrgent runs the function do ahead of the jobs that wait, and between the logs of a job that creates many. Urgent functions
+// may overlap.
 func (d *Dir) QueueUrgent(do func()) {
 	if d.tasks.simAfter != nil { // the simulator blocks the queue with a job, which nothing may overtake
 		d.Queue(do)
@@ -138,8 +145,8 @@ func (j *Job) await(ctx context.Context) {
 // createConcurrency is how many logs are created at a time.
 const createConcurrency = 4
 
-// Create creates new logs on the disk. A log that cannot be created stays offline. Once stop returns true, Create skips the
-// remaining logs, and returns how many these are.
+// Create creates new logs on the disk. A log that cannot be created stays offline. Once the function stop returns true, Create skips
+// the remaining logs, and returns how many these are.
 func (d *Dir) Create(logs []*Log, config commitlog.Config, stop func() bool) (skipped int) {
 	if stop() {
 		return len(logs)
@@ -195,8 +202,8 @@ func (l *Log) handleCreateError(err error) {
 }
 
 // Remove takes a log out of service. The checkpoints, the durable floor (the record of how far it was fsynced) and the journal all
-// drop the log, so that a replica with the same name or topic id can be created later. Remove queues dispose, which must call Delete
-// or Rename. In an offline directory it queues nothing and returns nil.
+// drop the log, so that a replica with the same name or topic id can be created later. Remove queues the function dispose, which
+// must call Delete or Rename. In an offline directory it queues nothing and returns nil.
 func (l *Log) Remove(dispose func()) *Job {
 	d := l.dir
 	d.logsMu.Lock()

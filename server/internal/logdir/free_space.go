@@ -104,8 +104,8 @@ func (r *spaceMonitor) measure() {
 	r.declareFull(usage.Free, nil)
 }
 
-// grant sets how many bytes may be written until the next measurement: half of left, and at most a hundredth of the disk. left is the
-// free space beyond the margin.
+// grant sets how many bytes may be written until the next measurement: half of the argument left, and at most a hundredth of the
+// disk. That argument is the free space beyond the margin.
 func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	hundredth := (usage.Total - usage.Reserved) / 100
 	r.allowance.Store(min(left/2, max(hundredth, minFreeBytes), maxUnmeasuredBytes))

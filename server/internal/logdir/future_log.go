@@ -12,6 +12,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Terms:
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+
 // FutureLog is a copy of a log that is being moved into this directory from another one on the same broker (KIP-113). The copy grows
 // in <topic>-<partition>.<id>-future until Finish gives it the partition's name. A crash before that leaves a partial copy, which the
 // next start deletes. A crash after it leaves two complete logs, and Load keeps the one with the newer records.
@@ -25,8 +29,9 @@ type FutureLog struct {
 	log        atomic.Pointer[commitlog.Log]
 	buf        []byte
 	unsynced   commitlog.BulkBytes
-	// firstDirty and clean say how far the original was compacted when copying began. Later progress of the cleaner does not apply to
-	// the copy, whose first part still has the records that those passes remove.
+	// firstDirty (the cleaner checkpoint) and clean (from CompactionBasis.Clean) say how far the original was compacted when copying
+	// began. Later progress of the cleaner does not apply to the copy, whose first part still has the records that those passes
+	// remove.
 	firstDirty, clean int64
 }
 
@@ -79,7 +84,8 @@ func (d *Dir) TakeInterrupted() []kafka.TopicPartition {
 // copyStepBytes is how many bytes FutureLog.Step reads at a time.
 const copyStepBytes = 1 << 20
 
-// BeginCopy creates an empty future log in this directory for the log from. readFailed handles the errors from reading that log.
+// BeginCopy creates an empty future log in this directory as a copy of the given log. The function readFailed handles the errors
+// from reading that log.
 func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*FutureLog, error) {
 	c := &FutureLog{dir: d, from: from, readFailed: readFailed, name: commitlog.FutureDirName(from.name), buf: make([]byte, copyStepBytes)}
 	c.firstDirty = from.FirstDirty()

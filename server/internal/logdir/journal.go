@@ -12,6 +12,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - A round is one group commit (sync.go).
+//   - A frame is a checksummed block of journal entries.
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - A stray log is a partition's directory that was renamed instead of deleted.
+//   - "A start" is a startup of the broker.
+
 // journal is the write-ahead log of a directory. It makes small appends to many logs durable with one fsync of one file,
 // instead of one fsync for each log. Each round of group commit copies the bytes that are not durable yet into the
 // journal. The logs themselves are fsynced later, together. Until then a log may not even have written small appends to
@@ -64,17 +71,18 @@ type journal struct {
 	// lastEarlierRun is the highest run of an earlier process that an end marker in the file of durable floors names. Every new run
 	// must be higher, or that marker would cancel it.
 	lastEarlierRun uint64
-	// runs has the numbers of the last four runs, the newest first. In each half, a start finds one of the last two runs
-	// that used it.
+	// recentRuns has the numbers of the last four runs (uses of a journal file), the newest first. In each of the two files, crash
+	// recovery finds one of the last two runs that used that file.
 	runs [4]uint64
 	// barred has the replicas that were removed, or whose files were rewritten, and that have an end marker for the current run. They
 	// cannot use the journal until the next run, because the marker would cancel their entries.
 	barred   map[kafka.TopicIDPartition]struct{}
-	kept     map[string]bool // the names of the kept files (journal_kept.go)
+	kept     map[string]bool // the files with the entries of offline logs (journal_preserved.go)
 	limit    int64           // the usual size of a half: journalHalf, except in tests
 	maxLimit int64           // journalHalfMax, except in tests
 	cost     syncCost
-	// filled is the number of bytes in the current half. The drain of the other half reads it to pace itself.
+	// currentHalfBytes is the number of bytes in the journal file that is being written. The background task that fsyncs the logs of
+	// the other file reads it to pace itself.
 	filled atomic.Int64
 	// frames counts the frames that were made durable, for tests.
 	frames atomic.Int64
@@ -123,7 +131,7 @@ const (
 	// journalExtent is the maximum number of zeros that are written after the last frame when a file of the journal grows, so that
 	// the next rounds need not make the file longer.
 	journalExtent = 128 << 10
-	// maxBarredTime is how old the current run must be before a new run is started for the sake of a log in journal.barred.
+	// maxBarredTime is how old the current run must be before a new run is started for the sake of a log in journal.excluded.
 	maxBarredTime = 10 * time.Second
 	// maxIdleBufferBytes is the size of the largest write buffer that an idle journal keeps.
 	maxIdleBufferBytes = 16 << 10
@@ -140,8 +148,8 @@ func (j *journal) init(d *Dir) {
 	}
 }
 
-// choose marks the logs of a round that are flushed through the journal, in this round (chosen) or in the next (postponed), and makes
-// sure that the journal has the capacity for them. The other logs need a direct fsync.
+// choose marks the logs of a round that are flushed through the journal, in this round (chosenForJournal) or in the next
+// (overRoundLimit), and makes sure that the journal has the capacity for them. The other logs need a direct fsync.
 func (j *journal) choose(items []syncItem) {
 	share, small := int64(journalShare), 0
 	for i := range items {
@@ -394,7 +402,7 @@ func (j *journal) releaseBuffer() {
 
 func (j *journal) hasSmallBuffer() bool { return cap(j.buffer) <= maxIdleBufferBytes }
 
-// close closes the files. remove also deletes them, which is safe once every log is closed.
+// close closes the files. If the argument is true it also deletes them, which is safe once every log is closed.
 func (j *journal) close(remove bool) error {
 	for i := range j.halves {
 		h := &j.halves[i]

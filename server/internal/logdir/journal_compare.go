@@ -100,7 +100,7 @@ func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
 	return err
 }
 
-// contradicts reports whether have, a batch of a log, conflicts with want, a batch of the journal with which it shares an offset. A
+// contradicts reports whether a batch of a log (have) conflicts with a batch of the journal (want) that shares an offset with it. A
 // batch from a later leader epoch does not conflict, and neither does a compacted version of the same batch.
 func contradicts(have, want record.Batch) bool {
 	switch {

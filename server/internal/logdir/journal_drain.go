@@ -8,6 +8,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - A run is one use of one of the journal's two files, from a switch to that file until the next switch.
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+
 // The journal, a directory's write-ahead log, has two files, called halves. A full half can be reused only when the logs whose
 // appends it contains are fsynced themselves. A drain does that in the background, while the rounds of group commit write to the
 // other half. These constants set the pace of a drain.
@@ -42,7 +47,7 @@ func (j *journal) runDrain(h *journalFile) {
 	case err == nil:
 		clear(h.logs)
 		j.free(h)
-	case commitlog.IsHeld(err), vfs.IsOutOfFiles(err):
+	case commitlog.IsHeld(err), vfs.IsOutOfFiles(err): // no space for the buffered appends, or no file descriptor
 		if commitlog.IsHeld(err) {
 			d.space.markFull(err)
 		}
@@ -62,9 +67,10 @@ func (d *Dir) roundStep(int) int {
 	return drainStep
 }
 
-// pacer returns the stepFunc of a drain. The drain should finish before the journal's current file has half as many bytes as h, the
-// file being drained. While it is ahead of that schedule, it takes small steps with pauses. When it is behind, it takes large steps,
-// whose fsyncs share the commits of the file system.
+// pacer returns the function that paces a drain, the background fsync of the logs whose appends are in the full journal file h. The
+// drain should finish before the journal's current file has half as many bytes as h. While the drain is ahead of that schedule, it
+// fsyncs a few logs at a time, with pauses. When it is behind, it takes many logs at a time, whose fsyncs share the commits of the
+// file system.
 func (j *journal) pacer(h *journalFile) stepFunc {
 	begun, small := time.Now(), drainStep
 	if j.dir.tasks.volume != nil { // a simulated directory has few logs, and must pause between them
@@ -81,13 +87,14 @@ func (j *journal) pacer(h *journalFile) stepFunc {
 	}
 }
 
-// free makes a drained half available for the next run, which is the next use of that file. If the last run was short, it first
-// truncates the file after that run, to remove what earlier runs have left there. Otherwise this could happen:
+// releaseHalf makes a journal file available for reuse, after the logs that depend on it are fsynced. Each use of the file, called a
+// run, overwrites it from the beginning, so a short run leaves data of earlier runs after its end. releaseHalf first truncates that
+// data. Otherwise this could happen:
 //
 //  1. A log with entries in an earlier run is truncated.
-//  2. Four runs later, the end marker that cancels those entries is forgotten.
+//  2. Four runs later, the directory forgets that those entries are cancelled (their end marker).
 //  3. A crash tears the first write of a new run, and that write covers all of the short run.
-//  4. The start finds the earlier run, and replays it over the new records.
+//  4. Crash recovery finds the earlier run, and replays it over the new records.
 //
 // A run of at least half the usual size is safe, because no single round writes that much. The same truncation also shrinks a half
 // that has grown beyond what the disk can now spare.
@@ -106,7 +113,7 @@ func (j *journal) free(h *journalFile) {
 	}
 }
 
-// shorten truncates the file of a drained half, durably.
+// truncate durably truncates a journal file that no log depends on any more.
 func (h *journalFile) shorten(size int64) error {
 	if h.file == nil {
 		return nil

@@ -16,13 +16,17 @@ import (
 )
 
 // A start deletes the journal, the directory's write-ahead log, after replaying it. But the journal may have the only copy of the
-// last records of a log whose directory is missing or damaged. So the start first copies that log's entries into a file of their own,
-// called a kept file, which has the journal's format. The file stays until the log opens and reaches its durable floor (the offset up
-// to which it was fsynced), or until the replica is removed. It is not enough that a directory of the right name appears, since that
-// may be an old or partial copy.
+// last records of a log whose directory is missing or damaged. So the start first copies that log's entries into a file of their
+// own, called a preserved file, which has the journal's format. The file stays until the log opens and reaches its durable floor
+// (the offset up to which it was fsynced), or until the replica is removed. It is not enough that a directory of the right name
+// appears, since that may be an old or partial copy.
 //
-// The entries in a kept file name the log's durable floor, and apply only while it has that value. A release that ignores kept files
-// may have changed the log since.
+// The entries in a preserved file name the log's durable floor, and apply only while it has that value. A release that ignores
+// preserved files may have changed the log since.
+//
+// Terms:
+//   - A frame is a checksummed block of journal entries.
+//   - "A start" is a startup of the broker.
 
 const keptPrefix = "millrace-journal.kept."
 
@@ -30,7 +34,7 @@ func keptFile(log kafka.TopicIDPartition) string {
 	return fmt.Sprintf("%s%x-%d", keptPrefix, log.TopicID[:], log.Partition)
 }
 
-// listKept returns the names of the kept files in a directory, including temporary ones.
+// listKept returns the names of the preserved files in a directory, including temporary ones.
 func listKept(fsys vfs.FS, dir string) (names []string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {
@@ -41,8 +45,8 @@ func listKept(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, err
 }
 
-// readKept adds to the replay the journal entries that an earlier start has preserved in kept files, for the logs that have a
-// directory again.
+// readKept adds to the replay the journal entries that an earlier startup has saved for missing or damaged logs, if those logs have
+// a directory again.
 func (r *replay) readKept(dir string) error {
 	names, err := listKept(r.fs, dir)
 	if err != nil || len(names) == 0 {
@@ -73,8 +77,8 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 	return r.takeAll(s, nil)
 }
 
-// keepMissing makes sure that each missing or damaged log with journal entries has a kept file, and deletes all other kept files. A
-// start calls it before it rewrites the durable floors.
+// keepMissing makes sure that each missing or damaged log with journal entries has a preserved file, and deletes all other preserved
+// files. A start calls it before it rewrites the durable floors.
 func (j *journal) keepMissing() error {
 	d := j.dir
 	if d.clean {
@@ -103,8 +107,8 @@ func (j *journal) keepMissing() error {
 	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-// writeAllKept copies the journal entries of each log in floors into a file of its own, a kept file. A log that got its kept file
-// from an earlier start has been offline since, so the journal has nothing newer for it.
+// writeAllKept copies the journal entries of each log in floors into a file of its own, a preserved file. A log that got its
+// preserved file from an earlier start has been offline since, so the journal has nothing newer for it.
 func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
 	if len(floors) == 0 {
@@ -170,7 +174,7 @@ func (r *replay) copyEntries(to vfs.File, files []replayFile, floor int64) error
 	return nil
 }
 
-// dropKept deletes those of the named kept files that exist, durably.
+// dropKept deletes those of the named preserved files that exist, durably.
 func (j *journal) dropKept(names []string) error {
 	d, before := j.dir, len(j.kept)
 	for _, name := range names {

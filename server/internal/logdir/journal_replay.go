@@ -24,6 +24,10 @@ import (
 // After a crash, a start replays the journal, the directory's write-ahead log: it copies each entry to its position in a segment
 // file, before the logs are opened. The journal has two files, called halves, which are used in turn. A run is one use of a half, and
 // consists of numbered frames, which are checksummed blocks of entries. journal.go describes the format.
+//
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
 
 // journalFrameView is a parsed frame of the journal. sequence is its number within the run.
 type journalFrameView struct {
@@ -47,8 +51,9 @@ func (e *journalEntry) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
 }
 
-// replayJournal writes the journal in dir into the logs in into, which may be the same directory. The caller closes the result. bad
-// counts the corrupt frames, without those that a crash may have torn (journal_missing.go).
+// replayJournal replays the journal of the directory dir. It writes to the logs of the directory named by the argument into, which
+// may be the same. The caller closes the result. The result bad counts the corrupt frames, without those that a crash may have torn
+// (journal_missing.go).
 func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, bad int, err error) {
 	r, bad, err = readJournal(fsys, dir, into)
 	if err != nil {
@@ -72,8 +77,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 	return r, bad, nil
 }
 
-// readJournal lists the entries that the journal in dir has for the logs in into, which may be the same directory. The
-// caller closes the result.
+// readJournal lists the entries in the journal of the directory dir. They apply to the logs of the directory named by the argument
+// into, which may be the same. The caller closes the result.
 func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) {
 	if r, err = newReplay(fsys, dir, into); err != nil {
 		return nil, 0, err
@@ -100,8 +105,8 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	}, nil
 }
 
-// readHalves adds the entries of the journal's two files to the replay, those of the older run first. bad counts the corrupt frames,
-// without those that a crash may have torn.
+// readHalves adds the entries of the journal's two files to the replay, those of the older file first. The result bad counts the
+// corrupt frames, without those that a crash may have torn.
 func (r *replay) readHalves(dir string) (bad int, err error) {
 	var scans []*frameScanner
 	for _, name := range journalFiles {
@@ -160,7 +165,8 @@ func (r *replay) readEnds(f vfs.File) error {
 	return s.err
 }
 
-// takeAll adds the entries from the scanner's current frame on to the replay, except those that an end marker in ended cancels.
+// takeAll adds the entries from the scanner's current frame on to the replay, except the cancelled ones. The map has, for each
+// removed or rewritten replica, the last run whose entries are cancelled.
 func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint64) error {
 	for more := true; more; more = s.next() {
 		for _, e := range s.frame.entries {
@@ -305,19 +311,20 @@ type replay struct {
 	filesOf     map[kafka.TopicPartition][]int         // indexes into files
 	displaced   []replayFile                           // not in files, because their directory has another topic id
 	runs        map[replayFile][]replayRun
-	sources     []vfs.File // the journal's two files, and the kept files
+	sources     []vfs.File // the journal's two files, and the files of journal_preserved.go
 	missingDirs []kafka.TopicPartition
-	ended       map[kafka.TopicIDPartition]uint64 // the end markers, as in durableFloor.ended
-	ends        map[kafka.TopicIDPartition]int64
-	reaches     map[replayFile]int64 // the log's end at the last entry of each file
+	ended       map[kafka.TopicIDPartition]uint64 // the end markers, as in durableFloor.cancelledJournalRuns
+	// logEndOffsets has the highest flushed offset that the entries of each log record.
+	ends    map[kafka.TopicIDPartition]int64
+	reaches map[replayFile]int64 // the log's end at the last entry of each file
 
 	// lostFrames is true if frames are missing before an intact frame. The entries may then leave holes in a segment.
 	lostFrames bool
 	log        *slog.Logger
 }
 
-// replayRun is a range of bytes, and has nothing to do with a run of the journal. It says where an entry's bytes belong in their
-// segment, and where they are in the journal. There may be millions.
+// byteRange locates the bytes of one journal entry: they belong at position in their segment, and are stored at the position at of
+// the file replay.sources[source]. There may be millions.
 type replayRun struct {
 	position, at int64
 	length       int32
@@ -332,7 +339,7 @@ type replayFile struct {
 }
 
 // take adds an entry of the scanner's current frame to the replay. If the partition's directory has another topic id, the entry is
-// not written to it, and its file is listed in displaced.
+// not written to it, and its file is listed in withOtherTopicID.
 func (r *replay) take(s *frameScanner, e journalEntry) error {
 	log := e.key()
 	id, known := r.ids[e.partition]
@@ -397,7 +404,7 @@ func (r *replay) applyFile(i int) (written int64, err error) {
 
 // open opens the segment file that some entries belong to. It returns nil if the file is missing. Retention has normally deleted it
 // in that case, because a segment's name is durable before the journal has bytes of it. It also returns nil if the file does not
-// match the entries. The durable floor and compare then decide whether the log is complete.
+// match the entries. The durable floor and compareWithLog then decide whether the log is complete.
 func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	f, err := r.fs.OpenFile(r.name(file), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -50,8 +50,8 @@ type batchWalk struct {
 	at, size int64
 }
 
-// hasOther reports whether writing want at position would overwrite an intact batch that is not part of want. The positions of
-// successive calls must ascend.
+// hasOther reports whether writing the journal's bytes (want) at the position would overwrite an intact batch that those bytes do
+// not contain. The positions of successive calls must ascend.
 func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 	if written, err := w.isWritten(want, position); !written {
 		return false, err
@@ -75,7 +75,7 @@ func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 	return false, nil
 }
 
-// isOther reports whether the batch at a position is intact and not part of want.
+// isOther reports whether the batch at a position is intact and not among the journal's bytes (want).
 func (w *batchWalk) isOther(want []byte, position int64) (bool, error) {
 	scanner := segment.NewScanner(w.file, position, w.size, segment.HeaderWindow)
 	defer scanner.Close()
@@ -86,8 +86,8 @@ func (w *batchWalk) isOther(want []byte, position int64) (bool, error) {
 	return err == nil && segment.CheckCRC(b) == nil && !bytes.Contains(want, b[batchChecksumAt:]), err
 }
 
-// isWritten reports whether the file has bytes at position that are neither those of want nor zeros. If it has none, there is nothing
-// to overwrite, so most starts need not walk the segment.
+// isWritten reports whether the file has bytes at position that are neither the journal's (want) nor zeros. If it has none, there is
+// nothing to overwrite, so most starts need not walk the segment.
 func (w *batchWalk) isWritten(want []byte, position int64) (bool, error) {
 	if position >= w.size {
 		return false, nil

@@ -21,6 +21,12 @@ import (
 // This file has the start of one directory (Set.Load). After a clean shutdown, the manifest summarizes all logs, so that their files
 // need not be opened. After a crash, the journal (the write-ahead log) is replayed first, and each log is then recovered. A log is
 // damaged if it does not reach its durable floor, which is the offset up to which it is known to have been fsynced.
+//
+// Terms:
+//   - "A start" is a startup of the broker.
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+//   - A cache mark records that a log may have records that were acknowledged without an fsync (cache_mark.go).
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
 
 // lockFile is the file that keeps two brokers out of one directory.
 const lockFile = ".lock"
@@ -284,15 +290,16 @@ type loadState struct {
 	floor   *durableFloor
 	journal *replay // empty after a clean stop
 
-	// closed has the logs that the manifest describes. listed has the other logs that have a directory, which must be
-	// opened one by one.
+	// inManifest has the logs that the manifest, the summary of the last clean shutdown, describes. notInManifest has the other logs
+	// that have a directory, which must be opened one by one.
 	closed []manifestEntry
 	listed []kafka.TopicPartition
 	// absent are the entries of the manifest that have no directory.
 	absent map[kafka.TopicPartition]manifestEntry
 }
 
-// openEach adds the listed logs to found. It opens several at a time, and stops at the first disk error.
+// openEach opens the logs of n.notInManifest, and adds them to the map found. It opens several at a time, and stops at the first
+// disk error.
 func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicPartition]*Log, p *loadProgress) error {
 	tps := n.listed
 	ctx, end := context.WithCancelCause(ctx)

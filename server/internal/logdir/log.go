@@ -9,6 +9,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Terms:
+//   - The journal is the directory's write-ahead log (journal.go).
+//   - A run is one use of one of the journal's two files, from a switch to that file until the next switch.
+//   - A round is one group commit (sync.go).
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - Damage means that fsynced records are corrupt or missing.
+
 // Owner is the replica that a log belongs to. Its methods read memory only, and take no lock.
 type Owner interface {
 	// Durable reports whether acknowledgements wait for the disk (durability=disk).
@@ -42,15 +49,16 @@ type Log struct {
 	// unwritten counts the bytes that went to the journal (the write-ahead log) since the background writer last wrote this log back.
 	// Guarded by backgroundWriter.mu.
 	unwritten int64
-	// journaled identifies the last run of the journal that has bytes of this log (journal.uses), or is 0. Only the goroutine that
-	// runs a round of group commit uses it.
+	// lastJournalUse is the value that journal.useCount had when bytes of this log last went to the journal (the write-ahead log),
+	// or 0. Only the goroutine that runs a round of group commit uses it.
 	journaled uint32
 	// directSync is the number of the last direct sync (an fsync of segment files) that included this log. Only the
 	// goroutine that runs a round uses it.
 	directSync uint32
 	damage     atomic.Int32
 	removed    atomic.Bool
-	// ended is true once a round has handled the log's removal, by cancelling its entries in the journal and the durable floor.
+	// endMarkerHandled is true once a group commit has handled the log's removal, by cancelling its entries in the journal and the
+	// durable floor.
 	ended atomic.Bool
 	// dirty is true while the log is queued for a later round of group commit.
 	dirty atomic.Bool

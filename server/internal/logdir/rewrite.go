@@ -26,6 +26,12 @@ import (
 // The first two steps run between two group commits on the directory's syncer (sync.go), which is the only writer of the journal.
 // From then until the rewrite is released, the log does not use the journal, and neither its durable floor nor its recovery point
 // rises above the offset that the rewrite keeps.
+//
+// Terms:
+//   - A round is one group commit (sync.go).
+//   - A direct sync fsyncs segment files instead of the journal (sync_direct.go).
+//   - A full round is one that begins while no direct sync runs.
+//   - A run is one use of one of the journal's two files, from a switch to that file until the next switch.
 
 // errChanging says that the files of a log are being changed.
 var errChanging = errors.New("the files of the log are being changed")
@@ -38,8 +44,8 @@ type syncerTask struct {
 
 var errClosing = fmt.Errorf("the log directory is closing: %w", kafka.KafkaStorageError)
 
-// betweenRounds runs do on the syncer's goroutine, while no flush is in progress, and after the entries of removed logs are
-// cancelled. It returns the error of do, or errClosing.
+// betweenRounds runs the function do on the syncer's goroutine, while no flush is in progress, and after the entries of removed logs
+// are cancelled. It returns the error of do, or errClosing.
 func (d *Dir) betweenRounds(do func() error) error {
 	s := syncerTask{do, make(chan error, 1)}
 	if !d.sync.submit(s) {
@@ -57,7 +63,7 @@ func (d *Dir) awaitRound() bool { return d.betweenRounds(func() error { return n
 // rewriteLimit limits the offsets that may be saved for a log while its files are being truncated or replaced.
 type rewriteLimit struct {
 	keep     int64         // the maximum durable floor and recovery point; if negative, none is saved
-	released bool          // the rewrite is over, and the next full round drops the limit
+	released bool          // the rewrite is over, and a later group commit drops the limit
 	done     chan struct{} // closed by release
 }
 
@@ -65,10 +71,11 @@ type rewriteLimit struct {
 const KeepAll = math.MaxInt64
 
 // PrepareRewrite must precede a truncation or replacement of the log's files. It cancels the log's entries in the journal and the
-// durable floor, which would be wrong afterwards. The caller calls release when the change is done or abandoned.
+// durable floor, which would be wrong afterwards. The caller calls the returned function release when the change is done or
+// abandoned.
 //
-// keep is the target offset of a truncation, or KeepAll. It is negative for a log that is emptied and restarts at another offset. In
-// that case the caller must call SaveRestart before release.
+// The argument keep is the target offset of a truncation, or KeepAll. It is negative for a log that is emptied and restarts at
+// another offset. In that case the caller must call SaveRestart before release.
 //
 // PrepareRewrite waits if another change of the log's files is in progress. After an error the files must not be changed.
 func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {

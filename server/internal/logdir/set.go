@@ -16,6 +16,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - The journal is the directory's write-ahead log (journal.go).
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+//   - The manifest is the summary of all logs that a clean shutdown writes (manifest.go).
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+//   - Damage means that fsynced records are corrupt or missing.
+
 // Set is the log directories of a broker. Its methods run the startup: Load finds the logs on the disks, Claim matches them with the
 // replicas in the first metadata image, and Start renames the logs that are left over as stray logs, which stay on the disk for the
 // operator. They are called from one goroutine.
@@ -301,7 +309,7 @@ func (l *Log) validateGaps() {
 	}
 }
 
-// sweepAfter is the delay of sweep, after a start that has loaded the logs from the manifest without opening them.
+// sweepAfter is the delay of runSkippedStartupWork, after a start that has loaded the logs from the manifest without opening them.
 const sweepAfter = 5 * time.Second
 
 // Start ends the startup after the last Claim, and starts the timers. It renames the unclaimed logs as stray logs, and forgets the
@@ -345,8 +353,8 @@ func (d *Dir) sweep() {
 	d.compareSegments()
 }
 
-// endStray makes the next round of group commit cancel the entries of an unclaimed log in the durable floor and the
-// journal. Further calls do nothing.
+// endStray prepares a log that no replica has claimed for its rename. It makes the next group commit cancel the entries of that log
+// in the file of durable floors and in the journal (the write-ahead log). Further calls do nothing.
 func (l *Log) endStray() {
 	if l.log == nil {
 		l.dir.forgetUnopened(l.key())

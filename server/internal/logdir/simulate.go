@@ -6,13 +6,20 @@ import (
 	"github.com/millrace-io/millrace/internal/planted"
 )
 
+// Terms:
+//   - The journal is the directory's write-ahead log (journal.go).
+//   - A round is one group commit (sync.go).
+//   - A direct sync fsyncs segment files instead of the journal (sync_direct.go).
+//   - A full round is one that begins while no direct sync runs.
+//   - A drain fsyncs the logs whose appends are in a full journal file, so that the file can be reused (journal_drain.go).
+
 // Simulation changes how a directory works, for the simulator and for crash tests. A zero field changes nothing.
 type Simulation struct {
 	// After replaces all timers and goroutines, except the goroutine of Queue. It must run f after the delay, and never
 	// before After itself has returned.
 	After func(delay time.Duration, f func())
-	// Now replaces the clock that decides when a log may use the journal again or is due for a flush, and that gives the timestamps
-	// in the directory's stamp file (stamp.go).
+	// Now replaces the clock that decides when a log may use the journal again or is due for a flush, and that gives the timestamp
+	// that records when the directory was last in use (stamp.go).
 	Now func() time.Time
 	// Volume says how long fsyncs seem to take. With After and no Volume they take no time.
 	Volume *Volume
@@ -20,7 +27,8 @@ type Simulation struct {
 	JournalBytes int64
 	// AlwaysUnderLoad makes logs buffer small appends however little is written.
 	AlwaysUnderLoad bool
-	// SkipSyncs plants a bug: group commits report logs as flushed without any fsync.
+	// SkipSyncs injects a deliberate bug, to test that the simulator detects it: group commits report logs as flushed without any
+	// fsync. It has an effect only if planted.Enabled is true.
 	SkipSyncs bool
 }
 

@@ -8,6 +8,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// Terms:
+//   - A round is one group commit (sync.go).
+//   - A direct sync fsyncs segment files instead of the journal (sync_direct.go).
+
 // stallWatch detects an fsync or a write that hangs for longer than log.sync.stall.timeout.ms, and tells the Host.
 type stallWatch struct {
 	dir *Dir
@@ -41,12 +45,12 @@ func (w *stallWatch) hangEnded(took time.Duration) {
 	}
 }
 
-// syncWatch watches either the rounds of group commit or the direct syncs of segment files. One of these hangs when none of its
-// fsyncs returns for the whole timeout. Their total duration does not matter.
+// syncWatch watches either the rounds of group commit or the direct syncs of segment files. Such an operation counts as hanging when
+// none of its fsyncs returns for the whole of log.sync.stall.timeout.ms. Its total duration does not matter.
 type syncWatch struct {
 	stall *stallWatch
 	begun time.Time
-	// moved is the time of the last progress, counted from Dir.begun.
+	// lastProgress is the time of the last progress, counted from Dir.createdAt.
 	moved atomic.Int64
 
 	// Guarded by stallWatch.mu.
@@ -62,6 +66,7 @@ const (
 	watchHanging
 )
 
+// start begins to watch one group commit or one direct sync. The caller calls stop when that operation has ended.
 func (w *syncWatch) start() {
 	w.begun = time.Now()
 	w.progress()
@@ -76,14 +81,16 @@ func (w *syncWatch) start() {
 	}
 }
 
-// progress records that the disk has finished a part of the work.
+// progress records that a write or an fsync of the watched operation has returned, which restarts the stall timeout.
 func (w *syncWatch) progress() { w.moved.Store(int64(time.Since(w.stall.dir.begun))) }
 
+// report runs when the timer fires. It reports a hang if there was no progress for the whole timeout, and otherwise sets the timer
+// again.
 func (w *syncWatch) report() {
 	w.stall.mu.Lock()
 	defer w.stall.mu.Unlock()
 	if w.state != watchRunning {
-		return // it returned just now
+		return // the watched operation has just ended
 	}
 	d := w.stall.dir
 	limit := d.config.SyncStallTimeout
@@ -110,8 +117,8 @@ func (w *syncWatch) stop() {
 }
 
 // writeWatch detects a write to a log that hangs. A healthy page cache accepts a write at once. A hung write blocks its partition,
-// and no fsync would reveal it. The watch costs each append one atomic load here, and two counter updates in its log. While there are
-// appends, the logs are checked writeChecks times in each timeout. An idle directory has no timer.
+// and no fsync would reveal it. For each append, the watch costs one atomic load in watchWrites, and two counter updates in the
+// commit log. While there are appends, the logs are checked writeChecks times in each timeout. An idle directory has no timer.
 type writeWatch struct {
 	checkScheduled atomic.Bool // true while the timer for checkWrites is set
 	// checkMu is held during a check, and guards seen. reported is guarded by stallWatch.mu.

@@ -13,16 +13,20 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// stampFile has the directory's stamp: one line with a time in milliseconds, which only rises. It is written whenever changed high
-// watermarks are saved. The broker reports the stamp to the controller, which can then detect that the directory was restored from an
-// older copy, such as a disk snapshot. The directory id cannot show that, because the copy has the same id.
+// Terms:
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
+
+// stampFile records when the directory was last in use: one line with a time in milliseconds, which only rises. It is written
+// whenever changed high watermarks are saved. The broker reports the timestamp to the controller, which can then detect that the
+// directory was restored from an older copy, such as a disk snapshot. The directory id cannot show that, because the copy has the
+// same id.
 const stampFile = "millrace-stamp"
 
 // stamp is the content of stampFile.
 type stamp struct {
 	mu sync.Mutex // held while the file is written
-	// saved is the stamp that is durable on the disk, or 0. Only this value is reported: if a crash could undo a reported stamp, the
-	// directory itself would look like an older copy.
+	// saved is the timestamp that is durable on the disk, or 0. Only this value is reported: if a crash could undo a reported
+	// timestamp, the directory itself would look like an older copy.
 	saved atomic.Int64
 	now   func() time.Time
 }
@@ -31,8 +35,8 @@ type stamp struct {
 // copy of the directory.
 func (d *Dir) Stamp() int64 { return d.stamp.saved.Load() }
 
-// loadStamp reads stampFile. A malformed stamp counts as 0, the oldest, so that the controller does not assume that the
-// replicas here are complete.
+// loadStamp reads stampFile. A malformed timestamp counts as 0, the oldest, so that the controller does not assume that the replicas
+// here are complete.
 func (d *Dir) loadStamp() error {
 	text, err := vfs.ReadFile(d.fs, d.File(stampFile))
 	if errors.Is(err, fs.ErrNotExist) {

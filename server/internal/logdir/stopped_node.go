@@ -16,6 +16,10 @@ import (
 
 // The functions in this file work on a log directory that is not in use. They serve command-line tools, and a start uses some of them
 // too.
+//
+// Terms:
+//   - "A start" is a startup of the broker.
+//   - The manifest is the summary of all logs that a clean shutdown writes (manifest.go).
 
 // ReadFloors returns the durable floor of each log, by topic id. That is the offset up to which the log is known to be fsynced.
 func ReadFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, error) {
@@ -28,8 +32,9 @@ func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64
 	return readOffsets(fsys, path.Join(dir, recoveryPointFile))
 }
 
-// ReadStarts returns the saved log start offsets. complete is true if no segment was deleted before its log's start offset was saved,
-// so that a log which begins above that offset has lost segments.
+// ReadStarts returns the log start offsets in log-start-offset-checkpoint. The result complete is true if the broker has always
+// saved a new start offset before it deleted the segments below that offset. Only then does a log that begins above its saved start
+// offset prove that segments were lost.
 func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err error) {
 	floor, _, _, err := openFloor(fsys, dir)
 	if err != nil {
@@ -40,8 +45,9 @@ func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err erro
 	return starts, floor.savesStarts && missing == nil && err == nil && !hasOutdatedManifest(fsys, dir), err
 }
 
-// hasOutdatedManifest reports whether another program, Apache Kafka, seems to have run since a clean shutdown. The sign is a
-// manifest, which that shutdown wrote, that does not match the clean-shutdown marker.
+// hasOutdatedManifest reports whether another program, Apache Kafka, seems to have run since a clean shutdown. A clean shutdown
+// writes both a clean-shutdown marker and a manifest, which is a summary of all logs. Kafka changes the marker and ignores the
+// manifest, so the two no longer match.
 func hasOutdatedManifest(fsys vfs.FS, dir string) bool {
 	epoch, clean, _ := commitlog.ReadCleanShutdown(fsys, dir)
 	_, err := readManifest(fsys, dir, epoch)
@@ -78,8 +84,9 @@ func HasFloor(fsys vfs.FS, dir string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// ReplayJournal completes logs that were copied from the directory from to the directory into. It adds the bytes that exist only in
-// the journal (the write-ahead log) of from. The logs are durable when it returns. Without a journal it does nothing.
+// ReplayJournal completes logs that were copied from one log directory (the argument from) to another (the argument into). It adds
+// the bytes that exist only in the source directory's journal (the write-ahead log). The logs are durable when it returns. Without a
+// journal it does nothing.
 func ReplayJournal(fsys vfs.FS, from, into string) error {
 	r, _, err := replayJournal(fsys, from, into, slog.New(slog.DiscardHandler))
 	if err == nil {
@@ -92,7 +99,7 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 type JournalState struct {
 	// Lacks has, by file name, how many bytes the start will copy from the journal into each segment.
 	Lacks map[string]int64
-	// Completes has, for each log, the range of offsets that these bytes span.
+	// Completes has, for each log, the range of offsets that the next startup will copy from the journal.
 	Completes map[kafka.TopicPartition]commitlog.Offsets
 	// MissingLogs has the logs that have journal entries but no directory. A log may be listed twice.
 	MissingLogs []kafka.TopicPartition

@@ -12,6 +12,11 @@ import (
 // A stray log is a partition's directory that was renamed instead of deleted. This file closes a log in such a way that it can be
 // served again, and restores it. Both steps first wait until the old log's entries are cancelled in the journal (the write-ahead log)
 // and in the durable floor (the record of how far it was fsynced).
+//
+// Terms:
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+//   - The compaction basis of a log records what compaction has removed from it (compaction_basis.go).
+//   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
 
 // StrayState is what the checkpoints said about a log before the whole log was renamed as a stray log: its start and end offsets, its
 // high watermark, and how far it was compacted. A replica keeps its old log in this way while it re-replicates. With this state,
@@ -95,8 +100,8 @@ func (l *Log) awaitEnd() error {
 
 var errStopping = errors.New("the broker is stopping")
 
-// adopt makes a commit log that lies under another directory name the log of l. It closes the commit log, and calls rename to give
-// the directory the partition's name. The caller then saves the recovery point and the high watermark.
+// adopt makes a commit log that lies under another directory name the log of l. It closes the commit log, and calls the function
+// rename to give the directory the partition's name. The caller then saves the recovery point and the high watermark.
 func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, rename func() error) error {
 	d := l.dir
 	// The checkpoints forget any older log of this name, and learn how far this one is compacted.

@@ -9,6 +9,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+
 // syncer schedules the group commits of one directory, which are called rounds (sync_round.go). A round takes every log that became
 // dirty during the previous round. It writes the small appends to the journal, the directory's write-ahead log. It passes the other
 // logs to a direct sync, which fsyncs their segment files (sync_direct.go). One round and one direct sync can run at the same time,
@@ -25,10 +29,11 @@ type syncer struct {
 	mu sync.Mutex
 	// dirty has the logs to flush in the next round, each once (Log.dirty). spare is an empty slice that dirty reuses.
 	dirty, spare []*Log
-	// deferred has the dirty logs that wait for the running direct sync to end. The work in removed, tasks and floorDue also waits
-	// for that, because only a full round does it.
+	// awaitingDirectSync has the dirty logs that wait for the running fsync of segment files (the direct sync) to end. The work in
+	// the fields removed, tasks and fullRoundRequested also waits for that.
 	deferred []*Log
-	// retries has the logs whose flush is retried after a pause (retryLater).
+	// awaitingResources has the logs whose flush is retried after a pause, because disk space or a file descriptor was lacking
+	// (retryAfterShortage).
 	retries []*Log
 	// removed has the replicas whose entries in the journal and the durable floor the next full round cancels.
 	removed []removedReplica
@@ -37,11 +42,12 @@ type syncer struct {
 	// running is true while a goroutine runs rounds or is about to.
 	running bool
 	turns   int // counts the rounds that were handed to the simulator
-	// floorDue requests a round even if no log is dirty, so that the last entries in the file of durable floors get fsynced.
+	// fullRoundRequested requests a group commit even if no log is dirty. That round does the work in the fields removed and tasks,
+	// and fsyncs the last entries in the file of durable floors.
 	floorDue bool
 	closed   bool
-	// active counts the goroutines that are running a round or a direct sync, or are still sending its responses. ended is signalled
-	// when one of them exits.
+	// active counts the goroutines that are running a round or a direct sync, or are still sending its responses. goroutineExited is
+	// signalled when one of them exits.
 	active int
 	ended  sync.Cond
 
@@ -63,8 +69,7 @@ type syncer struct {
 	load loadDetector
 
 	idle *time.Timer
-	// armed is true while the timer idle is set. releaseDue is true while the journal's write buffer waits to be freed.
-	// Guarded by mu.
+	// armed is true while idleTimer is set. releaseDue is true while the journal's write buffer waits to be freed. Guarded by mu.
 	armed, releaseDue bool
 	// Counters, for metrics and tests.
 	roundsDone, logsSynced atomic.Int64
@@ -244,7 +249,7 @@ func (s *syncer) run() {
 	s.respondAndExit(notices)
 }
 
-// respondAndExit sends the responses of a round or a direct sync. It is the last step of each goroutine that active counts.
+// respondAndExit sends the responses of a round or a direct sync. It is the last step of each goroutine that syncer.active counts.
 func (s *syncer) respondAndExit(notices Notices) {
 	notices.Deliver()
 	s.mu.Lock()
@@ -297,7 +302,7 @@ func (s *syncer) releaseBufferLater() {
 	s.arm()
 }
 
-// arm schedules a call of overdue after floorSyncDelay, unless one is scheduled. The caller holds mu.
+// arm schedules a call of onIdleTimer after floorSyncDelay, unless one is scheduled. The caller holds mu.
 func (s *syncer) arm() {
 	if s.closed || s.armed {
 		return

@@ -8,6 +8,11 @@ import (
 	"time"
 )
 
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - A round is one group commit (sync.go).
+//   - A full round is one that begins while no direct sync runs.
+
 // directSync fsyncs the segment files of those logs in a round of group commit that do not go through the journal (the write-ahead
 // log). It fsyncs them in parallel, together with the durable floor entries of the previous direct sync, which record how far its
 // logs were fsynced. Meanwhile the following rounds continue to write small appends to the journal.
@@ -54,8 +59,8 @@ func (x *directSync) init(d *Dir) {
 	}
 }
 
-// start begins to fsync the items that were not chosen for the journal. With floorDue it fsyncs the file of durable floors even if
-// there are no such items. The caller is a full round, that is, a group commit that began while no direct sync was running.
+// start begins to fsync the items that were not chosen for the journal. With syncDurableFloors it fsyncs the file of durable floors
+// even if there are no such items. The caller is a full round, that is, a group commit that began while no direct sync was running.
 func (x *directSync) start(items []syncItem, floorDue bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++

@@ -10,12 +10,17 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
+// Terms:
+//   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
+//   - An end marker is an entry that cancels a log's earlier entries in the journal and in the file of durable floors.
+//   - A cache mark records that a log may have records that were acknowledged without an fsync (cache_mark.go).
+
 // round is the work of one group commit. A round writes small appends to the journal, the directory's write-ahead log. For the other
 // logs it starts a direct sync, which fsyncs their segment files in the background (sync_direct.go).
 type round struct {
 	kind roundKind
 	logs []*Log
-	// Only a full round has the remaining fields, which it takes from the syncer's fields of the same names.
+	// Only a full round has the remaining fields, which it takes from syncer.removed, syncer.tasks and syncer.fullRoundRequested.
 	removed  []removedReplica
 	tasks    []syncerTask
 	floorDue bool
@@ -26,8 +31,8 @@ type roundKind uint8
 const (
 	// A fullRound begins while no flush is in progress. It may start a direct sync.
 	fullRound roundKind = iota
-	// A journalOnly round begins during a direct sync, and only writes to the journal. It defers the logs that are part of that
-	// direct sync, and those that need a direct sync themselves.
+	// A journalOnly round begins during a direct sync, and only writes to the journal. The logs that are part of that direct sync,
+	// and those that need a direct sync themselves, wait until it has ended.
 	journalOnly
 )
 
@@ -36,7 +41,8 @@ type syncItem struct {
 	log   *Log
 	flush commitlog.Flush
 	err   error
-	// chosen is true if the flush is to go through the journal. journaled is true once it has; the log's own files are fsynced later.
+	// chosenForJournal is true if the flush is to go through the journal (the write-ahead log). journaled is true once its bytes are
+	// written there; the log's own files are fsynced later.
 	chosen, journaled bool
 	// postponed is true if the flush exceeds the journal's limit for this round, and waits for the next one.
 	postponed bool
@@ -65,6 +71,7 @@ func (s *syncer) flush(r round, notices Notices) {
 		s.roundsDone.Add(1)
 	}
 	err := s.syncNames()
+	// skipSyncs is a deliberate bug, with which the simulator is tested (Simulation.SkipSyncs).
 	if err == nil && !(planted.Enabled && s.skipSyncs) {
 		if r.kind == fullRound {
 			s.direct.start(items, r.floorDue)
@@ -212,7 +219,7 @@ func (d *Dir) classifyErrors(items []syncItem) error {
 			it.err, it.removed = nil, true
 		case d.affectsOneLog(it.err):
 			it.lost = true
-		case commitlog.IsHeld(it.err), vfs.IsOutOfFiles(it.err):
+		case commitlog.IsHeld(it.err), vfs.IsOutOfFiles(it.err): // no space for the buffered appends, or no file descriptor
 			it.retry = true
 		default:
 			return it.err

@@ -115,8 +115,8 @@ type job struct {
 	// busy is set by the thread that scans or compacts the log. That thread owns the fields below.
 	busy      atomic.Bool
 	replacing replacementBound
-	// end, high and config are the log end offset, the high watermark and the settings at the last scan. rescanAt is when to scan
-	// again even if they have not changed.
+	// endOffset, highWatermark and config are the log end offset, the high watermark and the settings at the last scan. rescanAt is
+	// when to scan again even if they have not changed.
 	end, high int64
 	config    *commitlog.Config
 	rescanAt  time.Duration
@@ -148,7 +148,7 @@ func (c *Cleaner) Start(d *logdir.Dir) {
 	d.After(min(firstScan, c.o.Config().Backoff), tick)
 }
 
-// Run compacts logs of a directory until none is due. While several are due, it starts more threads, up to the limit.
+// Run compacts logs of a directory until none needs compaction. While several need it, it starts more threads, up to the limit.
 func (c *Cleaner) Run(d *logdir.Dir) {
 	var t thread
 	for {
@@ -198,8 +198,8 @@ func (c *Cleaner) runWaiting() {
 	}
 }
 
-// dirtiest returns the job of the due log with the highest dirty ratio, with busy set, or nil. more reports whether other
-// logs are due too.
+// dirtiest returns the job of the log with the highest dirty ratio among those that need compaction, or nil. It marks that job as
+// busy. The result more reports whether other logs need compaction too.
 func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) {
 	ratio, cold := -1.0, coldScans
 	for l, slot := range c.o.Logs {
@@ -233,8 +233,8 @@ func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) 
 
 func (j *job) paused() bool { return j.cleaner.o.Paused != nil && j.cleaner.o.Paused(j.log) }
 
-// scan returns the state of the log, or nil if the log is offline or another thread is working on it. cold is how many logs with
-// closed files this scan may still open.
+// scan returns the state of the log, or nil if the log is offline or another thread is working on it. opensLeft is how many logs
+// with closed files this scan may still open.
 func (j *job) scan(now time.Time, cold *int) *State {
 	l, log := j.log, j.log.Records()
 	config, end, high := l.Owner().LogConfig(), log.EndOffset(), l.Owner().HighWatermark()
@@ -265,7 +265,7 @@ func (j *job) scan(now time.Time, cold *int) *State {
 	return s
 }
 
-// measure decides by Kafka's rules whether the log is due: enough of it is dirty, or a record has been dirty for too long.
+// measure decides by Kafka's rules whether the log needs compaction: enough of it is dirty, or a record has been dirty for too long.
 func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 	l, log := j.log, j.log.Records()
 	s := &State{SatisfiedRequest: j.satisfiedRequest}

@@ -17,7 +17,7 @@ type basisUpdater struct {
 	log        *logdir.Log
 	generation uint32
 	now        time.Time
-	// clean is the first dirty offset at the start of the pass. hold is how long tombstones and markers stay beyond their
+	// clean is the first dirty offset at the start of the pass. extraRetention is how long tombstones and markers stay beyond their
 	// delete horizon.
 	clean int64
 	hold  time.Duration
@@ -29,11 +29,12 @@ type basisUpdater struct {
 	mayPurge bool
 }
 
-// replacementBound bounds the newer records for whose sake compaction has removed older values of a log: they all lie below it. It
-// equals CompactionBasis.Offset, or is lower if that offset also includes the markers of their transactions.
+// replacementBound is an upper bound on the offsets of the superseding records in a log. Compaction removes a value when a newer
+// record with the same key supersedes it, and all such newer records lie below this bound. The bound equals CompactionBasis.Offset,
+// or is lower if that offset also includes the markers of their transactions.
 type replacementBound struct {
 	below int64
-	// offset and generation are the CompactionBasis.Offset and the log's count of truncations for which below is valid.
+	// offset and generation are the CompactionBasis.Offset and the log's count of truncations for which the field below is valid.
 	offset     int64
 	generation uint32
 }
@@ -69,8 +70,9 @@ func (c *basisUpdater) finish(firstDirty int64) error {
 	return c.log.SaveFirstDirty(firstDirty, c.generation)
 }
 
-// raise raises CompactionBasis.Offset to offset and replacementBound.below to covered, applies change, and saves the basis durably.
-// It returns commitlog.ErrReplaced if the log was truncated since the pass began.
+// raise updates the compaction basis, the record of what compaction has removed, and saves it durably. It raises
+// CompactionBasis.Offset to the argument offset and replacementBound.below to the argument covered, and then applies the function
+// change. It returns commitlog.ErrReplaced if the log was truncated since the pass began.
 func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.CompactionBasis)) error {
 	log, err := c.log.Records(), error(nil)
 	epoch := max(log.EpochAt(offset-1), 0)

@@ -29,7 +29,7 @@ func (t *thread) keysFor(maxKeys int64) *commitlog.KeyMap {
 }
 
 // clean compacts a log once. If an operator has requested compaction with the topic setting compaction.requested.ms, it repeats that
-// while the log is due and the request is not satisfied.
+// while the log needs compaction and the request is not satisfied.
 func (t *thread) clean(j *job) {
 	owner, wall := j.log.Owner(), j.cleaner.o.Wall
 	for !j.paused() {
@@ -66,6 +66,7 @@ func (t *thread) pass(j *job) error {
 	}
 	generation := log.TruncationGeneration() // read first: a truncation lowers FirstDirty, and then changes the generation
 	first := l.FirstDirty()
+	// The compaction basis records what compaction has removed from the log. It is saved before this pass removes anything.
 	c := &basisUpdater{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
 	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
 	c.replacing.refresh(l.Basis(), generation)

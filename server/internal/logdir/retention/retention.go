@@ -47,7 +47,7 @@ type Janitor struct {
 const firstPass = 30 * time.Second
 
 // New returns the janitor of a directory. now is the clock of the directory's timers; the ages of segments follow the system clock.
-// The janitor writes its log messages about deleted logs to routine, which the caller flushes.
+// The janitor writes its log messages about deleted logs to the digest routine, which the caller flushes.
 func New(dir *logdir.Dir, replicas Replicas, now func() time.Time, routine *streak.Digest) *Janitor {
 	return &Janitor{dir: dir, replicas: replicas, now: now, routine: routine}
 }

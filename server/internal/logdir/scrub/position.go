@@ -27,7 +27,7 @@ type position struct {
 	// ahead are the logs after the position, in the order of their names. checked marks those among them that are done.
 	ahead   []*logdir.Log
 	checked map[*logdir.Log]bool
-	// savedAt is Scrubber.Checked at the last write of the file.
+	// savedAt is Scrubber.CheckedBytes at the last write of the file.
 	savedAt int64
 	// saves counts the writes of the file in this pass.
 	saves int

@@ -26,15 +26,15 @@ type Scrubber struct {
 	throttle quota.Throttle
 	checked  atomic.Int64
 	share    func([]*logdir.Log) Sharing
-	// damages counts the checks that have found corruption, and unread those that have failed with a disk error.
+	// damages counts the checks that have found corruption, and readFailures those that have failed with a disk error.
 	damages, unread atomic.Int64
 	// reading counts the running checks that are not waiting for their rate limiter. batches counts the batches that all
 	// checks have reached.
 	reading, batches atomic.Int64
 }
 
-// Sharing lets a pass avoid reading a log twice. A comparison of a partition's replicas also verifies the local log, so
-// the pass can skip it.
+// ReplicaComparisons lets a pass of the scrubber avoid reading a log twice. A comparison checks that the replicas of a partition
+// have the same records. It also verifies the local log, so the pass can skip that log.
 type Sharing interface {
 	// Covers reports whether a comparison of replicas has checked a log since the last pass. It may run such a comparison first.
 	Covers(*logdir.Log) bool
@@ -49,8 +49,8 @@ const (
 	maxUnreadableLogs = 16
 )
 
-// New returns the scrubber of a directory. The scrubber calls damaged for every log in which it finds corruption. It calls share at
-// the start of each pass, and share may change the order of the pass's logs.
+// New returns the scrubber of a directory. The scrubber calls onCorruption for every log in which it finds corruption. It calls
+// planComparisons at the start of each pass, and that function may change the order of the pass's logs.
 func New(dir *logdir.Dir, damaged func(*logdir.Log), share func([]*logdir.Log) Sharing) *Scrubber {
 	return &Scrubber{dir: dir, damaged: damaged, share: share}
 }
@@ -79,8 +79,8 @@ func (s *Scrubber) Wait(ctx context.Context, n int) error {
 	return s.throttle.Wait(ctx, n)
 }
 
-// Progress returns a counter that changes while checks advance. due is true if it should be changing, because a check is running and
-// is not waiting for its rate limiter.
+// Progress returns a counter that changes while checks advance. The second result is true if the counter should be changing, because
+// a check is running and is not waiting for its rate limiter.
 func (s *Scrubber) Progress() (position int64, due bool) {
 	return s.batches.Load(), s.reading.Load() > 0
 }
