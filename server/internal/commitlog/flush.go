@@ -47,8 +47,8 @@ type Flush struct {
 
 // flushPart is one segment file that a flush must make durable. The field size is the length of the file when the flush began. The
 // field from is the position of the first byte that is durable neither in the file nor in the journal, the write-ahead log of the log
-// directory. journalable says that the journal may make them durable instead of an fsync. rollbacks is the segment's count of failed
-// writes when the flush began: a later one needs another fsync.
+// directory. journalable says that the journal may make the bytes from there on durable instead of an fsync. rollbacks is the
+// segment's count of failed writes when the flush began: a later one needs another fsync.
 type flushPart struct {
 	seg         *segment.Segment
 	size, from  int64
