@@ -44,8 +44,9 @@ func (i *Image) BootstrapIsReplicated() bool {
 
 var recoveryRecord = noteRecord(recoveryNote)
 
-// recoversKnownUser reports whether m is a SCRAM credential in a recovery batch, and the image has that credential already. The
-// loader skips such a record, which is another voter's version of the credential.
+// recoversKnownUser reports whether m is a SCRAM credential that the image already has, and is part of a recovery batch, in which a
+// voter of release 0.7.0 appended its bootstrap users. The loader skips such a record, which is another voter's version of the
+// credential.
 func recoversKnownUser(image *Image, batch [][]byte, m wire.Message) bool {
 	user, is := m.(*wire.UserScramCredentialRecord)
 	return is && bytes.Equal(batch[0], recoveryRecord) && image.ScramCredential(user.Name, user.Mechanism) != nil
@@ -56,7 +57,8 @@ func noteRecord(name string) []byte {
 	return wire.AppendMetadataRecord(nil, note, 0)
 }
 
-// replacesBootstrap reports whether a batch is the first of the log, and has the cluster's bootstrap metadata.
+// replacesBootstrap reports whether a batch is the first of the log and has the cluster's bootstrap metadata. Such a batch replaces
+// the snapshot that `storage format` wrote on this node.
 func (l *Loader) replacesBootstrap(records [][]byte) bool {
 	return l.last.offset < 0 && len(records) > 0 && bytes.Equal(records[len(records)-1], noteRecord(bootstrapNote))
 }

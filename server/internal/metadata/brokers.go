@@ -7,6 +7,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// This file replays the metadata records of brokers and controllers. Delta.next is the image that is being built. It shares each
+// tree with the previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which
+// keys the delta has written.
+
 // DirectoryStamp is a time in milliseconds that a broker stores in a log directory, and raises while the directory is in use
 // (logdir/stamp.go). A lower stamp than the controller knows shows that the directory was restored from an older copy.
 type DirectoryStamp struct {

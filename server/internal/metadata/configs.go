@@ -7,6 +7,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// This file replays the metadata records of configs. Delta.next is the image that is being built. It shares each tree with the
+// previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which keys the delta
+// has written.
+
 // The settings of a share group's retry delay. Kafka does not have them.
 const (
 	ShareBackoff    = "share.retry.backoff.ms"

@@ -32,10 +32,11 @@ const (
 // feature describes a feature flag of Apache Kafka 4.4, and how far this build supports it.
 type feature struct {
 	name string
-	// kafka is the range of levels that Kafka 4.4 has. This build can read the records of all these levels, even above served.
+	// The field kafka is the range of levels that Kafka 4.4 has. This build can read the records of all these levels, even above
+	// maxImplemented.
 	kafka FeatureRange
-	// served is the highest level that this build implements. 0 means that the feature is not implemented: it is hidden from clients, and a new
-	// cluster begins without it.
+	// maxImplemented is the highest level that this build implements. 0 means that the feature is not implemented: it is hidden from
+	// clients, and a new cluster begins without it.
 	served int16
 }
 

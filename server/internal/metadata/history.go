@@ -12,7 +12,7 @@ import (
 // would undo a newer change. An image alone cannot tell a topic that never existed from one that was created and deleted a second
 // ago. The Loader appends to the history, and each image sees the part up to its own offset.
 type changeHistory struct {
-	// from is the first offset that the history covers. It rises when a snapshot is loaded, and when old changes are dropped.
+	// The history covers the offsets from this one on. The value rises when a snapshot is loaded, and when old changes are dropped.
 	from    int64
 	changes []historyEntry // by offset
 }
@@ -28,7 +28,7 @@ const historyLen = 1 << 16
 
 var subjectSeed = maphash.MakeSeed()
 
-// add appends the change that the record m makes to the image before.
+// add appends the change that the record m makes to imageBefore.
 func (h *changeHistory) add(offset int64, m wire.Message, before *Image) {
 	subject := before.subjectOf(m)
 	if subject == "" {

@@ -39,8 +39,8 @@ type Image struct {
 
 	history changeHistory // set by the Loader
 
-	// shared deduplicates the small slices that many partitions have in common. All images that descend from one call of
-	// Empty share it.
+	// interner deduplicates the small slices that many partitions have in common. All images that descend from one call of Empty
+	// share it.
 	shared *interner
 }
 
@@ -249,9 +249,9 @@ type Partition struct {
 
 	Leader         int32 // -1: none
 	LeaderEpoch    int32
-	PartitionEpoch int32 // grows with every change; the compare-and-set of AlterPartition
-	RecoveryState  int8  // 0 recovered, 1 recovering from an unclean election (KIP-704)
-	Link           LinkState
+	PartitionEpoch int32     // grows with every change; the compare-and-set of AlterPartition
+	RecoveryState  int8      // 0 recovered, 1 recovering from an unclean election (KIP-704)
+	Link           LinkState // LinkNone unless a cluster link replicates the partition from another cluster
 
 	copy *LinkCopy // nil if the partition was never linked to another cluster
 }
@@ -304,8 +304,8 @@ type Broker struct {
 	LogDirs              []kafka.DirectoryID // online directories (KIP-858)
 	CordonedDirs         []kafka.DirectoryID // directories that take no new replicas (KIP-1066); nil if not reported
 	Features             map[string]FeatureRange
-	// Stamps are the timestamps that the broker's log directories are known to have reached (see DirectoryStamp). A snapshot that an
-	// earlier release wrote has none.
+	// Stamps say until when each of the broker's log directories is known to have been in use, which reveals a restore from an older
+	// copy (DirectoryStamp). A snapshot that an earlier release wrote has none.
 	Stamps []DirectoryStamp
 
 	migratingZk bool // kept so that a snapshot loses nothing

@@ -8,10 +8,10 @@ import (
 // Lease says until when a broker may assume that it is still the leader of the partitions that its metadata image assigns to it.
 //
 // The controller moves the leaderships of a broker that sends no heartbeats when the broker's session expires. So the response to a
-// heartbeat grants a lease for the rest of that session. The term counts from when the heartbeat was sent, so a response that was
-// delayed, or read after a pause, grants less time. A grant takes effect once the broker has applied the metadata that the controller
-// had when it responded. The controller may act before the session expires, for example when the connection closes, so the broker
-// shortens the lease in those cases (EndBy).
+// heartbeat grants a lease for the rest of that session. The lease counts from when the heartbeat was sent, so a response that was
+// delayed, or read after a pause, grants less time. A grant takes effect once the broker has applied the metadata that the
+// controller had when it responded. The controller may act before the session expires, for example when the connection closes, so
+// the broker shortens the lease in those cases (EndBy).
 //
 // A Lease reads no clock and is not safe for concurrent use. The zero value has expired.
 type Lease struct {
@@ -27,8 +27,8 @@ type leaseGrant struct {
 	offset int64
 }
 
-// Grant records the response to a heartbeat. The lease lasts for term from the time sent, and takes effect once the broker's image
-// contains offset.
+// Grant records the response to a heartbeat that was sent at sentAt. The lease lasts for the given duration from then, and takes
+// effect once the broker's metadata image contains offset.
 func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
 	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool { return !g.until.After(sent) })
 	l.pending = append(l.pending, leaseGrant{sent.Add(term), offset})
@@ -62,7 +62,7 @@ func (l *Lease) EndBy(t time.Time) {
 // Until returns the end of the lease, without the grants that still wait for metadata.
 func (l *Lease) Until() time.Time { return l.until }
 
-// LongestTerm returns the longest term of any grant so far.
+// LongestTerm returns the longest duration of any lease that was granted so far.
 func (l *Lease) LongestTerm() time.Duration { return l.longestTerm }
 
 // Granted reports whether the controller has granted a lease that covers now, even if the grant still waits for metadata.
@@ -70,16 +70,16 @@ func (l *Lease) Granted(now time.Time) bool {
 	return now.Before(l.until) || slices.ContainsFunc(l.pending, func(g leaseGrant) bool { return now.Before(g.until) })
 }
 
-// minRenewal is the shortest interval between heartbeats that a short term can cause. A controller that has lost its majority grants
-// ever shorter terms, and would otherwise receive heartbeats at an ever higher rate.
+// minHeartbeatInterval is the shortest interval between heartbeats that a short lease can cause. A controller that has lost its
+// majority grants ever shorter leases, and would otherwise receive heartbeats at an ever higher rate.
 const minRenewal = 100 * time.Millisecond
 
-// MaxRenewal bounds the time between two heartbeats, whatever the settings are. A leader can resign only in favour of
-// brokers from which the controller has just received a heartbeat. So a longer interval would leave a partition with a
-// leader that no follower reaches.
+// MaxHeartbeatInterval bounds the time between two heartbeats, whatever the settings are. A partition leader that no follower can
+// reach gives up its leadership, but only to brokers from which the controller has just received a heartbeat. With a longer
+// interval, the partition would keep its unreachable leader.
 const MaxRenewal = 3 * time.Second
 
-// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxRenewal and half of the term that was
+// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxRenewal and half of the lease that was
 // just granted. The interval is a setting of the broker, and the session timeout is a setting of the controller. So neither node can
 // reject a combination with which the session would expire between any two heartbeats, and the broker adapts its interval instead.
 func RenewAfter(interval, term time.Duration) time.Duration {

@@ -25,8 +25,11 @@ import (
 //
 // KIND is acls or quotas. DIGEST identifies the rule (Rule.markKey). VALUE is the last value at the source; for an ACL it is 1.
 //
-// A link in standby mode also reverts the changes of users, unless the clients of topics that the link does not copy may
-// depend on them.
+// A link in standby mode also reverts the changes of users, unless the clients of topics that the link does not copy may depend on
+// them.
+//
+// A topic that a link copies is read-only, and is called a copy. A promotion ends the copying, and makes the topic writable. The
+// link setting kafka.LinkLeft+topic excludes a topic from the copying.
 
 // LinkRuleMark is the prefix of the settings in which a link marks the ACLs and quotas that it has seen. Users can
 // neither read nor set these settings.
@@ -139,7 +142,7 @@ type RuleChange struct {
 	// Apply is true if the local rule is set to that value. Otherwise only the mark changes.
 	Apply   bool
 	MarkKey string
-	// follows is true if the new mark is "copy", so that the local rule follows the source.
+	// followsSource is true if the new mark is "copy", so that the link keeps the local rule equal to the source's.
 	follows bool
 }
 
@@ -282,9 +285,9 @@ func (i *Image) markedByAnother(link, markKey string) bool {
 	return false
 }
 
-// MarksWithout returns the marks that the link other needs once the link deleted is removed. The clients of the deleted
-// link's promoted topics depend on the rules that both sources had. So those rules are marked as "own", and no longer
-// follow the remaining source.
+// MarksWithout returns the marks that otherLink needs once deletedLink is removed. Topics that deletedLink used to copy may have
+// been promoted (made writable), and their clients depend on the ACLs and quotas that both sources had. So those rules are marked as
+// "own", and no longer follow the source of otherLink.
 func (i *Image) MarksWithout(deleted, other string) map[string]string {
 	marks, scope := make(map[string]string), i.ruleScope(deleted, i.Link(deleted))
 	for key, r := range i.Rules() {
@@ -303,8 +306,8 @@ type ruleScope struct {
 	copies   []string           // the topics that the link copies
 	promoted []string           // the promoted topics, and the copies that link.sync.hold matches
 	others   []string           // all topics of users that the link does not copy
-	foreign  []string           // others, without topics that match the patterns but are excluded by name, such as an audit log
-	// tenants are the principals that an ACL allows to use a topic in others, by its name or by a prefix.
+	foreign  []string           // notCopied, less the topics that match the patterns but are excluded by name (an audit log)
+	// otherTopicUsers are the principals that an ACL allows to use a topic in notCopied, by its name or by a prefix.
 	tenants map[string]bool
 }
 
@@ -320,7 +323,7 @@ func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope)
 			if held.Match(t.Name) {
 				s.promoted = append(s.promoted, t.Name)
 			}
-		case s.standby && copyrules.OfCanary(t.Name):
+		case s.standby && copyrules.OfCanary(t.Name): // a standby puts canary topics into none of the lists
 		case !kafka.IsInternalTopic(t.Name):
 			s.others = append(s.others, t.Name)
 			if owner != "" || !s.patterns.Match(t.Name) || settings[kafka.LinkLeft+t.Name] == "" {
@@ -344,7 +347,7 @@ func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope)
 }
 
 // Promoted reports whether a link has stopped copying a topic because the topic was promoted, which made it writable. It returns
-// false for the other topics that the link has left: those that were left behind, or deleted while they were copies.
+// false for the other topics that are excluded from the link, such as those that were deleted while they were copies.
 func (i *Image) Promoted(link, topic string) bool {
 	settings, p := i.Link(link), i.Topic(topic).Partition(0)
 	return settings[kafka.LinkLeft+topic] != "" && i.LinkOf(topic) != link &&

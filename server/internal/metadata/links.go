@@ -14,26 +14,27 @@ import (
 // LinkState says whether a link keeps a partition as a read-only copy of a partition in another cluster, the source. A promotion ends
 // the copying, and makes the partition writable.
 //
-//	                    a new copy
-//	                        ▼
-//	LinkClosing ─────► LinkCopying ──promote──► LinkOpening ─────► LinkNone ──link──► LinkClosing
-//	                     │     ▲
-//	               restart     │
-//	                     ▼     │
-//	                 LinkRestarting
+//	(new partition) ─────────────────► LinkCopying
+//	LinkCopying ──────restart────────► LinkRestarting ─────────► LinkCopying
+//	LinkCopying ──────promotion──────► LinkBecomingWritable ───► LinkNone
+//	LinkNone ─────────linking────────► LinkBecomingReadOnly ───► LinkCopying
 //
-// The partition's leader requests the transitions that have no label. It leaves LinkClosing when the open transactions have ended,
-// LinkRestarting when it has emptied the log, and LinkOpening when it has opened the log for writes.
+// The partition's leader requests the transitions in the right column. It leaves LinkRestarting when it has emptied the log,
+// LinkBecomingWritable when it has opened the log for writes, and LinkBecomingReadOnly when the open transactions have ended.
 type LinkState int8
 
 // The states. Only a partition in LinkNone accepts writes from clients.
 const (
+	// LinkNone is the state of an ordinary partition.
 	LinkNone LinkState = iota
+	// LinkCopying replicates records from the source cluster.
 	LinkCopying
+	// LinkBecomingWritable has stopped replicating, and waits for the leader to open the log for writes.
 	LinkOpening
+	// LinkRestarting empties the log, so that the partition is replicated again from the beginning.
 	LinkRestarting
-	// LinkClosing refuses records but still accepts transaction markers, because a transaction whose commit was acknowledged must get
-	// its marker.
+	// LinkBecomingReadOnly turns a writable partition into a copy. It refuses records but still accepts transaction markers, because
+	// a transaction whose commit was acknowledged must get its marker.
 	LinkClosing
 )
 
@@ -54,10 +55,10 @@ const RulesLevel = 3
 // keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
 const TieredLevel = 4
 
-// SafeguardsLevel is the level of LinkFeature with which a broker registers if it never destroys a copy of a record on the evidence
-// of a single node. Among other things, such a broker stores its incarnations, and keeps each period of tiered storage in a directory
-// of its own (TierPeriodKey). The level is finalized only with a change that an earlier release would handle wrongly, so that a
-// cluster can be rolled back until then.
+// SafeguardsLevel is the level of MillraceFeature with which a broker registers if it has the safeguards against data loss: it never
+// destroys a replica's records because of what a single node reports. Among other things, such a broker stores its incarnations, and
+// uses a new directory in object storage each time that a topic's tiered storage is enabled again (TierPeriodKey). The level is
+// finalized only with a change that an earlier release would handle wrongly, so that a cluster can be rolled back until then.
 const SafeguardsLevel = 5
 
 // StandbyLevel is the level of LinkFeature with which a broker registers if it knows link.standby and link.sync.hold. It is never
@@ -97,18 +98,19 @@ func (i *Image) MinProducerID() int64 {
 // LinkCopy is what the leader and the replicas of a linked partition must know to keep it equal to the partition in the
 // source cluster.
 type LinkCopy struct {
-	// Generation is the link generation: it changes whenever the partition is re-replicated from scratch. The topic id and the leader
-	// epochs cannot show that, because they are the source's. The generation is kept after a promotion, since a replica may return
-	// later. It is 0 if the copying began while a node ran an earlier release.
+	// Generation is the link generation: it changes whenever the partition is re-replicated from scratch. The topic id and the
+	// leader epochs cannot show that, because they are the source's. The generation is kept when the partition is promoted (made
+	// writable), since a replica with an older log may return later. It is 0 if the copying began while a node ran an earlier
+	// release.
 	Generation int64
 	// A log that reaches the offset CompleteEnd has all records that the source had at the time CompleteMs, in milliseconds since
 	// 1970. CompleteMs is 0 if it is unknown. In a promoted partition, the two say when and at which offset the copying ended.
 	CompleteMs, CompleteEnd int64
-	// Stale is true if copying has stopped because it may have missed tombstones. Only a restart of the copy or a
-	// promotion clears it.
+	// Stale is true if copying has stopped because the link may have missed tombstones. The flag is cleared only when the partition
+	// is re-replicated from scratch, or is promoted (made writable).
 	Stale bool
-	// Tiered is true if the partition used tiered storage while it was a copy. It stays true after restarts of the copy
-	// and the promotion.
+	// Tiered is true if the partition used tiered storage while it was a copy. It stays true when the partition is re-replicated
+	// from scratch, or is promoted (made writable).
 	Tiered bool
 }
 
@@ -135,8 +137,9 @@ func (c LinkCopy) Put(r *wire.PartitionRecord) {
 	r.LinkTiered = c.Tiered
 }
 
-// LogOutdated reports whether a broker's log, which is marked with the given link generation, dates from before the last restart of
-// the copy. Such a log must be replaced by an empty one.
+// LogOutdated reports whether a broker's log of a linked partition dates from before the last restart of the copy, which
+// re-replicates the partition from scratch. Such a log must be replaced by an empty one. generation is the link generation
+// (LinkCopy.Generation) with which the log is marked.
 //
 // A log has the generation 0 if an earlier release created it, or if its mark was lost in a crash. The controller's state decides
 // then. A restart ends only when the members of the ISR have emptied their logs, and it clears the ELR. So every replica that can be
@@ -196,9 +199,9 @@ func (t *Topic) Linked() bool {
 	return t != nil && slices.ContainsFunc(t.Partitions, func(p *Partition) bool { return p.Link != LinkNone })
 }
 
-// AheadOf reports whether the local topic was the original until the link was reversed, and the other cluster's topic is
-// still a copy of it. theirs are the settings of that other topic. This state lasts during a planned switchover, until
-// the other topic is promoted.
+// AwaitsSourcePromotion reports whether a topic is in the middle of a planned switchover between two clusters. The local topic was
+// the original until the link was reversed, and the other cluster's topic is still a read-only copy of it. This state lasts until
+// the other topic is promoted (made writable). remoteSettings are the settings of that other topic.
 func (i *Image) AheadOf(topic string, theirs map[string]string) bool {
 	since := func(settings map[string]string) int64 {
 		ms, _ := strconv.ParseInt(settings[kafka.TopicLinkSince], 10, 64) // 0 where it is not set

@@ -9,6 +9,10 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
+// This file replays the metadata records of client quotas. Delta.next is the image that is being built. It shares each tree with the
+// previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which keys the delta
+// has written.
+
 // QuotaKey returns a canonical string for a quota entity. The parts are sorted by type. Each is the length and the text of its type,
 // followed by the byte 0 for the default, or by the byte 1 and the length and the text of its name.
 func QuotaKey(entity []QuotaEntity) string {

@@ -6,6 +6,10 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
+// This file replays the metadata records of ACLs, SCRAM credentials and delegation tokens. Delta.next is the image that is being
+// built. It shares each tree with the previous image until the first write, for which Successor makes a copy-on-write clone.
+// markTouched records which keys the delta has written.
+
 // ownACLs gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is. ownScram
 // and ownTokens do the same for SCRAM credentials and delegation tokens.
 func (d *Delta) ownACLs() {

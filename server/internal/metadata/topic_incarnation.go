@@ -9,14 +9,17 @@ import "time"
 // recreate a deleted topic with the same id, and with different records at the same offsets. Therefore each position is stored with a
 // timestamp of the topic, its stamp. The position is invalid if the topic was created after that stamp.
 //
-// The creation time, Topic.CreatedMs, is the first link generation of partition 0, a value that changes whenever the partition is
-// copied from scratch (LinkCopy.Generation). A node takes it from the record that creates the partition, whichever release the
-// controller runs, and keeps it in its own snapshots. A snapshot of an earlier release lacks it. A node that has loaded such a
-// snapshot accepts every stamp, and stores the current generation as the stamp, which is never lower than the creation time. So no
-// node invalidates a position that another node has stored in the current incarnation.
+// Such a linked partition has a link generation (LinkCopy.Generation): a timestamp that rises whenever the link starts to copy the
+// partition from an empty log. The topic's creation time, Topic.CreatedMs, is the first link generation of its partition 0. A node
+// reads that value from the record that creates the partition, whichever release the controller runs, and keeps it in its own
+// metadata snapshots.
+//
+// A snapshot that an earlier release wrote lacks the creation time. A node that has loaded such a snapshot accepts every stamp, and
+// uses the current link generation as the stamp of new positions. That generation is never lower than the creation time. So no node
+// invalidates a position that another node has stored in the current incarnation.
 
-// Stamp returns the timestamp to store with a position in the topic, such as a committed offset. It identifies the topic's
-// incarnation, and is positive unless the topic is nil.
+// IncarnationStamp returns the timestamp to store with a position in the topic, such as a committed offset. The timestamp tells this
+// topic from a deleted one with the same id, and is positive unless the topic is nil.
 func (t *Topic) Stamp() int64 {
 	switch {
 	case t == nil:
@@ -27,8 +30,8 @@ func (t *Topic) Stamp() int64 {
 	return t.MaxStamp()
 }
 
-// MaxStamp returns the highest value that Stamp can return on any node with the same metadata. A higher stamp shows that the metadata
-// of this node is out of date.
+// MaxIncarnationStamp returns the highest value that IncarnationStamp can return on any node with the same metadata. A position with
+// a higher stamp shows that the metadata of this node is out of date.
 func (t *Topic) MaxStamp() int64 {
 	stamp := max(t.CreatedMs, 1)
 	if p := t.Partition(0); p != nil {
@@ -37,16 +40,17 @@ func (t *Topic) MaxStamp() int64 {
 	return stamp
 }
 
-// CreatedAfter reports whether the topic was created after a stamp, so that a position with that stamp belongs to an earlier
-// incarnation. It returns false if that is unknown, because the stamp is 0 or the topic is nil.
+// CreatedAfter reports whether the topic was created after the stamp (IncarnationStamp) of a stored position, such as a committed
+// offset. The position then belongs to a deleted topic with the same id. The result is false if that is unknown, because the stamp
+// is 0 or the topic is nil.
 func (t *Topic) CreatedAfter(stamp int64) bool { return t != nil && stamp != 0 && stamp < t.CreatedMs }
 
 // maxClockSkew is how far a coordinator's clock may be behind the controller's before StampOr wrongly assigns a position without a
 // stamp to an earlier incarnation of its topic.
 const maxClockSkew = time.Minute
 
-// StampOr returns the stamp of a stored position. Kafka and earlier releases store no stamp. In that case it returns the time at
-// which the position was written, plus an allowance for clock skew.
+// StampOrWriteTime returns the stamp (Topic.IncarnationStamp) of a stored position, such as a committed offset. Kafka and earlier
+// releases store no stamp. In that case the result is the time at which the position was written, plus an allowance for clock skew.
 func StampOr(stamp, writtenMs int64) int64 {
 	if stamp != 0 || writtenMs <= 0 {
 		return stamp

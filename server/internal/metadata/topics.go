@@ -8,6 +8,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// This file replays the metadata records of topics and partitions. Delta.next is the image that is being built. It shares each tree
+// with the previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which keys the
+// delta has written.
+
 // The values with which a PartitionChangeRecord says that a field does not change.
 const (
 	// LeaderUnchanged leaves leader and leader epoch alone. Any other leader, the same one too, begins a new epoch.
@@ -96,7 +100,9 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 	if c := (LinkCopy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (LinkCopy{}) {
 		p.copy = new(c)
 	}
-	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.CreatedMs == 0 { // an unchanged partition still has its first link generation
+	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.CreatedMs == 0 {
+		// A topic that a link copies from another cluster takes its creation time from the link generation of this record, the time
+		// at which the copying began (topic_incarnation.go). At partition epoch 0, the partition still has its first generation.
 		t.CreatedMs = m.LinkGeneration
 	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {
