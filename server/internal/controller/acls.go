@@ -11,6 +11,7 @@ import (
 // createACLs handles CreateAcls. Each ACL succeeds or fails independently, and one that already exists is not written again.
 func (v *view) createACLs(r *wire.CreateAclsRequest) (decision, error) {
 	if r.Link != nil {
+		// The request comes from a cluster link, which replicates the ACLs and quotas of another cluster (link_rules.go).
 		return v.copyRules(r.Link), nil
 	}
 	existing := make(map[metadata.ACL]bool)

@@ -7,6 +7,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// Terms: a load report is a broker's measurement of its disk usage and traffic (load_reports.go). A broker's balance.State comes
+// from its config balance.broker. Open is the normal state, Fill marks a new broker that is to receive its share of replicas, Drain
+// a broker that is to be emptied, Hold one to and from which nothing moves, and Demote one that leads only as a last resort.
+
 // The balancer distributes replicas and leaders over the brokers. Package balance chooses the moves. This file supplies its input,
 // and writes the moves as ordinary partition reassignments. One run of the balancer is called a round. It has three steps, and the
 // expensive one runs without the controller's lock:
@@ -15,8 +19,8 @@ import (
 //	decide       not locked            builds the model of all partitions, and chooses the moves
 //	endRound     locked, O(moves)      proposes each move, unless its partition or the brokers have changed since beginRound
 
-// balancerState is the balancer's state in one epoch of the quorum. Controller.mu guards all fields except decider and reached, which
-// only RunBalancer uses.
+// balancerState is the balancer's state in one epoch of the quorum. Controller.mu guards all fields except decider and probedEpochs,
+// which only RunBalancer uses.
 type balancerState struct {
 	decider     balance.Decider
 	reached     map[int32]int64 // the broker epoch in which each new broker responded to a probe
@@ -28,17 +32,18 @@ type balancerState struct {
 	// cancelled and manual are the partitions whose reassignments clients have cancelled or started since the last round.
 	cancelled, manual []kafka.TopicIDPartition
 
-	// changes counts the events that outdate the balancer's input: changes of brokers and of broker configs, and manual
-	// reassignments. seen is its value when the load reports were last requested. due is true if a round should run as soon as the
-	// reports are in.
+	// inputVersion counts the events that outdate the balancer's input: changes of brokers and of broker configs, and manual
+	// reassignments. requestedInputVersion is the value of that counter when the load reports were last requested. roundDue is true
+	// if a round should run as soon as the reports have arrived.
 	changes, seen int
 	due           bool
-	// restUntil is the time before which no round begins. interval is the time between two requests for load reports.
+	// pausedUntil is the time before which no round begins. reportInterval is the time between two requests for load reports.
 	restUntil time.Time
 	interval  time.Duration
 
-	// last is the outcome of the last round, or nil while the balancer has nothing to do. note names the brokers whose reports are
-	// missing, and unreached describes a new broker that cannot be reached. Both appear in the balancer's status.
+	// lastOutcome is the outcome of the last round, or nil while the balancer has nothing to do. missingReportsNote names the
+	// brokers whose load reports are missing, and unreachableNote describes a new broker that cannot be reached. Both texts appear
+	// in the balancer's status.
 	last            *roundOutcome
 	note, unreached string
 }
@@ -125,6 +130,7 @@ func (c *Controller) beginRound(now time.Time) (*balancerRound, time.Time) {
 	}
 	r := &balancerRound{clusterSnapshot: v.snapshot(), active: l, startedAt: now, changes: s.changes, cancelled: s.cancelled, manual: s.manual, previous: s.last}
 	for i := range r.brokers {
+		// A broker that its followers cannot reach is treated as demoted in this round, so that nothing is moved to it.
 		if b := &r.brokers[i]; b.State <= balance.Fill && l.sessions.unreachable(b.ID) {
 			b.State = balance.Demote
 		}

@@ -93,8 +93,9 @@ func (f *compatChecker) incompatibility(topic kafka.TopicID, leader, broker int3
 	return fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, f.image.TopicByID(topic).Name, why)
 }
 
-// apply adds the compatibility check to the balancer's input. It also marks as unfit each new broker that is incompatible with all
-// existing brokers for some topic. That broker's configuration file is probably wrong, so it gets no replicas of other topics either.
+// apply adds the compatibility check to the balancer's input. It also sets Broker.Unfit for each new broker (state balance.Fill)
+// that is incompatible with all existing brokers for some topic. That broker's configuration file is probably wrong, so it gets no
+// replicas of other topics either.
 func (f *compatChecker) apply(c *balance.Cluster) {
 	if f == nil {
 		return

@@ -31,6 +31,7 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 		}
 		return
 	case *wire.ConfigRecord:
+		// Only broker configs affect the balancer. NotesBroker is no real broker: its configs are the controller's internal data.
 		if kafka.ResourceType(r.ResourceType) != kafka.ResourceBroker || r.ResourceName == metadata.NotesBroker {
 			return
 		}

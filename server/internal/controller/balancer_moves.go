@@ -13,8 +13,9 @@ import (
 // moves of a round into ordinary partition reassignments and leader elections. A working leader is not replaced at once, but is
 // requested to hand its partition over when its followers have caught up (handover.go).
 
-// proposeMoves turns the moves of a balancer round into records and proposes them. It returns the moves that were started, or nil
-// if the proposal failed. The caller holds c.mu.
+// proposeMoves turns the moves of a balancer round into records and proposes them. It returns the moves that were started, or nil if
+// the proposal failed. The caller holds c.mu. Decision.Filled are the new brokers that have received their share of replicas; their
+// config balance.broker=fill is deleted.
 func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Decision {
 	v, incoming := c.view(now), r.incomingBytes()
 	var records []record

@@ -11,6 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
+// This file declares, reads and validates the configs of the balancer. A broker's balance.State comes from its config
+// balance.broker. Open is the normal state, Fill marks a new broker that is to receive its share of replicas, Drain a broker that is
+// to be emptied, Hold one to and from which nothing moves, and Demote one that leads only as a last resort.
+
 // The config keys of the balancer, which moves replicas and leaders between brokers. These configs are its only persistent state: a
 // new controller continues from them and from the ongoing reassignments.
 const (

@@ -27,7 +27,8 @@ const maxWaitingRows = 1000
 
 // roundOutcome summarizes one round of the balancer, for the status and for the next round. It is immutable once stored.
 type roundOutcome struct {
-	// moving are the reassignments that were running or about to start. completed are those of the previous round that have finished.
+	// moving are the reassignments that were running or about to start. completed are the reassignments of the previous round that
+	// have finished.
 	moving       map[kafka.TopicIDPartition]balance.Move
 	completed    []balance.Move
 	movesLeaders bool // the round chose to move a leader
@@ -36,17 +37,18 @@ type roundOutcome struct {
 	transfers   map[kafka.TopicIDPartition]leaderTransfer
 	transferred []balance.Move
 
+	// waiting are the status rows of the blocked moves, followed by those of the planned moves.
 	waiting []moveRow
 	// blockedFor is the reason why the first blocked move cannot start.
 	blockedFor       balance.Why
 	planned, blocked int
-	// stuck is the first blocked move that needs an operator, or nil.
+	// firstNeedingOperator is the first blocked move that stays blocked until an operator acts, or nil.
 	stuck     *moveRow
 	bytesLeft int64
 	timeLeft  time.Duration
 	// bytes is the disk space that the logs of each broker use.
 	bytes map[int32]int64
-	// held are the new brokers that get no replicas because their settings are incompatible.
+	// incompatibleBrokers are the new brokers that get no replicas because their settings are incompatible.
 	held []int32
 }
 
@@ -105,6 +107,7 @@ func (r *balancerRound) partitionOf(at kafka.TopicIDPartition) kafka.TopicPartit
 }
 
 // completedMoves returns the balancer's own reassignments that were running in the previous round and have finished since.
+// Reassignments that a client has started (balance.ByHand) are omitted.
 func (r *balancerRound) completedMoves() (done []balance.Move) {
 	if r.previous == nil {
 		return nil

@@ -16,7 +16,8 @@ import (
 
 // This file implements the lifecycle of brokers: registration, heartbeats, fencing and controlled shutdown. An incarnation is one
 // run of a broker's process. A session is the controller's in-memory record of a broker's heartbeats; when it expires, the broker is
-// fenced.
+// fenced. A directory stamp is a timestamp that a broker raises while it uses a log directory, and that reveals a restore from an
+// older copy (restored_dirs.go).
 
 // The timeouts for detecting a failed broker. They are lower than Kafka's defaults (2 s between heartbeats and a session of 9 s),
 // which do not allow a fast failover.
@@ -166,6 +167,7 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRequest) []record {
 	id, clean := r.BrokerID, old != nil && r.PreviousBrokerEpoch == old.Epoch
 	mayLackTail := make(map[kafka.TopicIDPartition]bool)
+	// r.Tailless lists the partitions whose logs, according to the broker, may lack their last records.
 	for _, t := range r.Tailless {
 		for _, p := range t.Partitions {
 			mayLackTail[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p}] = true
@@ -257,6 +259,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
 	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
+	// These three steps repair partitions after a disk was restored from an older copy (restored_dirs.go, restored_metadata.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image
 		records = slices.Concat(v.deposeLeaders(r), v.raiseEpochs(r), v.electLongest(r, response))
 	}
@@ -327,8 +330,8 @@ func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record
 	return append(records, record{&wire.UnfenceBrokerRecord{ID: b.ID, Epoch: b.Epoch}, 0})
 }
 
-// changePartitionsOf returns the records that change the partitions with a replica on a broker. For each partition, want fills in
-// the partitionChange and reports whether to apply it.
+// changePartitionsOf returns the records that change the partitions with a replica on a broker. For each partition, the callback
+// prepare fills in the partitionChange and reports whether to apply the change.
 func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, rules topicRules) bool) []record {
 	var records []record
 	var topic *metadata.Topic
@@ -342,6 +345,8 @@ func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, ru
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
 			minISR: rules.minISR, elr: elr, version: version, recovery: -1, lastResort: v.lastResort}
 		if rules.unclean {
+			// electsAddingReplicas is a deliberate bug that only builds with the tag "planted" have, to test that the simulator
+			// finds it.
 			c.election, c.mayElectAdding = electUnclean, planted.Enabled && v.electsAddingReplicas
 		}
 		if !want(&c, rules) {
@@ -354,8 +359,9 @@ func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, ru
 	return records
 }
 
-// mayLeadAssuming returns a predicate that reports whether a replica of p may lead: its broker is active and its directory is online.
-// The predicate treats broker down as inactive and broker up as active, whatever the image says. Pass NoNode to assume nothing.
+// mayLeadAssuming returns a predicate that reports whether a replica of p may lead: its broker is active (unfenced and not shutting
+// down) and its directory is online. The predicate treats the broker assumedDown as inactive and the broker assumedUp as active,
+// whatever the image says. Pass NoNode to assume nothing.
 func (v *view) mayLeadAssuming(p *metadata.Partition, down, up int32) func(int32) bool {
 	return func(id int32) bool {
 		if id == down || id != up && !v.active(id) {
@@ -419,10 +425,11 @@ type sessions map[int32]*session
 // session is what the active controller knows from the heartbeats of one broker.
 type session struct {
 	heard bool // false while a session that was inherited from the previous controller has had no heartbeat
-	// replaced is true if a new process of the broker is waiting to register until this session expires.
+	// newProcessWaiting is true if a new process of the broker is waiting to register until this session expires.
 	replaced bool
-	// colocated is true if the broker runs in the controller's own process and has sent it a heartbeat. Such a session never expires:
-	// the broker cannot be dead while the controller runs, so missing heartbeats only mean that the process is starved.
+	// colocated is true if the broker runs in the controller's own process and has sent the controller a heartbeat. Such a session
+	// never expires: the broker cannot be dead while the controller runs, so missing heartbeats only mean that the process is
+	// overloaded.
 	colocated         bool
 	lastContact       time.Time     // when the last heartbeat arrived or the session was inherited; see also extendAfterPause
 	extension         time.Duration // how much of the silence since lastContact does not count (extendSessionsWithoutQuorum)

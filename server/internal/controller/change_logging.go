@@ -39,7 +39,7 @@ func heartbeatReason(r *wire.BrokerHeartbeatRequest) string {
 		return "reports a hung disk"
 	case len(r.OfflineLogDirs) > 0:
 		return "reports a failed or hung log directory"
-	case len(r.Objections) > 0:
+	case len(r.Objections) > 0: // a replica reports that its log is ahead of the leader's log or of the metadata
 		return "has newer records than the leader or the metadata"
 	}
 	return "is available"
@@ -95,7 +95,7 @@ func (c Caller) LoggedClientID() string {
 }
 
 // logTopicChanges logs each topic that a committed batch creates or deletes. It reads the records and not the request, so it also
-// covers automatic creations and those of links, and never reports a request that was refused. The client address is empty if a
+// covers automatic creations and those of cluster links, and never reports a refused request. The client address is empty if a
 // broker made the request on its own behalf.
 func (c *Controller) logTopicChanges(caller Caller, before *metadata.Image, batch []record) {
 	log := func(message, name string, id kafka.TopicID) {

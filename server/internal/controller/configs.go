@@ -17,6 +17,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// This file handles AlterConfigs and IncrementalAlterConfigs. In its functions, old are the current configs of a resource, wanted
+// are all configs that the resource will have after the change, and requestKeys are the keys that appear in the request. A link
+// (kafka.ResourceLink) replicates topics from another cluster, and is stored as a config resource (links.go).
+
 // Operations of IncrementalAlterConfigs (KIP-339).
 const (
 	opSet      int8 = 0
@@ -145,8 +149,8 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 	return decision{records: records, response: response}, nil
 }
 
-// alterIncrementally returns the records that apply a request's operations to one resource. times is how often the request names
-// the resource.
+// alterIncrementally returns the records that apply a request's operations to one resource. occurrences is how often the request
+// names the resource.
 func (v *view) alterIncrementally(caller Caller, who configResource, times int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
 	keys := make([]string, len(operations))
 	null := ""
@@ -253,9 +257,9 @@ func alteredList(list, elements string, subtract bool) string {
 	return strings.Join(altered, ",")
 }
 
-// checkAlteration validates the structure of a config change for one resource. times is how often the request names the resource,
-// and null is a key whose value is null, or "". Brokers check much of this before they forward a request, but a client may also send
-// the request directly to a controller (KIP-919).
+// checkAlteration validates the structure of a config change for one resource. occurrences is how often the request names the
+// resource, and nullKey is a key whose value is null, or "". Brokers check much of this before they forward a request, but a client
+// may also send the request directly to a controller (KIP-919).
 func checkAlteration(caller Caller, who configResource, times int, keys []string, null string) error {
 	known := false
 	switch who.kind {
@@ -303,7 +307,7 @@ func (v *view) tableOf(kind kafka.ResourceType) *config.Table {
 }
 
 // alterResource validates the wanted configs of a resource, and returns the records that replace its current configs with them.
-// named are the keys that appear in the request.
+// requestKeys are the keys that appear in the request.
 func (v *view) alterResource(caller Caller, who configResource, wanted map[string]string, named []string) ([]record, error) {
 	if who.kind == kafka.ResourceLink {
 		return v.alterLink(who.name, wanted, named)
@@ -364,7 +368,7 @@ func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (bef
 		return nil, nil, err
 	}
 	raised := *v
-	if len(levelRecords) > 0 { // relink must see the raised feature level, or it could finalize a lower one afterwards
+	if len(levelRecords) > 0 { // applyLinkConfigChange must see the raised feature level, or it could finalize a lower one
 		raised.image = v.imageWith(levelRecords)
 	}
 	before, after, err = raised.relink(t, old, wanted)
@@ -453,8 +457,8 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 	})
 }
 
-// checkTiering validates the tiered storage configs in combination (KIP-405, KIP-950, KIP-1241), with Kafka's error messages. text
-// returns the effective value of a key.
+// checkTiering validates the tiered storage configs in combination (KIP-405, KIP-950, KIP-1241), with Kafka's error messages. The
+// callback effectiveValue returns the value that a key will have, including defaults.
 func (v *view) checkTiering(old map[string]string, text func(key string) string) error {
 	invalid := kafka.InvalidConfig.Errorf
 	flag := func(key string) bool {

@@ -40,7 +40,8 @@ type Caller struct {
 	// that broker, which is needed because a broker accepts per-broker configs only for itself.
 	ViaBroker bool
 	Broker    int32
-	// Ticket limits how late a forwarded request may still be applied (ticket.go). It is nil for other requests.
+	// Ticket limits how long after its arrival at a broker a forwarded request may still be applied (ticket.go). It is nil for
+	// requests that were not forwarded.
 	Ticket *Ticket
 }
 
@@ -59,9 +60,10 @@ type Options struct {
 	Log      *slog.Logger
 	// Rand is used for replica placement and topic ids. If it is nil, a source is seeded from the system's entropy.
 	Rand *rand.Rand
-	// Now is the controller's clock; nil means time.Now. Deciders read no clock, and get the time through their view.
+	// Now is the controller's clock; nil means time.Now. The request handlers read no clock, and get the time from view.now.
 	Now func() time.Time
-	// BalanceNewCluster stores balance.mode=needed in a cluster that has neither brokers nor topics yet.
+	// BalanceNewCluster enables the balancer, which moves replicas between brokers, in a cluster that has neither brokers nor topics
+	// yet. It does so by storing balance.mode=needed.
 	BalanceNewCluster bool
 	// ProbeBroker sends a request to a broker's advertised address, and must return within seconds. If it is nil, every broker counts
 	// as reachable.
@@ -90,7 +92,7 @@ const (
 // tooManyRecords is the error that rejects a whole request because it would exceed maxRecordsPerRequest.
 var tooManyRecords = kafka.PolicyViolation.Errorf("the request needs more than %d records", maxRecordsPerRequest)
 
-// settings are the static inputs of the deciders, in addition to the metadata image. They do not change after New.
+// settings are the static inputs of the request handlers, in addition to the metadata image. They do not change after New.
 type settings struct {
 	nodeID                                int32
 	clusterID                             string
@@ -99,17 +101,19 @@ type settings struct {
 	features                              map[string]metadata.FeatureRange
 
 	sessionTimeout time.Duration
+	// disconnectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
 	suspectTimeout time.Duration
 	// autoLeaderRebalance is auto.leader.rebalance.enable.
 	autoLeaderRebalance     bool
 	leaderRebalanceInterval time.Duration
 	balanceNewCluster       bool // Options.BalanceNewCluster
-	electsAddingReplicas    bool
-	trustsRestored          bool
-	trustsUnfenced          bool
-	probeBroker             func(broker int32) error
-	onUncleanElection       func(kafka.TopicPartition, int32)
-	log                     *slog.Logger
+	// The next three fields enable deliberate bugs that the simulator must find; see Options.
+	electsAddingReplicas bool
+	trustsRestored       bool
+	trustsUnfenced       bool
+	probeBroker          func(broker int32) error
+	onUncleanElection    func(kafka.TopicPartition, int32)
+	log                  *slog.Logger
 }
 
 // staticValue returns the value of a broker config in this node's configuration file, or else its default. It returns "" for null.

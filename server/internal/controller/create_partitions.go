@@ -35,6 +35,7 @@ func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, erro
 		case tooMany:
 			addResult(t.Name, kafka.PolicyViolation.Errorf("the request asks for %d more partitions; at most %d are allowed in one request", additional, maxPartitionsPerRequest))
 		case v.image.LinkOf(t.Name) != "":
+			// The topic is a read-only copy that a cluster link replicates from another cluster.
 			addResult(t.Name, kafka.PolicyViolation.Errorf("%s is a copy, and gets its partitions from the source of the link %s", t.Name, v.image.LinkOf(t.Name)))
 		default:
 			added, err := v.addPartitions(t)

@@ -29,8 +29,10 @@ func (v *view) checkDeletable(topic string) error {
 
 // checkProtection validates the records that change a topic against its deletion protection. It refuses to add the config while a
 // broker's release would ignore it, with the error code that such a release returns. (The broker that forwards the request checks
-// the controller-only nodes.) It also refuses to restart the replication of a protected linked topic, because that deletes the topic
-// if it was recreated at the source.
+// the controller-only nodes.)
+//
+// It also refuses kafka.TopicLinkRestart for a protected topic. That config restarts the replication of a topic that a cluster link
+// copies from another cluster, which deletes the topic if it was recreated there.
 func (a *policyAdmission) checkProtection(topic string, records []record) error {
 	const key = topicpolicy.DeletionProtection
 	if !setsConfig(records, key) && !setsConfig(records, kafka.TopicLinkRestart) {

@@ -11,6 +11,8 @@ import (
 // is draining it (balance.broker=drain), or it has given up its leaderships because its followers could not reach it, and they still
 // cannot (replica/resign.go). This status removes the broker from no ISR and leaves the replica order unchanged, so a preferred
 // leader election later restores its leaderships.
+//
+// A handover is a planned leader change in which the leader first lets its followers catch up (handover.go).
 
 // resortRank orders the candidates of an election. The lowest rank wins.
 type resortRank uint8

@@ -91,8 +91,8 @@ func (v *view) directoriesFailed(b *metadata.Broker, offline []kafka.DirectoryID
 	})
 }
 
-// directoriesReturned elects leaders for the partitions that had none because a directory was offline, when a broker registers that directory
-// again.
+// directoriesReturned returns the records that elect leaders when an unfenced broker registers a log directory again that was
+// offline. Only partitions without a leader are changed.
 func (v *view) directoriesReturned(b *metadata.Broker, online []kafka.DirectoryID) []record {
 	if b.Fenced || !slices.ContainsFunc(online, func(d kafka.DirectoryID) bool { return !slices.Contains(b.LogDirs, d) }) {
 		return nil

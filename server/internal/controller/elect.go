@@ -57,8 +57,8 @@ func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decisio
 	return decision{records: records, response: response}, nil
 }
 
-// electLeader runs a preferred or unclean election for one partition. It returns errHandoverPending if, instead of electing at once,
-// it has requested that the current leader hand the partition over when its followers have caught up (elect_wait.go).
+// electLeader runs a preferred or unclean election for one partition. A working leader is not replaced at once, but is requested to
+// hand the partition over when its followers have caught up (elect_wait.go). The error is then errHandoverPending.
 func (v *view) electLeader(kind int8, name string, partition int32) (*record, error) {
 	if kind != electionPreferred && kind != electionUnclean {
 		return nil, kafka.InvalidRequest.Errorf("%d is no type of election", kind)
@@ -74,6 +74,7 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	if kind == electionPreferred && p.Leader == preferred(p) || kind == electionUnclean && p.Leader != kafka.NoNode {
 		return nil, kafka.ElectionNotNeeded.Errorf("%s-%d has its leader", name, partition)
 	}
+	// A demoted, draining or unreachable broker leads only as a last resort (demote.go).
 	if kind == electionPreferred && p.Leader != kafka.NoNode && v.lastResort(preferred(p)) != notLastResort {
 		return nil, kafka.PreferredLeaderNotAvailable.Errorf("the preferred leader of %s-%d is demoted, or other brokers cannot reach it, "+
 			"or it is being drained", name, partition)

@@ -27,9 +27,9 @@ func (c *Controller) Disconnected(broker int32) {
 	c.shortenSession(broker, max(c.suspectTimeout, leased))
 }
 
-// Refused tells the controller that a broker's host refuses connections. The broker's process has then exited, so it is fenced at
-// once. If this node becomes the active controller later, it fences the broker at that time, unless Connected has been called or
-// the broker has returned.
+// Refused tells the controller that a broker's host refuses connections. The broker's process has then exited, so the broker is
+// fenced at once. If this node becomes the active controller later, it fences the broker at that time, unless Connected has been
+// called or the broker has registered again or was unfenced.
 func (c *Controller) Refused(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

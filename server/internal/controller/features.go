@@ -100,8 +100,8 @@ func (v *view) level(feature string) int16 {
 	return v.image.Feature(feature)
 }
 
-// finalizeLevel returns the record that raises Millrace's own feature flag millrace.version (metadata.LinkFeature) to a level, or
-// nothing if it is already there. It fails if a broker does not support the level, and deficiency then completes the error message
+// finalizeLevel returns the record that raises Millrace's own feature flag millrace.version to a level, or nothing if the flag has
+// reached that level. It fails if a broker does not support the level. The parameter deficiency completes that error's message,
 // "broker N runs a release ...". Controller-only nodes are not checked here: the broker that forwards the request checks them.
 func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
 	if v.image.Feature(metadata.LinkFeature) >= level {
@@ -129,6 +129,7 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 		return invalid("a level is not negative")
 	case level == current && current > 0: // also for a feature that was imported from Apache Kafka and is not supported here
 		return nil
+	// Millrace's own feature cannot be lowered while cluster links (replication from another cluster) or tiered topics depend on it.
 	case name == metadata.LinkFeature && level == 0 && v.hasLinks():
 		return invalid("the cluster has links; delete them first")
 	case name == metadata.LinkFeature && level < current && v.tieredAsCopy() != "":

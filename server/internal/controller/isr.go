@@ -38,11 +38,16 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (dec
 		}
 		response.Topics = append(response.Topics, topicResult)
 	}
+	// endPromotions affects only topics that were replicated from another cluster and are being made writable.
 	return decision{records: v.endPromotions(records), response: response}, nil
 }
 
-// alterISR handles one partition of an AlterPartition request, and fills in its result. It can return records together with the error
-// NEW_LEADER_ELECTED.
+// alterISR handles one partition of an AlterPartition request, and fills in its result. It can return records together with the
+// error NEW_LEADER_ELECTED.
+//
+// Millrace extends the request in three ways. With HandedOver, the leader confirms that its followers have caught up for a planned
+// leader change (handover.go). With Unreachable, it offers to resign (resign.go). The Link fields change the state of a partition
+// that a cluster link replicates from another cluster (link_partitions.go).
 func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules,
 	r *wire.AlterPartitionRequestPartitions, version int16, result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {

@@ -36,8 +36,8 @@ func (c *Controller) grantLease(request *wire.BrokerHeartbeatRequest, response *
 	}
 }
 
-// lastMajorityContact returns when a majority of the voters last followed this controller. It returns false if that time is unknown,
-// or is unreliable because the process has just been paused.
+// lastMajorityContact returns when a majority of the voters was last known to follow this controller as the quorum's leader. It
+// returns false if that time is unknown, or is unreliable because the process has just been paused.
 func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 	q, ok := c.quorum.(quorumDescriber)
 	if !ok {
@@ -59,10 +59,10 @@ func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 	return followed, followed.After(c.active.resumedAt.Add(staleAfterPause))
 }
 
-// extendSessionsWithoutQuorum stops the brokers' sessions from running down while this controller hears no majority of the voters.
-// The cause is then most likely this node's own network. No fencing could be committed during the outage, and afterwards every
-// broker would be fenced at once. late is the time that sessions.extendAfterPause has just added to the sessions for a pause of this
-// process, which must not count twice. The caller holds c.mu.
+// extendSessionsWithoutQuorum keeps the brokers' sessions from expiring while this controller has no contact with a majority of the
+// voters. The cause is then most likely this node's own network. No fencing could be committed during the outage, and afterwards
+// every broker would be fenced at once. pauseExtension is the time that sessions.extendAfterPause has just added to the sessions for
+// a pause of this process, which must not count twice. The caller holds c.mu.
 func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Duration) {
 	l := c.active
 	followed, _ := c.lastMajorityContact(now)

@@ -12,23 +12,27 @@ import (
 )
 
 // This file changes the state of linked partitions. A link replicates topics from a source cluster, and the local topic is called a
-// copy. A promotion ends the replication, and makes the copy writable.
+// copy. A promotion ends the replication, and makes the copy writable. metadata.LinkState describes the states and their
+// transitions.
 
 // A copy stores the source's leader epochs in its log. Its own leader epoch must never be lower than those, because clients would
 // then ignore its metadata as stale.
 const (
-	// raiseStep is the multiple to which a copy's leader epoch is rounded up when the source's epoch has passed it. Most later
-	// elections at the source then need no metadata change in this cluster.
+	// linkEpochRounding applies when the leader epoch in the source cluster has passed that of the local copy: the copy's epoch is
+	// then raised to the next multiple of this value. Most later elections at the source then need no metadata change in this
+	// cluster.
 	raiseStep = 64
-	// promotionStep is the size of a range of leader epochs. A promotion jumps into the next range, at a position that is derived
-	// from the cluster id, so that neither the source nor another promoted copy uses the same epoch for different records.
+	// promotionEpochRange is the size of a range of leader epochs. When a copy is promoted (made writable), its epoch jumps into the
+	// next range, at a position that is derived from the cluster id. So neither the source nor another promoted copy uses the same
+	// epoch for different records.
 	promotionStep = linkproto.PromotedEpoch
-	// maxLeaderEpoch is the highest leader epoch that a promotion may assign. It leaves enough epochs below MaxInt32 for later
-	// elections.
+	// maxLeaderEpoch is the highest leader epoch that a copy may get when it is promoted (made writable). It leaves enough epochs
+	// below MaxInt32 for later elections.
 	maxLeaderEpoch = math.MaxInt32 - promotionStep
 )
 
-// promotedEpoch returns the first leader epoch of a partition after its promotion.
+// promotedEpoch returns the first leader epoch of a linked partition after its promotion, which ends the replication from the source
+// cluster and makes the partition writable.
 func promotedEpoch(current int32, clusterID string) (int32, error) {
 	hash := fnv.New32a()
 	hash.Write([]byte(clusterID))
@@ -39,7 +43,8 @@ func promotedEpoch(current int32, clusterID string) (int32, error) {
 	return int32(epoch), nil
 }
 
-// linkRecord changes the link state of a partition. It is a whole PartitionRecord, since only that can set a leader epoch.
+// fullPartitionRecord returns a record that sets the link state and the leader epoch of a partition. It is a whole PartitionRecord,
+// because a PartitionChangeRecord cannot set the leader epoch to a given value.
 func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.LinkCopy) record {
 	p := t.Partition(number)
 	r := p.Record(t.ID, number)
@@ -69,6 +74,9 @@ func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 
 // alterLinked handles the link fields of an AlterPartition request, by which the leader of a linked partition changes the link state
 // or raises the leader epoch. The caller has checked the request's epochs. Repeating a request changes nothing.
+//
+// LinkOpen requests the end of a transitional state, LinkRestart a new replication from an empty log, and LinkRaise a leader epoch
+// of at least that value. LinkCompleteMs, LinkCompleteEnd and LinkStale update the corresponding fields of metadata.LinkCopy.
 func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
 	result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	p := t.Partition(r.PartitionIndex)
@@ -103,8 +111,9 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch, c)}, nil
 }
 
-// endPromotions takes the records of an AlterPartition request. If they make the last partitions of a promoted topic writable, it
-// appends the record that deletes the topic config kafka.TopicLinkOpening, which completes the promotion.
+// endPromotions completes the promotion of linked topics, which turns read-only copies into writable topics. If the given records of
+// an AlterPartition request make the last partitions of a topic writable, it appends the record that deletes the topic config
+// kafka.TopicLinkOpening, the mark of a promotion in progress.
 func (v *view) endPromotions(records []record) []record {
 	var opened []kafka.TopicID
 	for _, r := range records {

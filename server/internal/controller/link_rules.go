@@ -76,6 +76,9 @@ func (v *view) keepSharedRules(deleted string) (records []record) {
 
 // unlinkDeleted returns the records that update the configs of links when a topic is deleted. A link does not replicate a topic of
 // that name again, unless it is in standby mode, where the source decides which topics exist.
+//
+// The link config kafka.LinkLeft+topic excludes a topic from replication. metadata.LinkDeletedMark+topic records that the topic had
+// been promoted (made writable) before its deletion.
 func (v *view) unlinkDeleted(topic string) (records []record) {
 	key := metadata.LinkDeletedMark + topic
 	for link := range v.image.ConfigResources(kafka.ResourceLink) {

@@ -14,6 +14,9 @@ import (
 // file has the rules for a copy that uses tiered storage. The objects of a tiered copy are stored under its link generation, which
 // changes whenever replication restarts from an empty log (metadata.LinkCopy). Within one generation a tiered copy is never
 // truncated, so object storage never holds records that a user has chosen to discard.
+//
+// The config kafka.TopicLinkCut allows a copy to truncate records that the source lacks. A topic is "linked back" if it was writable
+// before it became a copy.
 
 // LinkTiered is the link config that enables tiered storage for the topics that the link creates from then on.
 const LinkTiered = "link.tiered"
@@ -74,8 +77,9 @@ func (v *view) tierIfRequested(link string, wanted map[string]string) {
 	}
 }
 
-// checkTieredSourceConfigs rejects configs from the source that are invalid for a tiered copy. The error contains the text
-// linkproto.TieredUnfit, which blocks a promotion: afterwards, the outdated configs could delete records that the source retains.
+// checkTieredSourceConfigs rejects configs from the source cluster that are invalid for a tiered copy. The error contains the text
+// linkproto.TieredUnfit, which keeps the copy from being promoted (made writable): after a promotion, the copy's outdated configs
+// could delete records that the source retains.
 func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	if !isTiered(old) {
 		return nil

@@ -14,6 +14,11 @@ import (
 
 // A link replicates topics from a source cluster, and the local read-only topic is called a copy. Users control a copy through its
 // topic configs: deleting kafka.TopicLink promotes the copy to a writable topic, and setting it on a writable topic links it back.
+//
+// The controller itself maintains three configs. kafka.TopicLinkOpening marks a topic whose promotion is in progress, and
+// kafka.TopicLinkSince says when a writable topic was linked. kafka.LinkLeft+topic, a config of the link, excludes a promoted or
+// deleted topic from replication. The config kafka.TopicLinkCut, which users set, allows a copy to truncate records that the source
+// lacks.
 
 // linkTopicKeys returns the topic configs that control how a topic is linked.
 func linkTopicKeys() []config.Key {
@@ -35,9 +40,10 @@ func linkTopicKeys() []config.Key {
 	}
 }
 
-// relink handles the effect of a user's config change on a topic's link, and updates wanted accordingly. It returns the records that
-// must precede the ConfigRecords, and those that must follow them. With this order, a change that is interrupted between two batches
-// can be repeated.
+// applyLinkConfigChange handles the effect of a user's config change on a topic's replication from another cluster: the change may
+// start that replication, end it, or alter its configs. The function updates wanted, the topic's new configs, accordingly. It
+// returns the records that must precede the ConfigRecords, and those that must follow them. With this order, a change that is
+// interrupted between two batches can be repeated.
 func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
 	from, was := old[kafka.TopicLink]
 	to, is := wanted[kafka.TopicLink]
@@ -70,9 +76,9 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	return nil, nil, nil
 }
 
-// checkCopy validates a config change of a topic that stays linked. Configs that are replicated from the source
-// cannot be changed, but may be set to their current value, as tools that apply a manifest do. That changes nothing,
-// so checkCopy removes them from wanted.
+// checkCopy validates a config change of a topic that stays linked. Configs that are replicated from the source cluster cannot be
+// changed. But declarative tools set every config, so a request may repeat the effective value. That changes nothing, so checkCopy
+// removes such a config from wanted if the topic did not have it.
 func (v *view) checkCopy(topic, link string, old, wanted map[string]string) error {
 	if wanted[kafka.TopicLink] != link {
 		return kafka.InvalidConfig.Errorf("%s is copied by the link %s; promote it before another link takes it", topic, link)
@@ -88,8 +94,9 @@ func (v *view) checkCopy(topic, link string, old, wanted map[string]string) erro
 	return nil
 }
 
-// promote returns the records that start making the partitions of a copy writable. It removes the link configs from wanted, and sets
-// kafka.TopicLinkOpening if any partition still has to finish the promotion.
+// promote returns the records that start a promotion, which turns the read-only copy of another cluster's topic into a writable
+// topic. It removes the link configs from wanted, the topic's new configs, and sets kafka.TopicLinkOpening if any partition is not
+// writable yet.
 func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	maps.DeleteFunc(wanted, func(key, _ string) bool { return copyrules.IsLinkKey(key) })
 	if isTiered(wanted) && !isTiered(old) {
@@ -100,7 +107,9 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
-		case metadata.LinkClosing: // nothing was replicated yet, and the transactions in the log are this cluster's
+		case metadata.LinkClosing:
+			// The partition was about to become a copy, but has replicated nothing yet. All transactions in its log were written by
+			// local producers, so it becomes writable again at once.
 			records = append(records, v.linkRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1, own))
 		case metadata.LinkCopying:
 			epoch, err := promotedEpoch(p.LeaderEpoch, v.clusterID)
@@ -116,7 +125,8 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 	return records, nil
 }
 
-// retainedCopyState returns the part of a partition's link state that survives when it is promoted or linked back.
+// retainedCopyState returns the part of a partition's link state that survives when a copy is made writable, or when a writable
+// partition becomes a copy again.
 func retainedCopyState(c metadata.LinkCopy) metadata.LinkCopy {
 	return metadata.LinkCopy{Generation: c.Generation, Tiered: c.Tiered}
 }
@@ -152,8 +162,9 @@ func excludeTopicRecord(link, topic string) record {
 	return configRecord(kafka.ResourceLink, link, kafka.LinkLeft+topic, config.Value("true"))
 }
 
-// keepLink adds to wanted the link-related configs that an AlterConfigs request omits. AlterConfigs replaces all configs, so a tool
-// that provisions topics would otherwise delete the link config and promote the topic by accident.
+// keepLinkConfigs adds to wanted the link-related configs that an AlterConfigs request omits. AlterConfigs replaces all configs, so
+// a tool that provisions topics would otherwise delete the link config by accident, which ends the replication and makes the topic
+// writable.
 func keepLink(old, wanted map[string]string) {
 	_, linked := old[kafka.TopicLink]
 	for key, value := range old {

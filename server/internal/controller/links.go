@@ -15,6 +15,10 @@ import (
 
 // A link replicates topics from a source cluster into this one. It is stored as a config resource of type kafka.ResourceLink, so it
 // is created, changed and deleted through IncrementalAlterConfigs. This file validates those changes.
+//
+// A replicated topic is a read-only "copy" until a promotion makes it writable. In the functions below, old are a link's current
+// configs, wanted are its configs after the change, and requestKeys are the keys that appear in the request. The config
+// kafka.LinkLeft+topic excludes a topic from replication.
 
 // linkFactor is the link config that sets the replication factor of the topics that the link creates.
 const linkFactor = "link.replication.factor"
@@ -50,7 +54,7 @@ func LinkKeys() []config.Key {
 	}
 }
 
-// alterLink returns the records that create, change or delete a link. named are the keys that appear in the request.
+// alterLink returns the records that create, change or delete a link. requestKeys are the keys that appear in the request.
 func (v *view) alterLink(name string, wanted map[string]string, named []string) ([]record, error) {
 	old := v.image.Link(name)
 	if _, connects := wanted[kafka.LinkServers]; !connects {
@@ -202,8 +206,8 @@ func (v *view) checkExclusion(topic, value string, set bool) error {
 	return nil
 }
 
-// checkSecrets refuses a change of where or how a link connects that keeps a stored secret. Otherwise a user could have the secret sent
-// to a server that reveals it.
+// checkSecrets refuses to change where or how a link connects, unless the request also repeats the link's secrets, such as its
+// password. Otherwise a user could have a stored secret sent to a server that reveals it.
 func (v *view) checkSecrets(old, wanted map[string]string, named []string) error {
 	changed := ""
 	var kept []string
@@ -257,7 +261,7 @@ func AlteredLinkConfigs(old map[string]string, operations []wire.IncrementalAlte
 	return wanted
 }
 
-// hasLinks reports whether the cluster has a link, or a promotion that has not ended.
+// hasLinks reports whether the cluster has a link, or a formerly linked topic whose partitions are not all writable yet.
 func (v *view) hasLinks() bool {
 	for range v.image.ConfigResources(kafka.ResourceLink) {
 		return true

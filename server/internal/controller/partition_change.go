@@ -61,7 +61,8 @@ type partitionChange struct {
 	successor int32 // the replica that electSuccessor prefers
 	// mayElectAdding lets electUnclean choose a replica that a reassignment is adding, if no other replica is alive.
 	mayElectAdding bool
-	// handsOver is true if the leader will hand over by itself when a reassignment removes it (handover.go).
+	// leaderHandsOver is true if a leader that a reassignment removes will itself request the leader change, once its followers have
+	// caught up (handover.go).
 	handsOver bool
 	// mayLead reports whether a replica can lead: its broker is active, and its log directory is online.
 	mayLead func(broker int32) bool
@@ -70,10 +71,11 @@ type partitionChange struct {
 	minISR     int
 	elr        bool
 	version    int16
-	// lost are the brokers whose replicas have lost records, and loss says which part of the log.
+	// The field lost lists the brokers whose replicas have lost records, and loss says which part of the log they have lost.
 	lost []int32
 	loss replicaLoss
-	// longest holds the replica with the longest log, which an unclean election prefers. It is empty if the logs were not compared.
+	// longestLogReplica holds the one replica with the longest log, which an unclean election prefers. It is empty if the log ends
+	// of the replicas are unknown.
 	longest []int32
 	// bumpEpoch requests a new leader epoch even if the leader does not change.
 	bumpEpoch bool
@@ -119,7 +121,7 @@ func (c *partitionChange) record() (record, bool) {
 		to = &assignment{replicas: to.target()}
 	}
 	var elr []int32
-	// least is the effective min ISR. As on the leader, replicas that are being added do not raise it.
+	// As on the leader, replicas that a reassignment is adding do not raise the effective min ISR.
 	least := min(c.minISR, len(to.replicas)-len(to.adding))
 	if c.elr && len(isr) < least {
 		// Replicas that leave the ISR while it is below the minimum stay eligible. The high watermark does not advance in that

@@ -39,7 +39,7 @@ type placementRank uint8
 
 const (
 	rankLive   placementRank = iota
-	rankFenced               // fenced, or held back by the balancer because its settings are incompatible
+	rankFenced               // fenced, or a new broker whose settings the balancer has found incompatible
 	// rankRackless is added to the rank of a broker without broker.rack if there are several racks. Such a broker could be in any of
 	// them, so it comes after all brokers with a rack.
 	rankRackless
@@ -48,7 +48,9 @@ const (
 // newPlacer returns a placer for a topic. existing are the partitions that the topic already has, or nil for a new topic.
 func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	byRack, byID := make(map[string][]*placementBroker), make(map[int32]*placementBroker)
-	others := false // whether any broker can lead that the balancer does not hold back
+	// The balancer gives no replicas to a new broker whose settings are incompatible with those of the existing brokers. Placement
+	// ranks such a broker like a fenced one, but only if some compatible broker can lead.
+	others := false
 	for b := range v.image.Brokers() {
 		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.heldAsIncompatible(b.ID)
 	}

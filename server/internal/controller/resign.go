@@ -9,9 +9,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A leader resigns by handing a partition over and also leaving the ISR, because no follower can reach it or because its disk is
-// full. Afterwards it is in neither the ISR nor the ELR, so it cannot be elected again. If the other ISR members are in fact down,
-// the only running replica is then useless, and it would truncate committed records if one of them returned with an older disk.
+// A leader resigns when no follower can reach it or when its disk is full: it passes the leadership to another ISR member, and also
+// leaves the ISR. The former leader is then in neither the ISR nor the ELR, so it cannot be elected again. If the other ISR members
+// are in fact down, the only running replica is then useless, and would truncate committed records if one of them returned with an
+// older disk.
 //
 // That a broker is unfenced does not show that it runs: a new controller gives every broker a fresh session, and a session may be longer
 // than the leader assumes. So a resignation needs a recent heartbeat from each remaining member.
@@ -37,6 +38,7 @@ func (v *view) resign(at kafka.TopicIDPartition, p *metadata.Partition, successo
 
 // isRunning reports whether this controller has positive and recent evidence that a broker runs.
 func (v *view) isRunning(id int32) bool {
+	// trustsUnfenced is a deliberate bug that only builds with the tag "planted" have, to test that the simulator finds it.
 	if planted.Enabled && v.trustsUnfenced {
 		return true
 	}

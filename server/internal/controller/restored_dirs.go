@@ -131,6 +131,7 @@ func (c *Controller) saveStamps(l *activeState, now time.Time) {
 // restoredDirs returns the log directories in a registration that are older copies of what the broker last used. old is the broker's
 // previous registration, or nil.
 func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequest) (dirs []kafka.DirectoryID) {
+	// trustsRestored is a deliberate bug that only builds with the tag "planted" have, to test that the simulator finds it.
 	if old == nil || r.PreviousBrokerEpoch == old.Epoch || planted.Enabled && v.trustsRestored {
 		return nil
 	}
@@ -193,8 +194,8 @@ func longestLog(logs []logEnd) logEnd {
 	return slices.MaxFunc(slices.DeleteFunc(slices.Clone(logs), outdated), logEnd.compare)
 }
 
-// missedStart reports whether the longest log has missed a deletion. If so, it returns the log with the highest start offset, which
-// the longest log must adopt before it is elected.
+// missedLogStartAdvance reports whether the longest log of a leaderless partition has missed an advance of the log start offset. If
+// so, it returns the log with the highest start offset. The longest log must adopt that offset before its replica is elected.
 //
 // Electing that other log instead could lose acknowledged records. Adopting its start offset cannot: only DeleteRecords and
 // retention advance a start offset, and a clean election of that replica would have the same effect. A start offset beyond the end
@@ -247,8 +248,9 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 	return records
 }
 
-// deposeLeaders replaces the leaders that a follower objects to in its heartbeat, because they lack records that the follower has.
-// That is safe even if the objection is wrong: the follower is in the ISR or ELR, so it has all committed records.
+// replaceIncompleteLeaders handles the objections in a follower's heartbeat. An objection says that a partition's leader lacks
+// records that the follower has, and the follower then becomes the leader. That is safe even if the objection is wrong: the follower
+// is in the ISR or ELR, so it has all committed records.
 func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		at := kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.PartitionIndex}

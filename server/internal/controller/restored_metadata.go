@@ -17,7 +17,8 @@ const (
 	// producerIDsPerSecond converts the clock into a producer id (skipProducerIDs). It exceeds the average rate of new producers in
 	// a cluster, so the result is above the ids in use. A partition would drop the batches of a reused id as duplicates.
 	producerIDsPerSecond = 256
-	// maxSkippedProducerID keeps a wrong clock from reaching the ids of linked clusters, which begin at 2⁴⁰.
+	// maxSkippedProducerID keeps a wrong clock from reaching the producer ids from 2⁴⁰ on, which clusters allocate once they
+	// replicate topics from another cluster (metadata.Image.ProducerIDBase).
 	maxSkippedProducerID = 1 << 39
 )
 
@@ -25,7 +26,7 @@ const (
 var producerIDEra = time.Date(2026, time.December, 1, 0, 0, 0, 0, time.UTC)
 
 // raiseEpochs returns the records that raise the leader epoch of each partition whose leader reports, in its heartbeat, that its log
-// has a later epoch than the metadata.
+// has a later epoch than the metadata. These reports are the heartbeat's Objections.
 func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		t := v.image.TopicByID(o.TopicID)

@@ -18,6 +18,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// This file drives the request handlers (view.decide), and proposes their records to the metadata quorum.
+//
+// Terms: the speculative image is the committed metadata plus this controller's uncommitted records. The balancer moves replicas and
+// leaders between brokers, based on their load reports (balancer.go). A ticket limits how late a forwarded request may be applied
+// (ticket.go). A lease promises a broker that it will not be fenced for a given time (lease.go).
+
 // Controller handles the requests that change the cluster's metadata while its node leads the metadata quorum. Otherwise it rejects
 // them with NOT_CONTROLLER.
 type Controller struct {
@@ -26,25 +32,25 @@ type Controller struct {
 	rand      *rand.Rand
 	clock     func() time.Time
 	maxBatch  int
-	createdAt time.Time // the origin of the times in tickets (ticket.go)
+	createdAt time.Time // the time from which Ticket.IssuedMs counts
 
-	// mu guards the fields from here to cancelled.
+	// mu guards the fields from here to cancelledReassignments.
 	mu           sync.Mutex
 	committed    *metadata.Image // the newest committed image
 	leader       int32           // the leader of the metadata quorum, or NoNode
 	formerLeader int32           // the last known leader before the current one
 	epoch        int32
 	active       *activeState // nil unless this node is the active controller
-	// activationDue is true if this node leads the quorum but is not the active controller yet. Activation happens in
-	// the next Tick or request. It cannot happen in LeaderChanged, because the quorum calls that method and
-	// activation calls back into the quorum.
+	// activationPending is true if this node leads the quorum but is not the active controller yet. Activation happens in the next
+	// Tick or request. It cannot happen in LeaderChanged, because the quorum calls that method and activation calls back into the
+	// quorum.
 	activationDue bool
 	// openTransaction is true if the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
 	openTransaction bool
 	// refused are the brokers whose host has refused a connection since the last successful one (fast_fencing.go).
 	refused map[int32]bool
-	// cancelled holds when a client cancelled the reassignment of a partition, so that the balancer does not start it again. Unlike
-	// the state in active, it survives a change of the quorum's epoch.
+	// cancelledReassignments holds when a client cancelled the reassignment of a partition, so that the balancer does not start that
+	// reassignment again. Unlike activeState, the map survives a change of the quorum's epoch.
 	cancelled map[kafka.TopicIDPartition]time.Time
 	moved     moveCounts
 
@@ -257,8 +263,8 @@ func (c *Controller) Tick(now time.Time) time.Time {
 	return l.wakeAt
 }
 
-// nextIdleTick returns when Tick should run again while this node is not the active controller: after fenceRetry if an activation is
-// due, and otherwise never. The caller holds c.mu.
+// nextIdleTick returns when Tick should run again while this node is not the active controller: after proposalRetryDelay if an
+// activation is pending, and otherwise never. The caller holds c.mu.
 func (c *Controller) nextIdleTick(now time.Time) time.Time {
 	if c.activationDue {
 		return now.Add(fenceRetry)
@@ -424,8 +430,8 @@ func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire
 	return response, offset, nil
 }
 
-// submit runs the decider of a request and proposes its records. The returned channel receives nil when the response may be sent,
-// or the error of the proposal. If the channel itself is nil, the response may be sent at once.
+// submit runs the handler of a request and proposes its records. The returned channel receives nil when the response may be sent, or
+// the error of the proposal. If the channel itself is nil, the response may be sent at once.
 func (c *Controller) submit(caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, waiting <-chan error, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

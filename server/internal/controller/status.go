@@ -47,8 +47,8 @@ func (c *Controller) Status() (s Status) {
 	return s
 }
 
-// needsOperator reports whether a blocked move stays blocked until an operator acts. A missing replica or leader does not count,
-// because that is a separate problem.
+// needsOperator reports whether a blocked replica move of the balancer stays blocked until an operator acts. That is not so for the
+// reasons listed below. A missing replica or leader does not count, because that is a separate problem.
 func needsOperator(w balance.Wait) bool {
 	switch w.Why.Reason {
 	case balance.Behind, balance.NoLeader, balance.Moving, balance.Cancelled, balance.Reassigned, balance.BrokerAway, balance.Budget, balance.Coarse:

@@ -26,8 +26,8 @@ type Ticket struct {
 	Epoch    int32
 	IssuedMs int64 // when the ticket was issued, in milliseconds since the Controller was created
 	Topics   []TopicPin
-	// EndOffset is the end offset of the metadata when the request arrived at its broker, or 0 if that is unknown. WaitedMs is the
-	// time from then until the broker got the ticket.
+	// EndOffset is the end offset of the metadata log when the request arrived at the forwarding broker, or 0 if that is unknown.
+	// WaitedMs is the time from that arrival until the broker got the ticket.
 	EndOffset, WaitedMs int64
 }
 

@@ -14,13 +14,16 @@ import (
 )
 
 // policyAdmission checks the topics of one request against the topic policies, which operators store as cluster-wide configs (package
-// topicpolicy). Topics that a link creates are exempt, because they follow their source.
+// topicpolicy). The requests of a cluster link, which replicates topics from another cluster, are exempt, because those topics follow
+// their source.
 type policyAdmission struct {
 	v        *view
 	policies []topicpolicy.Policy
-	// stored caches, by policy name, how much of the policy's total size limit the existing topics use. It is computed on demand.
+	// The map stored caches, by policy name, how much of the policy's total size limit the existing topics use: the sum of their
+	// topicpolicy.Topic.Share. It is computed on demand.
 	stored map[string]float64
-	// added is how much this request has added to stored so far. Without it, each topic in the request could use the whole remainder.
+	// The map added holds, by policy name, how much of that limit the request has used so far. Without it, each topic in the request
+	// could use the whole remainder.
 	added map[string]float64
 }
 

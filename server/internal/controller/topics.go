@@ -11,8 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// createTopics handles CreateTopics. Each topic succeeds or fails independently, except that a request over the size limits fails
-// as a whole. A topic that is named twice gets one error, at the end of the response.
+// createTopics handles CreateTopics. Each topic succeeds or fails independently, except that a request over the size limits fails as
+// a whole. A topic that is named twice gets one error, at the end of the response.
+//
+// A topic with the field Link comes from a cluster link, which replicates that topic from another cluster (link_topics.go).
 func (v *view) createTopics(r *wire.CreateTopicsRequest) (decision, error) {
 	response := &wire.CreateTopicsResponse{}
 	fail := func(name string, err error) {

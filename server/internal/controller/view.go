@@ -11,8 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// view is the state of the cluster on which one request is decided. Its methods, the deciders, return the records and the response
-// for a request, and run.go proposes the records.
+// view is the state of the cluster on which one request is decided. Its methods are the request handlers, also called deciders: they
+// return the records and the response for a request, and run.go proposes the records.
 type view struct {
 	*settings
 	// image is the committed metadata plus the controller's own records that are not committed yet.
@@ -30,8 +30,8 @@ type view struct {
 	checkFreeSpace func() error
 	// kraft is the level of kraft.version, the only feature that is not stored in the image.
 	kraft int16
-	// balancer is the state of the balancer. drainModel is nil until checkDrain needs the balancer's model of the cluster. It then
-	// includes the drains that this request has started.
+	// balancer is the state of the balancer, which moves replicas between brokers. drainModel is the balancer's model of the
+	// cluster, including the broker drains that this request has started. It is nil until checkDrain needs it.
 	balancer   *balancerState
 	drainModel *balance.Cluster
 }
@@ -109,7 +109,8 @@ func (v *view) topicValue(topic, key string) string {
 type topicRules struct {
 	minISR  int
 	unclean bool
-	// cache is true for topics with durability=cache. They acknowledge before the fsync, so a crash may lose the tail of a replica.
+	// acksBeforeFsync is true for topics with durability=cache. A crash may then lose acknowledged records at the end of a replica's
+	// log.
 	cache bool
 }
 
