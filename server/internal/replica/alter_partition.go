@@ -12,6 +12,10 @@ import (
 
 // This file sends AlterPartition requests, with which a leader asks the controller to change the ISR (KIP-497). The changes of all
 // partitions are batched. Leadership handovers (handover.go) and the leaders of linked partitions use the same request.
+//
+// Terms: In a handover, a leader asks the controller to elect a successor. A resignation is a handover by a leader that no follower
+// can reach. A linked partition is a copy of a partition in another cluster, its source. A role is a snapshot of the leader, the
+// epochs and the ISR of a partition.
 
 // isrChange is the entry of one partition in an AlterPartition request.
 type isrChange struct {
@@ -22,7 +26,8 @@ type isrChange struct {
 	link linklead.Request
 	// handover is set if the leader asks the controller to move the leadership to another replica.
 	handover *handover
-	// resigns is true if the controller must treat the handover as a resignation (resign.go), which needs the current epochs.
+	// resigns is true if the controller must treat the handover as a resignation, by a leader that no follower reaches (resign.go). A
+	// resignation needs the current epochs.
 	resigns bool
 	// memberChanges lists the followers that join or leave the ISR. It is used only for logging.
 	memberChanges []isrMemberChange
@@ -31,8 +36,8 @@ type isrChange struct {
 // alterPartitionTimeout is the timeout of one AlterPartition request. After a timeout, the outcome is unknown.
 const alterPartitionTimeout = 5 * time.Second
 
-// proposeISRChange queues an AlterPartition request if the ISR must shrink or expand, or if a handover or a resignation is due.
-// The caller holds the partition's mu, and leaderState is not nil.
+// proposeISRChange queues an AlterPartition request if the ISR must shrink or expand, or if the leader must ask the controller to
+// elect another replica (a handover or a resignation). The caller holds the partition's mu, and leaderState is not nil.
 func (p *Partition) proposeISRChange(now time.Duration) {
 	m := p.dir.manager
 	p.queueLagCheck()

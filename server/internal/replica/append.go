@@ -12,6 +12,10 @@ import (
 // This file is the leader's side of a Produce request: it checks that the replica may accept the records, appends them, and decides
 // what the acknowledgement waits for. An entry that has to wait is "parked" on its partition, like a delayed produce in Kafka's
 // purgatory.
+//
+// Terms: A role is a snapshot of the leader, the epochs and the ISR of a partition. A linked partition is a copy of a partition in
+// another cluster, its source. A marker is a transaction marker. A wakeList collects waiting requests, which its method run completes
+// after the locks are released.
 
 // Append appends to partitions that this node leads. It runs on the caller's goroutine and makes one pass over the records. If the
 // acknowledgement has to wait for an fsync or for other replicas, Append returns, and req.Done is called later.
@@ -41,8 +45,10 @@ func (m *Manager) Append(req *AppendRequest) {
 		m.commitDelay.bypass()
 	}
 	if req.pending.Load() > 1 { // at least one entry is parked
+		// Start the timer for the timeout of the request.
 		req.arm(m.broker.SyncStallTimeout)
 	}
+	// Drop the reference of this call. The holder of the last reference completes the request.
 	if req.release() {
 		req.finish()
 	}
@@ -186,6 +192,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	if err := p.checkStartKnown(r); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
+	// Refuse the records if the disk is full.
 	if err := p.dir.Admit(len(e.Records)); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
@@ -195,6 +202,8 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	if err := p.disk.BeforeWrite(s.Durability == DurabilityDisk); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
+	// A leader that waits to be replaced by a follower with a longer log must not acknowledge without its followers
+	// (unverified_leader.go).
 	if req.Acks != -1 && !p.mayAckAlone() && req.Acks != 0 { // a client with acks=0 would not send the records again
 		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
 	}
@@ -203,6 +212,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 		return commitlog.AppendInfo{}, err
 	}
 	e.waiter.epoch = r.epoch
+	// With durability=disk and under load, the log may buffer the records in memory instead of writing them at once.
 	info, err := p.log.Append(e.Records, commitlog.AppendOptions{
 		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, Hold: s.Durability == DurabilityDisk && p.dir.UnderLoad(),
 		Verified: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion, RefuseGap: refuseGap,
@@ -240,6 +250,7 @@ func (p *Partition) awaitAck(req *AppendRequest, e *AppendEntry, position int64)
 	}
 	e.waiter = ackWaiter{partition: p, owner: req, epoch: e.waiter.epoch, position: position, committed: req.Acks == -1}
 	req.pending.Add(1)
+	// Record whether the request waits for other replicas, which affects its timeout.
 	req.others = req.others || req.Acks == -1 && !p.currentRole().soleReplica()
 	if err := p.park(e); err != nil {
 		e.Err = err

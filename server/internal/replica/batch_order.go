@@ -13,19 +13,21 @@ import (
 // no state for the producer, because an unknown producer may begin at any sequence. This file tells the log when to refuse a sequence
 // gap anyway, based on the refused batches that package refused remembers for each connection.
 
-// gapWindow is for how long after its election a leader assumes that a sequence gap stands for a batch that the previous leader has
-// refused. It is the default request timeout of producers.
+// gapWindow is a period after a leader's election. During that period, the leader assumes that a gap in a producer's sequence numbers
+// stands for a batch that the previous leader has refused. The value is the default request timeout of producers.
 const gapWindow = 30 * time.Second
 
 // batchOrder keeps a batch from being appended before an earlier, refused batch of the same producer. The zero value checks nothing.
 type batchOrder struct {
 	refusals *refused.Batches
 	batch    refused.Batch
-	// ledSince is role.leaderSince at the time of check. It identifies the leadership that has checked the batch.
+	// ledSince identifies the leadership that has checked the batch: it is the leader epoch since which this broker had led the
+	// partition without interruption (role.leaderSince) when the method check ran.
 	ledSince int32
 }
 
 func (m *Manager) orderOf(req *AppendRequest, e *AppendEntry) batchOrder {
+	// Only the simulator plants the bug LetsBatchesOvertake: a batch is appended although an earlier one was refused.
 	if req.Refused == nil || req.Acks == 0 || m.hasPlantedBug(LetsBatchesOvertake) { // a client with acks=0 would not send the batch again
 		return batchOrder{}
 	}
@@ -53,6 +55,7 @@ func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 		return true, nil
 	}
 	newLeader := r.leaderSince > 0 && m.wall().Sub(r.leaderSinceTime) < gapWindow
+	// Only the simulator plants the bug AcceptsAnyGap: a new leader accepts a sequence gap.
 	return newLeader && !o.refusals.WasHeldBack(&o.batch, r.leaderSince) && !m.hasPlantedBug(AcceptsAnyGap), nil
 }
 
@@ -61,6 +64,7 @@ func (o *batchOrder) record(refusal error) {
 	switch {
 	case o.refusals == nil:
 	case refusal == commitlog.ErrOvertakes:
+		// The batch was refused only because an earlier batch may be missing.
 		o.refusals.HoldBack(&o.batch, o.ledSince)
 	default:
 		o.refusals.Record(&o.batch, refusal)

@@ -16,7 +16,8 @@ import (
 // history of this cluster (restored_history.go). Leader epochs cannot show a divergence then, so the last batch must be compared with
 // the leader's.
 func (p follower) needsBoundaryCheck(r *role) bool {
-	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch // the last promotion happened in this epoch or a later one
+	// A promotion makes a link's copy of a topic writable. The last promotion happened in the epoch computed here, or in a later one.
+	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch
 	copied := r.copiesSource() || promoted > 0 && p.log.LastEpoch() < promoted
 	return (copied || p.mayHaveOtherHistory()) && p.log.StartOffset() < p.log.EndOffset()
 }

@@ -15,10 +15,12 @@ import (
 type commitDelay struct {
 	// start starts the fsyncs of the queued logs.
 	start func()
-	// now is the clock. after takes the place of timer in the simulator, and is nil in production.
+	// The function now reads the clock. The function after takes the place of the field timer in the simulator, and is nil in
+	// production.
 	now   func() time.Time
 	after func(time.Duration, func())
-	// open is true while a group is being delayed, which is while followers is not nil. Fetches check it without the lock.
+	// open is true while a group of produce requests is being delayed. The field followers is not nil during that time. Fetches read
+	// this flag without the lock.
 	open atomic.Bool
 
 	// mu guards the fields below.
@@ -183,7 +185,8 @@ func (c *commitDelay) shouldPark(req *FetchRequest, bytes int64) bool {
 	return true
 }
 
-// postpones reports whether the wake-up of a follower's fetch is postponed until the delayed group is released.
+// delaysWakeUp reports whether a follower's waiting fetch must not be woken before the delayed group of produce requests is released.
+// If so, the release wakes the fetch.
 func (c *commitDelay) postpones(f *parkedFetch) bool {
 	if !f.follower || !c.open.Load() {
 		return false

@@ -23,7 +23,7 @@ const (
 	maxLoss = 0.1
 )
 
-// allows counts a request, and reports whether it may be delayed.
+// allows counts the bytes of a produce request, and reports whether the request may be delayed for a group commit.
 func (t *delayTrial) allows(bytes int, now time.Time) bool {
 	if period := now.UnixNano() / int64(trialPeriod); period != t.period {
 		t.compare()
@@ -37,8 +37,10 @@ func (t *delayTrial) allows(bytes int, now time.Time) bool {
 	return !t.harmful()
 }
 
+// harmful reports whether the commit delay costs so much throughput that it is turned off outside the trials.
 func (t *delayTrial) harmful() bool { return t.loss > maxLoss }
 
+// compare updates the average loss from the two byte rates of the period that has just ended.
 func (t *delayTrial) compare() {
 	if t.trialBytes == 0 || t.otherBytes == 0 {
 		return

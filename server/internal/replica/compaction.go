@@ -9,8 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// cachedCleanerConfig returns a function that gives the log cleaner's settings in the newest metadata image. The function caches
-// its result until the image changes. If of is nil, the defaults apply.
+// cachedCleanerConfig returns a function that gives the log cleaner's settings in the newest metadata image. The function caches its
+// result until the image changes. configOf extracts the settings from an image. If configOf is nil, the defaults apply.
 func (m *Manager) cachedCleanerConfig(of func(*metadata.Image) cleaner.Config) func() *cleaner.Config {
 	if of == nil {
 		of = func(*metadata.Image) cleaner.Config { return cleaner.DefaultConfig() }
@@ -53,11 +53,14 @@ func (p *Partition) compaction() *Compaction {
 	off := !config.Enabled || config.Threads == 0
 	c := &Compaction{Uncompacted: p.log.Size(), Percent: p.cleaning.Percent(), Failed: off}
 	if s := p.cleaning.State(); s != nil {
+		// c.For names the request for a compaction that the log cleaner has satisfied.
 		c.Uncompacted, c.For, c.Failed = max(0, c.Uncompacted-s.Clean), s.SatisfiedRequest, off || s.Err != nil
 	}
 	return c
 }
 
+// newCleaner creates the log cleaner. The cleaner keeps tombstones longer while a replica may still need them, and pauses for a log
+// whose replicas are being compared with each other (verify.go).
 func (m *Manager) newCleaner() *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
 		Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now, Wall: m.wall,

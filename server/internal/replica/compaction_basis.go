@@ -59,19 +59,21 @@ func (p *Partition) changeBasis(change func(replication.CompactionBasis) replica
 	})
 }
 
-// clampBasis lowers the compaction basis to the log end offset. A basis beyond that offset says that compaction has removed values in
-// favor of later records which the log does not have. That must not be said of a leader or of a replica in the ISR or the ELR, whose
-// log counts as complete.
+// clampCompactionBasis lowers the compaction basis, the offsets that record what compaction has removed, to the log end offset. A
+// basis beyond the log end offset marks a log as incomplete: compaction has removed old values, and the log does not have the newer
+// records for their keys yet. The log of a leader, or of a replica in the ISR or the ELR, counts as complete, and so must not have
+// such a basis.
 func (p *Partition) clampBasis() {
 	if p.basis().Offset > p.log.EndOffset() {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
 	}
 }
 
-// addBasis adds the compaction basis to the response for a follower, if the batches come from the compacted part of the log. before
-// is the basis from before the read. A cleaner pass may have finished during the read, so Clean (the offset below which all
-// tombstones have taken effect) is taken from before. addBasis returns false if a further pass has also removed tombstones beyond
-// that offset: no basis describes the batches then, and they must not be sent.
+// addBasis adds the compaction basis (the offsets that record what compaction has removed) to the response for a follower, if the
+// batches come from the compacted part of the log. basisBeforeRead is the basis that the log had before the batches were read. A
+// cleaner pass may have finished during the read, so Clean (the offset below which all tombstones have taken effect) is taken from
+// basisBeforeRead. addBasis returns false if a further pass has also removed tombstones beyond that offset: no basis describes the
+// batches then, and they must not be sent.
 func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 	b := x.basis()
 	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
@@ -89,6 +91,7 @@ func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
 func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	told := a.Response.Basis
 	b := replication.CompactionBasis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
+	// Only the simulator plants the bug MissesTombstones: the follower ignores that its leader has removed tombstones.
 	if p.dir.manager.hasPlantedBug(MissesTombstones) {
 		b.Clean, b.Purged = 0, 0
 	}
@@ -112,12 +115,14 @@ func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	return b
 }
 
-// mergeBasis merges the leader's compaction basis into the follower's, because the follower's log is about to lack what compaction
-// has removed from the leader's. Call it before appending the records that came with that basis.
+// mergeBasis merges the leader's compaction basis (the offsets that record what compaction has removed) into the follower's, because
+// the follower's log is about to lack what compaction has removed from the leader's. Call it before appending the records that came
+// with that basis.
 func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
 	if own := p.basis(); own.MergedWith(p.log, leader) != own {
 		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
 	}
+	// The basis needs no further check against the leader before the next leader epoch.
 	p.basisDue.Store(epoch + 1)
 }
 
@@ -130,9 +135,9 @@ const (
 )
 
 // tombstoneHold returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
-// misses one has to re-replicate the whole log, so they are kept for up to limit while a replica is out of sync and the disk has free
-// space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise that
-// follower might never finish. They are also kept while the replica moves to another log directory.
+// misses one has to re-replicate the whole log, so they are kept for up to maxRetention while a replica is out of sync and the disk
+// has free space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise
+// that follower might never finish. They are also kept while the replica moves to another log directory.
 func (p *Partition) tombstoneHold(limit time.Duration) time.Duration {
 	if p.dir.manager.moves.of(p) != nil { // the log is being copied to another log directory
 		return unlimitedHold

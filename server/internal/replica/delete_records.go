@@ -8,9 +8,9 @@ import (
 )
 
 // DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1. Earlier records become unreadable,
-// and segments that have only such records are deleted. done gets the new log start offset once every electable replica (ISR and ELR)
-// has saved it, so that neither a crash nor an election brings the records back. The timeout bounds the wait for followers. done may
-// be called before DeleteRecords returns.
+// and segments that have only such records are deleted. The callback done gets the new log start offset once every electable replica
+// (ISR and ELR) has saved it, so that neither a crash nor an election brings the records back. The timeout bounds the wait for
+// followers. The callback may run before DeleteRecords returns.
 func (o OffsetHandler) DeleteRecords(
 	topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error),
 ) {
@@ -24,6 +24,8 @@ func (o OffsetHandler) DeleteRecords(
 		return
 	}
 	knew := p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
+	// The result of such a request depends on the current high watermark. So this broker must know the high watermark, and must be
+	// sure that no other leader has replaced it (lease.go).
 	if (offset == -1 || offset > p.highWatermark.Load()) && !(knew && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
 		if err = p.checkDelete(&offset); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange {
 			err = errMayBeBehind
@@ -94,8 +96,8 @@ type pendingDeletion struct {
 	// start is the start offset of the local log, which the followers must reach. In a tiered partition it can lie above the log
 	// start offset that clients see.
 	start int64
-	// leaderSince is role.leaderSince at the time of the deletion. The request fails if that leadership ends, because the new log
-	// start offset may then be lost.
+	// leaderSince identifies the leadership in which the records were deleted, by its first leader epoch (role.leaderSince). The
+	// request fails if that leadership ends, because the new log start offset may then be lost.
 	leaderSince int32
 	done        func(error)
 }
@@ -110,6 +112,7 @@ func (p *Partition) awaitLogStartSaved(lowWatermark int64, timeout time.Duration
 		done(lowWatermark, err)
 	}}
 	p.dir.SaveStartsAsync(func(err error) {
+		// Only the simulator plants the bug DeletesAlone: DeleteRecords does not wait for the followers.
 		if err != nil || p.dir.manager.hasPlantedBug(DeletesAlone) {
 			x.done(err)
 			return
@@ -195,8 +198,8 @@ func (p *Partition) setDeletions(all []*pendingDeletion) {
 	p.deletions.Store(&all)
 }
 
-// deletionAwaits reports whether a DeleteRecords request is pending, and a follower that has reported the given log start offset
-// has not reached this leader's yet.
+// deletionAwaits reports whether a pending DeleteRecords request still needs a follower to advance its log start offset. The argument
+// is the log start offset that the follower has reported.
 func (p *Partition) deletionAwaits(reported int64) bool {
 	return p.deletions.Load() != nil && reported < p.log.StartOffset()
 }

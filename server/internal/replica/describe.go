@@ -10,8 +10,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// DescribeLogDirs describes every log directory, in the order of the configuration. wanted, if not nil, selects the replicas.
-// The traffic figures of the replicas are those of the last call of MeasureTraffic.
+// DescribeLogDirs describes every log directory, in the order of the configuration. If the function wanted is not nil, only the
+// replicas that it accepts are listed. The traffic figures of the replicas are those of the last call of MeasureTraffic.
 func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) bool) []DirInfo {
 	traffic := m.meter.last()
 	infos := make([]DirInfo, len(m.dirs))

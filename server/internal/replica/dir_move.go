@@ -41,8 +41,8 @@ type dirMove struct {
 	stale     atomic.Bool // the original was truncated, so what was copied may be wrong
 	cancel    context.CancelFunc
 	done      chan struct{}
-	// swapped is set during the swap, the last phase of the move, which pauses appends while the copy replaces the original. It is
-	// closed when the appends may continue. Guarded by dirMoves.mu.
+	// swapDone is not nil during the swap, the last phase of the move, which pauses appends while the copy replaces the original. The
+	// channel is closed when the appends may continue. Guarded by dirMoves.mu.
 	swapped chan struct{}
 	// slowSwaps counts the swaps that took longer than swapTimeout. Only the goroutine of run uses it.
 	slowSwaps int
@@ -54,8 +54,8 @@ var errMoved = kafka.NotLeaderOrFollower.Errorf("the partition has moved to anot
 const (
 	// maxSwapLag is the lag of a copy, in bytes, below which appends are paused to finish it.
 	maxSwapLag = 128 << 10
-	// drainTimeout is how long a swap pauses appends while it waits for earlier ones to be acknowledged. If that is not enough,
-	// appends continue for swapPause before the next attempt.
+	// drainTimeout is how long a swap, which replaces the original log by its copy, pauses appends while it waits for earlier ones to
+	// be acknowledged. If that is not enough, appends continue for swapPause before the next attempt.
 	drainTimeout = time.Second
 	swapPause    = 500 * time.Millisecond
 	// swapTimeout is the longest time for which a swap pauses appends. If the target disk takes longer, the copy is made again, and
@@ -189,7 +189,7 @@ func (m *Manager) resumeMoves() {
 	}
 }
 
-// run copies and swaps until the move is done, cancelled, or has failed.
+// run performs the move to another log directory, until the move has completed, has failed or is cancelled.
 func (x *dirMove) run(ctx context.Context) {
 	m, p := x.partition.dir.manager, x.partition
 	defer close(x.done)
@@ -217,8 +217,8 @@ func (x *dirMove) run(ctx context.Context) {
 	}
 }
 
-// discard deletes the copy. If the original log has gone offline, the copy may be all that is left, so it is kept as a stray log
-// instead.
+// discard deletes the copy. If the original log has gone offline, the copy may be all that is left, so the copy is kept in a stray
+// directory instead.
 func (x *dirMove) discard() {
 	original := x.partition.disk
 	switch c := x.copy.Swap(nil); {
@@ -247,7 +247,7 @@ func (x *dirMove) move(ctx context.Context) error {
 	}
 }
 
-// copyAll makes the copy, and swaps once it has nearly caught up.
+// copyAll copies the log to the target directory. Once the copy has nearly caught up, the copy replaces the original.
 func (x *dirMove) copyAll(ctx context.Context) error {
 	x.stale.Store(false)
 	c, err := x.to.BeginCopy(x.partition.disk, x.partition.readFailed)
@@ -339,8 +339,9 @@ func (x *dirMove) swap(c *logdir.FutureLog) error {
 	return nil
 }
 
-// blockAppends pauses appends to the replica, and returns its role at that moment. resume lets the appends continue: on the copy if
-// it has replaced the original, and otherwise on the original. Only the first call of resume has an effect.
+// blockAppends pauses appends to the replica, and returns its role at that moment. The returned function resume lets the appends
+// continue: on the future log if that log has replaced the original, and otherwise on the original. Only the first call of resume has
+// an effect.
 func (x *dirMove) blockAppends() (held *role, resume func(swapped bool)) {
 	p, m := x.partition, x.partition.dir.manager
 	over := make(chan struct{})
@@ -388,8 +389,9 @@ func (p *Partition) drainAcks(r *role) bool {
 	return true
 }
 
-// replaceBy replaces this replica by a new one that has the copied log, and the same role and leaderState. It does nothing and
-// returns false if the role has changed, or if an ISR change is pending, whose response would be lost. The caller holds replicaSetMu.
+// replaceBy completes a move to another log directory. It replaces this Partition by a new one that has the copied log, and the same
+// role and leaderState. It does nothing and returns false if the role has changed, or if an ISR change is pending, whose response
+// would be lost. The caller holds replicaSetMu.
 func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wakeList) bool {
 	m := p.dir.manager
 	p.mu.Lock()
@@ -418,6 +420,8 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.role.Store(r)
 	next.leaderState = lead
 	next.ackedAlone.Store(next.log.EndOffset()) // an acknowledgement of the old replica may still be in flight
+	// Carry over whether the log may be an older copy of the disk (unverified_leader.go), and whether the log must still be compared
+	// with the leader's (restored_history.go).
 	next.unverified.Store(p.unverified.Load())
 	next.uncompared.Store(p.uncompared.Load())
 	next.unverifiedLeader.Store(p.unverifiedLeader.Load())

@@ -28,8 +28,9 @@ type logDir struct {
 	scrubber *scrub.Scrubber
 	strays   strayList
 	space    diskSpace
-	// differing has the replicas that comparisons have found to differ. omitted has the partitions for which the scrubber failed to
-	// get a complete comparison (verify_scrub.go).
+	// A leader can compare the records of a partition's replicas with each other (verify.go). differingReplicas has the replicas
+	// whose records were found to differ. incompleteComparisons has the partitions for which the scrubber, the background check for
+	// corruption, requested such a comparison and got no complete result (verify_scrub.go).
 	differing differences
 	omitted   omissions
 	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the
@@ -38,7 +39,8 @@ type logDir struct {
 	scrubBytes atomic.Int64
 	// routineLog summarizes the log messages about deletions and truncations. watchStrays flushes it every minute.
 	routineLog streak.Digest
-	// linkSteps queues the leaders of linked partitions in this directory whose next step is due.
+	// linkSteps queues the pending work of the linked partitions (copies of partitions in another cluster) that this broker leads in
+	// this directory.
 	linkSteps batcher[*linkAction]
 
 	cordoned atomic.Bool
@@ -75,6 +77,7 @@ func (d *logDir) start() {
 	d.manager.cleaner.Start(d.Dir)
 	d.After(b.ProducerExpirationCheck, d.expireProducers)
 	d.After(strayCheckInterval, d.watchStrays)
+	// A broker that started without its metadata keeps a marker file until its replicas are in sync (restored_history.go).
 	if d.manager.history.unregistered || d.manager.history.uncompared.Load() {
 		d.After(0, d.watchHistory)
 	}
@@ -112,7 +115,8 @@ func (d *logDir) close() error {
 	return d.Close()
 }
 
-// each calls do for every replica in the directory, and then completes the requests that these calls have unblocked.
+// forEachReplica calls the given function for every replica in the directory, and then completes the requests that these calls have
+// unblocked.
 func (d *logDir) each(do func(*Partition, *wakeList)) {
 	wake := newWakeList()
 	for p := range d.manager.topics.replicas() {
@@ -123,7 +127,7 @@ func (d *logDir) each(do func(*Partition, *wakeList)) {
 	wake.run()
 }
 
-// The methods of logdir.Host.
+// The following methods implement logdir.Host, through which a log directory reads settings and reports failures.
 
 func (d *logDir) Notices() logdir.Notices { return newWakeList() }
 func (d *logDir) BrokerEpoch() int64      { return d.manager.brokerEpoch.Load() }
@@ -158,7 +162,8 @@ func (d *logDir) Resumed(took time.Duration) {
 	}
 }
 
-// The methods of logdir.Notices.
+// The following methods implement logdir.Notices, through which a log directory reports that logs were fsynced or lost. A wakeList
+// collects waiting requests, which its method run completes after the locks are released.
 
 func (w *wakeList) Flushed(l *logdir.Log) { partitionOf(l).advance(w) }
 func (w *wakeList) Deliver()              { w.run() }
@@ -169,7 +174,8 @@ func (w *wakeList) Lost(l *logdir.Log) {
 	p.dir.manager.markCorrupt(p)
 }
 
-// The methods of retention.Replicas.
+// The following methods implement retention.Replicas, through which retention learns how much of a log it may delete, and reports
+// deletions.
 
 func (d *logDir) Retainable(l *logdir.Log, now time.Time) (int64, error) {
 	p := partitionOf(l)
@@ -206,8 +212,8 @@ func (m *Manager) chooseDirectory(p *Partition, part *metadata.Partition) {
 	p.assignLog(best, best.NewLog(p.tp(), p.topic.id))
 }
 
-// usageTolerance is by what fraction of its disk a directory may be fuller than the emptiest one, and still get its share of new
-// replicas.
+// usageTolerance is a difference in disk usage, as a fraction of the disk. A log directory gets its share of new replicas as long as
+// its usage exceeds that of the emptiest directory by no more than this.
 const usageTolerance = 0.2
 
 // leastUsed returns the lowest disk usage, as a fraction, among the directories that accept new replicas.

@@ -5,7 +5,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// This file has what replicas do while their disk is full. The rules are in replication/disk_full.go.
+// This file implements the behavior of replicas while their disk is full. The rules are in replication/disk_full.go.
 //
 // A follower keeps fetching, and reports that it has no space. It gets no records, but still learns the high watermark and the log
 // start offset, so retention and DeleteRecords can free its disk. A leader hands its leadership over (handover.go), and is then such
@@ -43,7 +43,9 @@ func (x *partitionRead) withholdIfNoSpace(limit int64) bool {
 	if !hasNoSpace(x.req, x.it) {
 		return false
 	}
+	// x.from is the offset at which the read begins. It differs from the fetch offset if the boundary batch is requested.
 	if x.from == x.it.FetchOffset && x.out.LogStartOffset <= x.from && x.from < limit {
+		// Withhold the records for the interval at which a full disk is checked for free space.
 		x.out.held = logdir.FullProbe
 		return true
 	}

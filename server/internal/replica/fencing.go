@@ -23,7 +23,8 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// maxPolled is how many leaderships a poll asks about. A sample is enough, because a fenced broker loses all of them at once.
+	// maxPolled is the maximum number of partitions whose current leader a broker without a lease asks the other brokers for. A
+	// sample is enough, because a fenced broker loses all of them at once.
 	maxPolled = 64
 )
 
@@ -39,8 +40,8 @@ func (m *Manager) FencingState() replication.FencingState {
 	return replication.Serving
 }
 
-// WatchFencing keeps FencingState up to date until ctx ends. disconnect must close all client connections, whose requests may be
-// blocked, and return their number.
+// WatchFencing keeps FencingState up to date until ctx ends. The function disconnect must close all client connections, whose
+// requests may be blocked, and return their number.
 func (m *Manager) WatchFencing(ctx context.Context, describe DescribeCluster, disconnect func() (connections int)) {
 	detector := replication.FencingDetector{SessionTimeout: m.broker.BrokerSession}
 	ticker := time.NewTicker(pollInterval)
@@ -106,8 +107,8 @@ func (m *Manager) hungAndReplaced() (n int) {
 // leaderships describes the partitions that this broker leads in one metadata image.
 type leaderships struct {
 	image *metadata.Image
-	// epochs has the leader epochs of up to maxPolled partitions that have other replicas. alone is true if the broker leads a
-	// partition that has no other replica.
+	// epochs has the leader epochs of up to maxPolled partitions that have other replicas. hasUnreplicated is true if the broker
+	// leads a partition that has no other replica.
 	epochs map[kafka.TopicIDPartition]int32
 	alone  bool
 }

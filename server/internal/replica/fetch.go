@@ -13,13 +13,18 @@ import (
 
 // This file handles Fetch requests as a whole; read.go reads a single partition. A fetch that finds fewer than MinBytes is "parked":
 // like a delayed fetch in Kafka's purgatory, it waits on its partitions without a goroutine, and is read again when it completes.
+//
+// Terms: A partition is "idle" in a fetch session while it has nothing new for the reader, and fetches then skip it
+// (idle_partitions.go). The lease is the controller's promise not to expire this broker's session for a certain time. A leader
+// without a lease must have its leadership confirmed by the other replicas, which it asks with a Fetch request called a probe
+// (leader_confirmation.go). A wakeList collects waiting requests, which its method run completes after the locks are released.
 
 // fetchState is the internal state of a FetchRequest while the manager handles it.
 type fetchState struct {
 	session fetchsession.Fetch
 	// items are the partitions to read: those of the request, or the ones in its fetch session that are not idle.
 	items []FetchPartition
-	// parked is set while the fetch waits for records. It holds the sentinel cancelled if CancelFetch came before the wait.
+	// parked is set while the fetch waits for records. It holds the sentinel cancelledFetch if CancelFetch came before the wait.
 	parked atomic.Pointer[parkedFetch]
 	// awaitsRemote is true if some of the requested records are being loaded from object storage.
 	awaitsRemote bool
@@ -117,6 +122,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	for i := range req.Responses {
 		r := &req.Responses[i]
 		it := &req.items[r.item]
+		// Wait only on the partitions that were read. Unread marks an error that was known before the read, such as an unknown topic.
 		if it.Waited = !r.Unread; !it.Waited {
 			continue
 		}
@@ -143,6 +149,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	if held > 0 { // respond when the throttle allows records again
 		wait = min(wait, held)
 	}
+	// The fetch must not wait if the client has already sent the next request of the session.
 	if !req.session.Wait(f) {
 		f.Overtaken()
 		return
@@ -160,8 +167,8 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 }
 
 // bytesTowardsMin returns how many bytes a slice counts towards MinBytes. As in Kafka, a slice that was limited by maxBytes counts as
-// maxBytes, although its whole batches add up to less. enough is true for a slice of a segment that is not the last: such a slice
-// ends with its segment, however long the fetch waits.
+// maxBytes, although its whole batches add up to less. The result enough is true for a slice of a segment that is not the last: such
+// a slice ends with its segment, however long the fetch waits.
 func bytesTowardsMin(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 	if s.Range != nil {
 		bytes = int64(s.Range.Len())
@@ -256,6 +263,7 @@ func (m *Manager) endFetch(req *FetchRequest) {
 	}
 	for i := range req.Responses {
 		if r := &req.Responses[i]; r.Slice.Range != nil {
+			// r.counts is the partition that was read.
 			r.counts.topic.bytesOut.Add(int64(r.Slice.Range.Len()))
 			if req.ReplicaID < 0 {
 				r.counts.served.Add(int64(r.Slice.Range.Len()))
@@ -349,6 +357,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 			if cold {
 				start = m.now()
 			}
+			// Remember the partition for the metrics, and its state in order to detect a change during the read.
 			r.counts, r.before = p, p.snapshot()
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
@@ -376,7 +385,8 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 			respondNow = true
 			continue
 		}
-		req.awaitsRemote = req.awaitsRemote || r.coming
+		req.awaitsRemote = req.awaitsRemote || r.coming // the records are being loaded from object storage
+		// A diverging epoch or a preferred read replica must reach the client at once.
 		if r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode {
 			respondNow = true
 		}

@@ -23,6 +23,8 @@ import (
 // follower adapts a Partition to fetcher.Replica.
 type follower struct{ *Partition }
 
+// Throttled, InSync and Arriving implement fetcher.Replica. In that order, they report whether the follower throttle applies to this
+// replica, whether the replica is in the ISR, and whether a reassignment is adding it while it is not in the ISR yet.
 func (p follower) Throttled() bool { return p.fetchesThrottled() }
 func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr, p.dir.manager.nodeID) }
 func (p follower) Arriving() bool  { return p.currentRole().isArriving(p.dir.manager.nodeID) }
@@ -35,6 +37,7 @@ func (p follower) MustOpen(a *wire.FetchResponsePartitions) bool {
 	return (a.ErrorCode == kafka.None && changes || a.ErrorCode == kafka.OffsetOutOfRange) && p.slowToOpen()
 }
 
+// Open implements fetcher.Replica. It reopens the files of a log that was closed because it was idle.
 func (p follower) Open() { p.log.Wake() }
 
 // slowToOpen reports whether the log is cold (its files are closed because it was idle) and has files to read. A new, empty log does
@@ -57,16 +60,19 @@ func (r *role) membership(node int32) replication.Membership {
 // followerState describes this replica in a leader epoch, as the input for the follower rules of package replication.
 func (p follower) followerState(epoch int32) replication.Follower {
 	r := p.currentRole()
+	// The partition stores, for each of the two checks, the first leader epoch in which the check is needed again.
 	f := replication.Follower{
 		Log: p.log, Epoch: epoch, Membership: r.membership(p.dir.manager.nodeID),
 		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, BoundaryDue: p.needsBoundaryCheck(r) && p.boundaryDue.Load() <= epoch,
 	}
+	// Only the simulator plants the bug BelievesLeader: a follower truncates committed records that its leader lacks.
 	if !r.linked() && r.epoch == epoch && !p.dir.manager.hasPlantedBug(BelievesLeader) {
 		f.Committed = p.highWatermark.Load()
 	}
 	return f
 }
 
+// Position implements fetcher.Replica. It returns the offsets that the next fetch reports to the leader.
 func (p follower) Position() fetcher.Position {
 	f := p.followerState(p.currentRole().epoch)
 	q := f.NextRequest()
@@ -74,11 +80,15 @@ func (p follower) Position() fetcher.Position {
 	if q.State() != replication.VerifyingBasis {
 		at.Flushed = p.log.Flushed()
 	}
+	// Only the simulator plants the bug CountsAppended: appended records count towards the high watermark without an fsync.
 	at.MustFlush = !p.meetsDurability(at.End, at.Flushed) && !p.dir.manager.hasPlantedBug(CountsAppended)
 	if q.State() == replication.Fetching { // report the saved log start offset: DeleteRecords waits for it (delete_records.go)
 		at.Start = p.log.SavedStart()
 	}
+	// Tell the fetcher whether the leader waits for a write that is queued or in progress: an fsync, or the saving of the log start
+	// offset.
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited() || at.Start < q.Start) && p.disk.Online()
+	// Only the simulator plants the bug HidesWatermark: the follower does not report its high watermark.
 	if p.dir.manager.hasPlantedBug(HidesWatermark) {
 		at.High = math.MaxInt64
 	}
@@ -103,12 +113,14 @@ func (m *Manager) Unreachable(node int32) bool { return m.fetchers.Unreachable(n
 // decision is the action that replication.Follower has chosen for one partition of a fetch response.
 type decision struct {
 	replication.FollowerAction
-	// due is true if the action must be performed. It is false if the response is stale, or if handling it has already failed.
+	// mustPerform is true if the action must be applied to the log. It is false if the fetch response is stale, or if handling the
+	// response has already failed.
 	due bool
 }
 
 // Store implements fetcher.Directory. It first decides the action for every partition, and only then performs the actions. That way
-// one write saves all the compaction bases (compaction_basis.go) that must be on disk before the appends.
+// one write saves the compaction basis of every log (the offsets that record what compaction has removed), which must be on disk
+// before the appends.
 func (d *logDir) Store(fetched []fetcher.Answer) {
 	var few [16]decision
 	decided := few[:0]
@@ -116,6 +128,7 @@ func (d *logDir) Store(fetched []fetcher.Answer) {
 		a := &fetched[i]
 		p := a.Replica.(follower)
 		var do decision
+		// Setting Later makes the fetcher back off: it omits the partition from its requests for a while.
 		a.Later = !p.disk.Online()
 		if !a.Later && (p.log.EndOffset() == a.FetchOffset || a.FetchOffset == replication.ProbeOffset) {
 			action, err := p.decide(a)
@@ -167,7 +180,9 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 		Offset: fetched.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, HasRecords: len(a.Records) > 0,
 		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(fetched),
 	}
+	// Only the simulator plants the bug BelievesLeader: a follower truncates committed records that its leader lacks.
 	if !p.dir.manager.hasPlantedBug(BelievesLeader) {
+		// With a diverging epoch, the leader says whether its own log may lack acknowledged records.
 		got.Hint = replication.DivergenceHint(a.Doubt)
 	}
 	if got.Boundary, got.BoundaryOffset, err = p.compareBoundary(fetched); err != nil {
@@ -183,7 +198,7 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 		p.basisDue.Store(epoch + 1)
 	case replication.VerifyingBoundary:
 		p.boundaryDue.Store(epoch + 1)
-		p.uncompared.Store(false)
+		p.uncompared.Store(false) // the log no longer needs a comparison with the leader's (restored_history.go)
 	}
 	if do.Step == replication.StepAppend {
 		p.mergeBasis(epoch, got.Basis)
@@ -201,6 +216,8 @@ func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction
 	case replication.StepWait:
 		fetched.Later = true
 	case replication.StepObject:
+		// The leader lacks records that may be committed. Keep them, and ask the controller for another leader
+		// (unverified_leader.go).
 		if do.To < p.highWatermark.Load() || !p.damagedFrom(do.To) {
 			p.raiseObjection(epoch, do.To)
 		}
@@ -374,7 +391,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation
 		return err
 	}
 	afterTruncation()
-	p.uncompared.Store(false)
+	p.uncompared.Store(false) // an empty log has nothing to compare with the leader's
 	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return replication.CompactionBasis{} })
 	if err := p.disk.SaveRestart(); err != nil {
 		return err
@@ -408,7 +425,7 @@ func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	if err != nil {
 		return err
 	}
-	basis := p.basis() // the compaction basis of these batches, which restart would reset
+	basis := p.basis() // the compaction basis of these batches, which emptying the log would reset
 	if err := p.restart(epoch, first.BaseOffset()); err != nil {
 		return err
 	}
@@ -420,10 +437,10 @@ func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	return err
 }
 
-// prepareTruncation must precede a truncation to the offset keep, or with -1 the removal of all records, so that crash recovery
-// neither brings the records back nor takes their absence for corruption (logdir.Log.PrepareRewrite). The simulator can plant the bug
-// of skipping it.
+// prepareTruncation must precede every truncation. The argument is the new log end offset, or -1 if all records are removed. The call
+// ensures that crash recovery neither brings the records back nor takes their absence for corruption (logdir.Log.PrepareRewrite).
 func (p *Partition) prepareTruncation(keep int64) (release func(), err error) {
+	// Only the simulator plants the bug KeepsJournal: truncated records stay in the directory's write-ahead log.
 	if p.dir.manager.hasPlantedBug(KeepsJournal) {
 		return func() {}, nil
 	}

@@ -17,8 +17,8 @@ type followerBrokers struct {
 // followerBroker is the state of one broker in followerBrokers.
 type followerBroker struct {
 	lastFetch time.Duration
-	// unreachable is set when this broker resigns a leadership because that follower has stopped fetching (resign.go). The
-	// follower's next fetch or probe clears it.
+	// unreachable is set when this broker gives up a leadership because that follower has stopped fetching (resign.go). The next
+	// Fetch request from the follower clears the flag, even if it is only a probe, which asks who leads a partition.
 	unreachable bool
 	delays      ReplicationDelays
 	// nextWarning is the earliest time at which warnStarved logs again.
@@ -40,7 +40,8 @@ func (f *followerBrokers) update(node int32, change func(*followerBroker)) {
 	change(f.byNode[node])
 }
 
-// noteFetch records that a fetch or a probe from another broker has arrived.
+// noteFetch records that a Fetch request from another broker has arrived. That includes a probe, which only asks who leads a
+// partition (leader_confirmation.go).
 func (m *Manager) noteFetch(node int32) {
 	if node < 0 || m.image.Load().Broker(node) == nil {
 		return

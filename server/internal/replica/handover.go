@@ -31,9 +31,9 @@ type handover struct {
 	end, flushed int64
 	// delaysAcks is true while acks=1 waits for the high watermark. It becomes false when the handover is aborted.
 	delaysAcks atomic.Bool
-	// offered is true once the AlterPartition request that asks for the election of the successor has been queued, and inFlight is
-	// true until its result arrives. The controller may accept a request whose response is lost, so only a response or a new
-	// partition epoch ends an offered handover.
+	// electionRequested is true once the AlterPartition request that asks for the election of the successor has been queued, and
+	// inFlight is true until its result arrives. The controller may accept a request whose response is lost, so only a response or a
+	// new partition epoch ends a handover after that request.
 	offered, inFlight bool
 	// mayBeAccepted is true from each AlterPartition request for the election of the successor until a response shows that this
 	// replica is still the leader.
@@ -45,8 +45,8 @@ type handover struct {
 	stale bool
 	// unreachable is true if the leader resigns because no follower reaches it (resign.go).
 	unreachable bool
-	// until is the next deadline. If the followers have not caught up by then, the leader aborts the handover. If it has already sent
-	// its request to the controller, it repeats the request then. After an abort, it may begin a new handover then.
+	// deadline is the time of the leader's next action. While the followers are catching up, that action is to abort the handover.
+	// After the request to the controller, it is to repeat the request. After an abort, no new handover begins before this time.
 	until time.Duration
 }
 
@@ -68,6 +68,7 @@ func (p *Partition) acksEarly() bool {
 	h := p.handover.Load() // load this before the role, so that the role is at least as new
 	r := p.role.Load()
 	m := p.dir.manager
+	// Only the simulator plants the bug AcksEarlyWhileMoving: acks=1 does not wait while the only replica is reassigned.
 	single := r.soleReplica() || r.replicationFactor() == 1 && !m.hasPlantedBug(AcksEarlyWhileMoving)
 	leaves := m.shuttingDown.Load() || p.mayLeave(r)
 	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load())
@@ -94,8 +95,8 @@ func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 	return h
 }
 
-// beginHandover is step 1 of a handover: it makes acks=1 wait for the high watermark, and records the log end offset. The caller
-// holds mu.
+// beginHandover is step 1 of a handover, a planned change of the leader: it makes acks=1 wait for the high watermark, and records the
+// log end offset. The caller holds mu.
 func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Duration) *handover {
 	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverTimeout}
 	h.delaysAcks.Store(true)
@@ -104,9 +105,9 @@ func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Dura
 	return h
 }
 
-// followersReached reports whether the followers have caught up, which is step 2 of a handover. If a reassignment removes the leader,
-// the replicas that it adds must also have fsynced what the leader has fsynced, which catching up does not imply with
-// durability=cache. The caller holds mu.
+// followersReached reports whether the followers have caught up, which is step 2 of a handover (a planned change of the leader). If a
+// reassignment removes the leader, the replicas that it adds must also have fsynced what the leader has fsynced, which catching up
+// does not imply with durability=cache. The caller holds mu.
 func (p *Partition) followersReached(h *handover, r *role) bool {
 	if r.awaitsLeaderRemoval() && !p.leaderState.FlushedBy(r.reassignment.Adding, min(h.flushed, p.log.EndOffset())) {
 		return false
@@ -121,9 +122,9 @@ func (p *Partition) isrHas(offset int64) bool {
 	return p.highWatermark.Load() >= offset || p.leaderState.ISRReached(min(offset, p.log.EndOffset()))
 }
 
-// stepHandover takes the next step of a handover, and begins one if a reassignment or a full disk requires it. It returns true while
-// the handover's AlterPartition request is in flight, during which no other ISR change may be sent. The caller holds mu, and
-// leaderState is not nil.
+// stepHandover takes the next step of a handover (a planned change of the leader), and begins one if a reassignment or a full disk
+// requires it. It returns true while the handover's AlterPartition request is in flight, during which no other ISR change may be
+// sent. The caller holds mu, and leaderState is not nil.
 func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 	m, r := p.dir.manager, p.role.Load()
 	h := p.currentHandover(r, now)

@@ -9,6 +9,10 @@ import (
 
 // This file advances a leader's high watermark, and finds the waiting produce and fetch requests that can complete as a result.
 // wait.go has the wait lists.
+//
+// Terms: A role is a snapshot of the leader, the epochs and the ISR of a partition. A wakeList collects waiting requests, which its
+// method run completes after the locks are released. A fetch session skips a partition that has nothing new for its reader, until the
+// partition is activated again (idle_partitions.go).
 
 // visibility says up to which offset a reader may read.
 type visibility uint8
@@ -43,9 +47,10 @@ func (p *Partition) countedEnd() int64 {
 }
 
 // meetsDurability reports whether the records before position are as safe on this replica as the topic's durability setting promises,
-// given the fsynced offset flushed. With durability=disk they must be fsynced. With durability=cache they need not be, with two
-// exceptions. The append that reaches flush.messages waits for an fsync, as in Kafka; with flush.messages=1, every append does. And
-// appends wait if the log still has records that it buffered in memory before durability was changed from disk.
+// if the log is fsynced up to the offset in the second argument. With durability=disk they must be fsynced. With durability=cache
+// they need not be, with two exceptions. The append that reaches flush.messages waits for an fsync, as in Kafka; with
+// flush.messages=1, every append does. And appends wait if the log still has records that it buffered in memory before durability was
+// changed from disk.
 func (p *Partition) meetsDurability(position, flushed int64) bool {
 	s := p.topic.settings.Load()
 	return flushed >= position ||
@@ -89,6 +94,7 @@ func (p *Partition) advance(w *wakeList) {
 	if p.log == nil {
 		return
 	}
+	// If this replica is a follower, tell its fetcher that there is a new position to report.
 	p.following.Flushed()
 	p.raiseHighWatermark()
 	p.collectReady(w)
@@ -97,6 +103,7 @@ func (p *Partition) advance(w *wakeList) {
 // collectReady finds the waiting requests that the partition's current offsets satisfy, and adds them to w. It removes such appends
 // from the wait list; fetches stay on it until they complete.
 func (p *Partition) collectReady(w *wakeList) {
+	// Only the simulator plants the bug MissesRecords: fetch sessions keep skipping a partition that has changed.
 	if !p.dir.manager.hasPlantedBug(MissesRecords) {
 		p.changed()
 	}
@@ -115,6 +122,7 @@ func (p *Partition) collectReady(w *wakeList) {
 	early := p.acksEarly()
 	for e := p.waiting.acks.head; e != nil; {
 		next := e.waiter.next
+		// e.waiter.committed is true for acks=all, which always waits for the high watermark.
 		if high >= e.waiter.position || !e.waiter.committed && early && p.meetsDurability(e.waiter.position, flushed) {
 			p.waiting.acks.remove(e)
 			if high < e.waiter.position {

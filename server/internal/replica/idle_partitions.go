@@ -51,8 +51,8 @@ func (p *Partition) lastIdle() *idleWatch {
 // authorization, and whether the broker has a lease from the controller. When they change, the session reads its idle partitions
 // again.
 //
-// Before the first read, leased must be the value that mayIdle uses. Otherwise a partition could become idle under terms that do not
-// change when the lease ends.
+// Before the first read, hasLease must be the value that mayIdle uses. Otherwise a partition could become idle under terms that do
+// not change when the lease ends.
 func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Terms {
 	t := fetchsession.Terms{Reader: fetchsession.Reader{
 		ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, Version: req.Version, ReadCommitted: req.Isolation == kafka.ReadCommitted,
@@ -62,6 +62,7 @@ func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Term
 		t.Denied = req.Authorize != nil && !req.Authorize("")
 		return t
 	}
+	// Only the simulator plants the bug IdlesWithoutLease: partitions stay idle when the lease ends.
 	t.Leased = leased || m.hasPlantedBug(IdlesWithoutLease)
 	if req.Authorize != nil || m.broker.FromFollowers && req.Rack != "" { // the authorizer gets each image before the manager does
 		t.Metadata = m.image.Load().Offset()
@@ -75,6 +76,7 @@ func (req *FetchRequest) dropIdle() {
 	for i := range req.Responses {
 		r := &req.Responses[i]
 		it := &req.items[r.item]
+		// r.counts is the partition that was read, and r.before is its state before the read.
 		if it.MayIdle() && r.before.committed && r.counts.mayIdle(req, it, r) && r.counts.makeIdle(req, it, r) {
 			continue
 		}
@@ -106,7 +108,7 @@ func (p *Partition) makeIdle(req *FetchRequest, it *FetchPartition, r *FetchedPa
 	if !req.session.Idle(it, sessionResult(r), w) {
 		return false
 	}
-	it.Waited = true
+	it.Waited = true // the partition existed when the fetch began to wait
 	if p.changes.Load() != r.before.changes || req.ReplicaID >= 0 && !p.followerIdles(req, it, w) {
 		w.entry.Activate(w)
 	}
@@ -136,6 +138,8 @@ type idleWatch struct {
 
 const notStopped = -1
 
+// Start implements fetchsession.Watch. It adds the watch to the partition's list, so that the next change activates the session's
+// entry.
 func (w *idleWatch) Start(e *fetchsession.Entry) {
 	p := w.partition
 	p.waitMu.Lock()
@@ -145,6 +149,8 @@ func (w *idleWatch) Start(e *fetchsession.Entry) {
 	list.idle = append(list.idle, w)
 }
 
+// Stop implements fetchsession.Watch. It removes the watch from the partition's list. If the reader may be a follower, it also queues
+// the partition for the periodic check of the followers' lag.
 func (w *idleWatch) Stop() {
 	p := w.partition
 	w.stoppedAt.Store(int64(w.entry.LastFetch()))
@@ -155,11 +161,13 @@ func (w *idleWatch) Stop() {
 	p.waiting.idle = slices.Delete(idle, last, last+1)
 	p.dropEmptyLists()
 	p.waitMu.Unlock()
+	// Only the simulator plants the bug SkipsLagCheck: a partition that stops being idle is not checked for lag.
 	if w.view == viewAll && !p.dir.manager.hasPlantedBug(SkipsLagCheck) {
 		p.queueLagCheck()
 	}
 }
 
+// Join implements fetchsession.Watch. It makes a waiting fetch of the session wait on this partition too.
 func (w *idleWatch) Join(to fetchsession.Waiter) {
 	f := to.(*parkedFetch)
 	f.watch(&watcher{fetch: f, fetchInterest: w.fetchInterest})

@@ -11,7 +11,9 @@ func (p *Partition) checkCommit(high int64) error {
 		problem = "it is not the leader"
 	case high <= p.highWatermark.Load():
 		problem = "that is no increase"
-	case r.linked(): // a linked log has its source's epochs and can be truncated while it leads, so the other checks do not apply
+	// A linked partition, which copies a partition of another cluster, has that cluster's epochs, and its leader may truncate its
+	// log.
+	case r.linked(): // no further check applies
 	case high > p.log.EndOffset():
 		problem = fmt.Sprintf("its log ends at %d", p.log.EndOffset())
 	case p.log.LastEpoch() > r.epoch:

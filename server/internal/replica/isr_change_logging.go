@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
-// isrMemberChange describes, for logging, a follower that leaves the ISR. With replication.NotRemoved, the follower joins the ISR.
+// isrMemberChange describes, for logging, a follower that leaves the ISR. If the reason for the removal is replication.NotRemoved,
+// the follower joins the ISR instead.
 type isrMemberChange struct {
 	follower int32
 	removal  replication.RemovalReason

@@ -86,11 +86,14 @@ func (p *Partition) quiescent(now time.Duration) bool {
 	return p.leaderState == nil || p.handover.Load() == nil && p.leaderState.Quiescent(now, p.dir.manager.lagLimits())
 }
 
-// checkLags checks the queued partitions once, and proposes the ISR changes that are due. It returns false if this node leads no
+// checkLags checks the queued partitions once, and proposes the ISR changes that are needed. It returns false if this node leads no
 // partition that has followers.
 func (m *Manager) checkLags() bool {
 	now, wake := m.now(), newWakeList()
+	// If a follower's fetch session has sent no request for too long, end the idle state of its partitions, which queues them for
+	// this check.
 	m.sessions.ActivateSilent(now - m.lagLimits().MaxSilence)
+	// Only the simulator verifies that the partitions outside the queue need no check.
 	if m.checksSkipped() {
 		m.checkUnqueuedPartitions(now)
 	}
@@ -105,10 +108,12 @@ func (m *Manager) checkLags() bool {
 		p.mu.Lock()
 		if p.leaderState != nil {
 			if p.isCorrupt() {
+				// A leader with a corrupt log may be unable to send its uncommitted records, and needs a successor in the ISR.
 				p.leaderState.WaiveBacklog()
 			}
 			starved = p.leaderState.Starved()
 			p.leaderState.SampleDelays(now, m.noteDelay)
+			// Decide which of the replicas that are about to join the ISR the high watermark waits for.
 			p.leaderState.AwaitJoins(now, p.mayJoinISR)
 			moved = p.adoptHighWatermark()
 			p.proposeISRChange(now)

@@ -30,8 +30,9 @@ const (
 // Confirmation says for which partitions this broker has verified, since a request arrived, that it is still the leader. It is valid
 // only for that request. The zero value confirms nothing.
 type Confirmation struct {
-	// leased is true if the broker had a lease at some moment since the request arrived. That confirms all of its leaderships, except
-	// those that it or a follower has asked the controller to end (see checkLeader).
+	// hadLease is true if the broker had a lease (the controller's promise not to expire the broker's session for a certain time) at
+	// some moment since the request arrived. The lease confirms all of the broker's leaderships, except those that the broker or a
+	// follower has asked the controller to end (see checkLeader).
 	leased  bool
 	results map[kafka.TopicIDPartition]probeResult
 }
@@ -84,7 +85,8 @@ type leadershipCheck struct {
 type unconfirmedPartition struct {
 	partition *Partition
 	epoch     int32
-	// others are the other replicas, and electable those of them that the controller may elect.
+	// The field others lists the partition's other replicas. The field electable lists those of them that the controller may elect as
+	// the leader.
 	others, electable []int32
 }
 
@@ -143,7 +145,8 @@ func (x *unconfirmedPartition) refresh() bool {
 	return true
 }
 
-// wait returns true when the broker has a lease or no partition is pending. It returns false after limit, or when ctx ends.
+// wait returns true when the broker has a lease or no partition is pending. It returns false when the time limit has passed, or when
+// ctx ends.
 func (q *leadershipCheck) wait(ctx context.Context, limit time.Duration) bool {
 	timeout, poll := time.NewTimer(limit), time.NewTicker(confirmPollInterval)
 	defer timeout.Stop()
@@ -274,7 +277,8 @@ type prober struct {
 	disagreements map[kafka.TopicIDPartition]disagreement
 }
 
-// disagreement records that a broker has not confirmed a leader epoch in any of its responses since a certain time.
+// disagreement records that, since a certain time, none of another broker's responses has named this broker as the leader of a
+// partition in the expected leader epoch.
 type disagreement struct {
 	probeResult
 	since time.Time

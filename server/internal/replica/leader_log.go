@@ -94,9 +94,9 @@ func (p *Partition) readAll(offset int64, buf []byte) ([]byte, error) {
 // noTimeout is the AppendRequest.Timeout of coordinators, which enforce their own timeouts.
 const noTimeout = time.Duration(math.MaxInt64)
 
-// Append appends a batch, but only in the leader epoch of this handle. An error means that nothing was appended. Otherwise done is
-// called exactly once, possibly before Append returns: with nil when the batch is committed, or with an error if the leadership ends
-// first.
+// Append appends a batch, but only in the leader epoch of this handle. An error means that nothing was appended. Otherwise the
+// callback done is called exactly once, possibly before Append returns: with nil when the batch is committed, or with an error if the
+// leadership ends first.
 func (l *LeaderLog) Append(batch []byte, done func(error)) (baseOffset int64, err error) {
 	if maxBytes := l.MaxBatchBytes(); len(batch) > maxBytes { // the log checks this only for clients
 		return -1, kafka.MessageTooLarge.Errorf("the record batch of a coordinator has %d bytes; max.message.bytes allows %d", len(batch), maxBytes)
@@ -104,8 +104,8 @@ func (l *LeaderLog) Append(batch []byte, done func(error)) (baseOffset int64, er
 	req := l.request(done)
 	req.Entries[0].Records = batch
 	l.manager.Append(req)
-	// Only Append sets BaseOffset, so it is safe to read here. Err is not: once something was appended, the goroutine that calls Done
-	// owns it.
+	// Only Append sets BaseOffset, so that field is safe to read here. Err is not safe to read once something was appended, because
+	// the goroutine that calls Done then owns the field.
 	if base := req.Entries[0].BaseOffset; base >= 0 {
 		return base, nil
 	}
@@ -165,8 +165,8 @@ func coordinatorAppendDone(req *AppendRequest) {
 	}
 }
 
-// Trim deletes the records of a coordinator's log before an offset, which must be committed. done is called when this node has saved
-// the new log start offset.
+// Trim deletes the records of a coordinator's log before an offset, which must be committed. The callback done is called when this
+// node has saved the new log start offset.
 func (l *LeaderLog) Trim(before int64, done func(error)) {
 	p := l.replica()
 	if r := p.currentRole(); !r.leading || r.epoch != l.epoch {

@@ -11,6 +11,9 @@ import (
 
 // This file connects a leader's replication.LeaderState to its partition and log. LeaderState is a pure state machine that tracks the
 // followers and computes the high watermark and the ISR. The code here gives it the events, and adopts its results.
+//
+// Terms: A role is a snapshot of the leader, the epochs and the ISR of a partition. A linked partition is a copy of a partition in
+// another cluster, its source. A wakeList collects waiting requests, which its method run completes after the locks are released.
 
 // now returns the time on the manager's monotonic clock, which the simulator can replace.
 func (m *Manager) now() time.Duration {
@@ -60,9 +63,10 @@ func (p *Partition) resetLeaderState(old, r *role) {
 	if !r.leading || r.soleReplica() || p.log == nil {
 		if p.leaderState != nil {
 			p.leaderState = nil
-			p.ackedAlone.Store(0)
+			p.ackedAlone.Store(0) // forget up to which offset this leader has acknowledged without its followers
 			m.trackLeader(p, false)
 		}
+		// Only the simulator plants the bug TruncatesAtHighWatermark: a follower truncates to its own high watermark (KIP-101).
 		if m.hasPlantedBug(TruncatesAtHighWatermark) && !r.leading && old.epoch != r.epoch && p.log != nil {
 			m.runAsync(func() { p.truncate(r.epoch, p.highWatermark.Load()) })
 		}
@@ -72,6 +76,7 @@ func (p *Partition) resetLeaderState(old, r *role) {
 	if p.leaderState == nil || old.epoch != r.epoch {
 		p.leaderState = replication.NewLeaderState(m.nodeID, r.epoch, r.replicas, p.highWatermark.Load(), now)
 		p.leaderState.RequireLogStart(p.log.StartOffset()) // an earlier leader may have acknowledged a DeleteRecords up to here
+		// Only the simulator plants the bug CountsCommittedISR: the high watermark ignores a pending ISR expansion (KIP-497).
 		if m.hasPlantedBug(CountsCommittedISR) {
 			p.leaderState.PlantCommittedOnly()
 		}
@@ -99,14 +104,16 @@ func (p *Partition) updateLeaderState(r *role, now time.Duration) {
 	s := p.topic.settings.Load()
 	p.leaderState.ApplyState(&replication.PartitionState{
 		PartitionEpoch: r.partitionEpoch, Replicas: r.replicas, ISR: r.isr, Recovering: r.recovering, MinISR: r.minISR(s),
+		// Only the simulator plants the bug CountsAppended: appended records count towards the high watermark without an fsync.
 		Durable: s.Durability == DurabilityDisk && !p.dir.manager.hasPlantedBug(CountsAppended),
 	}, now)
 	p.adoptHighWatermark()
 	p.proposeISRChange(now)
 }
 
-// adoptHighWatermark tells leaderState how far the local log counts, and adopts the resulting high watermark. It reports whether the
-// high watermark has advanced. The caller holds mu.
+// adoptHighWatermark passes the leader's own position to leaderState: the fsynced offset or the log end offset, depending on the
+// topic's durability. It then raises the partition's high watermark to the one that leaderState computes. It reports whether the high
+// watermark has advanced. The caller holds mu.
 func (p *Partition) adoptHighWatermark() (moved bool) {
 	p.leaderState.SetLocalOffset(p.countedEnd())
 	high := p.leaderState.HighWatermark()
@@ -117,8 +124,8 @@ func (p *Partition) adoptHighWatermark() (moved bool) {
 	return true
 }
 
-// beginEpoch records the start offset of a role's leader epoch in the log and in leaderState. The leader of a linked partition
-// records nothing in its log, because the epochs there are those of the source cluster.
+// beginEpoch records the start offset of a role's leader epoch in the log and in leaderState. The leader of a linked partition (a
+// copy of a partition in another cluster) records nothing in its log, because the epochs there are those of the source cluster.
 func (p *Partition) beginEpoch(r *role) (err error) {
 	var start int64
 	if r.copiesSource() {

@@ -14,8 +14,9 @@ import (
 // the other replicas confirm its leadership (leader_confirmation.go). This file enforces that rule. doc.go has the argument, under "A
 // leader in doubt".
 
-// Lease is an optional interface of a Cluster, which reports whether this broker may rely on its roles. If the Cluster does not
-// implement it, the broker always may.
+// Lease is an optional interface of a Cluster. It reports whether this broker holds a lease: the controller's promise not to expire
+// the broker's session for a certain time. With a lease, the broker may assume that it still leads its partitions. If the Cluster
+// does not implement the interface, the broker always assumes that.
 type Lease interface {
 	// Current reports whether the controller has confirmed this broker within the last session timeout, and Apply has received the
 	// metadata that the controller had at that time. It does not block.
@@ -50,6 +51,7 @@ func (p *Partition) checkLeader(r *role, c Confirmation) error {
 	if !r.leading {
 		return errMayBeBehind
 	}
+	// A follower with a longer log may be asking the controller to replace this leader, and the lease does not prevent that.
 	if !r.soleReplica() && p.disputed() {
 		return ErrLeaderUnconfirmed
 	}
@@ -78,6 +80,7 @@ func (p *Partition) hasResigned(r *role) bool {
 // reportLost reports this replica's directory as lost. That asks the controller to take the replica out of the ISR, which also ends
 // its leadership.
 func (p *Partition) reportLost(partitionEpoch int32) {
+	// hasResigned returns true until the metadata shows a later partition epoch.
 	p.lostBefore.Store(partitionEpoch + 1)
 	p.changed()
 	p.dir.manager.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
@@ -132,11 +135,13 @@ func (p *Partition) followsClosely(r *role, offset int64) bool {
 	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
 }
 
-// maxRecordsDelay is how long the confirmation of one partition's leadership may delay the records that a fetch has found in others.
+// maxRecordsDelay is how long a fetch may delay the records that it has found, while it waits for other replicas to confirm that this
+// broker still leads another partition of the request.
 const maxRecordsDelay = 100 * time.Millisecond
 
-// holdForConfirmation delays a consumer's fetch whose response depends on an unconfirmed leadership. It probes the other replicas,
-// and another goroutine reads again and continues the fetch when the result is known.
+// holdForConfirmation delays a consumer's fetch whose response is valid only if this broker is still the leader, while the broker has
+// no lease to prove that. It asks the other replicas who leads, and another goroutine reads again and continues the fetch when the
+// result is known.
 //
 // It returns false if the caller should continue the fetch as it is. That includes a leadership that has been unconfirmed for
 // ConfirmationTimeout: consumers fetch continuously, and would otherwise be slowed down for as long as that state lasts.
@@ -150,7 +155,7 @@ func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 			if q == nil {
 				q = m.newLeadershipCheck()
 			}
-			q.add(r.counts)
+			q.add(r.counts) // the partition that was read
 		}
 	}
 	if q == nil {
@@ -181,7 +186,8 @@ func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 	return true
 }
 
-// hasNews reports whether a partition that needs no confirmation has records, an error or a redirection for the consumer.
+// hasNews reports whether any partition has records, an error or a redirection for the consumer. It ignores the partitions for which
+// this broker still has to confirm that it is the leader.
 func hasNews(responses []FetchedPartition) bool {
 	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
 		redirected := r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode
