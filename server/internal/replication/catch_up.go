@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// HasFollowerCatchingUp reports whether a follower is still replicating the records below an offset, and has advanced within the
-// given time. Such a follower would have to start over if compaction removed tombstones or transaction markers there (see
+// HasFollowerCatchingUp reports whether a follower is still replicating the records below belowOffset, and its log has grown within
+// progressTimeout. Such a follower would have to start over if compaction removed tombstones or transaction markers there (see
 // CompactionBasis). A follower that fetches but cannot append, as on a full disk, does not count.
 func (l *LeaderState) HasFollowerCatchingUp(below int64, within, now time.Duration) bool {
 	return slices.ContainsFunc(l.followers, func(p followerState) bool {

@@ -4,7 +4,8 @@ package replication
 //
 // Each replica compacts on its own. So a follower that fetches the rest of its log from a leader joins two logs that may be compacted
 // to different degrees. The result can be wrong: for example, the follower has an old value of a key, and the leader has already
-// removed the tombstone that deletes it. The bases of the two logs show when that is possible, and the follower then re-replicates.
+// removed the tombstone that deletes it. Comparing the CompactionBasis of the two logs shows when that is possible, and the follower
+// then re-replicates.
 //
 // Purged ≤ Clean ≤ Offset. All three are 0 for a log from which compaction has removed nothing.
 //
@@ -12,8 +13,9 @@ package replication
 //	  tombstones and markers │ no value is left that a record │ values may be gone in │ nothing is gone in
 //	  may be gone            │ before Clean replaces          │ favour of these       │ favour of these
 type CompactionBasis struct {
-	// Offset is the end of the records that have replaced the removed values, including the markers of their transactions. The leader
-	// of Epoch had these records. If an unclean election drops them, this log lacks older values that the new leader still has.
+	// Compaction removes a value because a newer record has the same key. Offset is the offset after the last of these newer records,
+	// including the markers of their transactions. Epoch is a leader epoch whose leader had these records. If an unclean election
+	// drops them, this log lacks older values that the new leader still has.
 	Epoch  int32
 	Offset int64
 	// Clean is the offset below which all tombstones have taken effect: none of them deletes a value that the log still has.
@@ -26,7 +28,8 @@ type CompactionBasis struct {
 	CompleteEnd int64
 }
 
-// canContinueFrom reports whether a log with this basis, which ends at end, can safely fetch the rest from a leader's log.
+// canContinueFrom reports whether a follower can safely fetch the rest of a compacted log from its leader. b and leader record what
+// compaction has removed from the two logs, and end is the follower's log end offset.
 //
 // This log may have a value whose tombstone lies at or after max(Clean, end), so the leader must not have purged such a tombstone.
 // The same condition in the other direction keeps Purged ≤ Clean, without which no other replica could replicate this log.
@@ -34,8 +37,9 @@ func (b CompactionBasis) canContinueFrom(end int64, leader CompactionBasis) bool
 	return leader.Purged <= max(b.Clean, end) && b.Purged <= max(leader.Clean, end)
 }
 
-// MergedWith returns the basis that a follower's log has once it appends records from a leader with the given basis. The log then
-// lacks both what its own compaction has removed, and what the leader's has removed from the fetched part.
+// MergedWith returns the compaction basis (the offsets that record what compaction has removed from a log) that a follower's log has
+// once it appends records from a leader with the given basis. The log then lacks both what its own compaction has removed, and what
+// the leader's has removed from the fetched part.
 func (b CompactionBasis) MergedWith(log LogBounds, leader CompactionBasis) CompactionBasis {
 	end := log.EndOffset()
 	whole := end >= leader.Offset // compaction has removed nothing from the part that is to be fetched
@@ -59,8 +63,9 @@ func (b CompactionBasis) MergedWith(log LogBounds, leader CompactionBasis) Compa
 	return b
 }
 
-// ClampedTo returns the basis with no offset beyond the end of the log. It is for a log that counts as complete by definition,
-// because its replica can be elected or is the leader, even after an unclean election.
+// ClampedTo returns the compaction basis (the offsets that record what compaction has removed from a log) with none of its offsets
+// beyond the log end offset. Use it for a log that counts as complete by definition, because its replica can be elected or is the
+// leader, even after an unclean election.
 func (b CompactionBasis) ClampedTo(log LogBounds) CompactionBasis {
 	end := log.EndOffset()
 	if b.Offset <= end {

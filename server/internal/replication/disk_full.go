@@ -9,8 +9,8 @@ import "slices"
 // SetDiskFull says whether the leader's own disk is full.
 func (l *LeaderState) SetDiskFull(full bool) { l.diskFull = full }
 
-// writableMembers counts the members of the ISR, including the leader, that are known to be able to write. unknown counts the members
-// that have not fetched in this leader epoch yet.
+// writableMembers counts the members of the ISR, including the leader, that are known to be able to write. The second result counts
+// the members whose state is unknown, because they have not fetched in this leader epoch yet.
 func (l *LeaderState) writableMembers() (known, unknown int) {
 	if !l.diskFull {
 		known++

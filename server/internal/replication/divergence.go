@@ -8,11 +8,12 @@ type LogComparison struct {
 	Start int64
 	// End is where the fetcher's last epoch ends in the leader's log.
 	End EpochEnd
-	// Unelectable is true for a follower that the controller cannot elect. It is safe for such a follower to give up its log.
+	// Unelectable is true for a follower that the controller cannot elect, because it is neither in the ISR nor an eligible leader
+	// replica. It is safe for such a follower to give up its log.
 	Unelectable bool
 	// InGap is true if the log of an unelectable follower ends in a range that compaction has removed from the leader's log, and that
-	// range reaches End. A replica that has fetched a compacted log knows epochs only from the batches, so the next epoch may have
-	// begun anywhere in the gap.
+	// range extends to the offset at which the follower's last epoch ends in the leader's log. A replica that has fetched a compacted
+	// log knows epochs only from the batches, so the next epoch may have begun anywhere in the gap.
 	InGap bool
 }
 

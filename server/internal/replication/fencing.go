@@ -21,8 +21,8 @@ const (
 )
 
 const (
-	// replacedAfter is how long polls must show a broker as replaced. It gives a broker that was fenced for a moment the
-	// time to return.
+	// replacedAfter is how long the other brokers must keep reporting that a broker was replaced, before that broker refuses clients.
+	// The delay gives a broker that was fenced for a moment the time to return.
 	replacedAfter = time.Second
 	// isolatedFor is how long a broker stays Isolated. isolatedEvery is the minimum interval between two such periods.
 	isolatedFor   = 10 * time.Second
@@ -35,8 +35,8 @@ type PeerPoll struct {
 	// Fenced and Unfenced count the brokers whose metadata shows this broker as fenced, and as unfenced. Silent counts the brokers
 	// that did not respond, except where the host refused the connection, which means that the process is not running.
 	Fenced, Unfenced, Silent int
-	// Superseded counts the partitions that this broker leads and for which a replica knows a later leader. Confirmed counts the
-	// other partitions, if a replica confirms the leadership.
+	// Superseded and Confirmed count partitions that this broker leads according to its own metadata. A partition is superseded if
+	// another broker knows a later leader. Otherwise it is confirmed if another broker names this one as the leader.
 	Superseded, Confirmed int
 	// LeadsAlone says that the broker leads a partition that has no other replica.
 	LeadsAlone bool

@@ -51,9 +51,10 @@ type Follower struct {
 	// Committed is the follower's high watermark: no leader may lack a record below it. It is 0 in a linked partition (a copy of a
 	// partition in another cluster), whose leader may truncate committed records when an operator requests it.
 	Committed int64
-	Basis     CompactionBasis
-	// BasisDue is true until the leader of this epoch has sent records, or has confirmed that it has the records below Basis.Offset,
-	// which have replaced the values that compaction removed.
+	// Basis records what compaction has removed from the follower's log.
+	Basis CompactionBasis
+	// BasisCheckPending is true while the follower does not know whether the leader has the newer records, below Basis.Offset, for
+	// the values that compaction has removed. It becomes false when the leader of this epoch confirms that, or sends records.
 	BasisDue bool
 	// OpenTransaction is true if the log waits for the marker of a transaction. That is possible even if all its records are deleted.
 	OpenTransaction bool
@@ -65,7 +66,7 @@ type Follower struct {
 // FollowState says what a follower requests from its leader with the next fetch.
 type FollowState uint8
 
-// The states.
+// The values of FollowState.
 const (
 	// Fetching requests records. The leader detects divergence by comparing leader epochs (KIP-101).
 	Fetching FollowState = iota
@@ -80,7 +81,7 @@ const (
 	VerifyingBoundary
 )
 
-// State returns the first verification that is still due, or Fetching if there is none.
+// State returns the first check of its log that the follower must still pass before it fetches records, or Fetching if there is none.
 func (f *Follower) State() FollowState {
 	switch {
 	case f.Membership == Unelectable && f.BasisDue && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
@@ -98,7 +99,8 @@ type FetchRequest struct {
 	Start, End int64
 }
 
-// A verification is encoded in a Fetch request as an offset that no log has, so that leaders of all releases respond to it safely.
+// A follower requests a check of its log (see FollowState) with a Fetch request that has an offset that no log has, so that leaders
+// of all releases respond to it safely.
 const (
 	// ProbeOffset is the fetch offset of VerifyingBasis. It lies beyond the end of every log, so the leader responds with a diverging
 	// epoch, and does not count the offset as the follower's position.
@@ -156,7 +158,7 @@ type FetchResponse struct {
 // BoundaryResult is the result of comparing the last batch of a follower's log with the leader's batch at the same offset.
 type BoundaryResult uint8
 
-// The results.
+// The values of BoundaryResult, which compares the last batch of a follower with the leader's.
 const (
 	NoBoundary       BoundaryResult = iota // the response has no records, or this log needs no comparison
 	BoundaryAbsent                         // the records begin after the follower's last batch
@@ -168,7 +170,7 @@ const (
 // FollowerStep is what a follower does next with its log.
 type FollowerStep uint8
 
-// The steps.
+// The actions of a follower after a fetch response. "To" is the offset in FollowerAction.To.
 const (
 	StepFetch    FollowerStep = iota // change nothing, and fetch again
 	StepAppend                       // append the records
@@ -181,7 +183,7 @@ const (
 // TruncationCause is the reason why a follower gives up some or all of its records.
 type TruncationCause uint8
 
-// The causes.
+// The reasons for which a follower truncates or re-replicates its log.
 const (
 	NoCause          TruncationCause = iota
 	Diverged                         // the leader lacks the records
@@ -216,7 +218,8 @@ func (c TruncationCause) String() string {
 // FollowerAction is what a follower does after a fetch response.
 type FollowerAction struct {
 	Step FollowerStep
-	// To is the target offset of StepTruncate, StepRestart and StepObject. Cause is the reason for the first two.
+	// To is the offset to which the log is truncated (StepTruncate), at which it restarts empty (StepRestart), or from which the
+	// leader lacks its records (StepRequestNewLeader). Cause is the reason for a truncation or a restart.
 	To    int64
 	Cause TruncationCause
 	// Verified is the verification that the response has completed for this leader epoch, or Fetching if there is none.
@@ -259,9 +262,10 @@ func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 	return do
 }
 
-// handleBasis handles the response in VerifyingBasis. The follower keeps its partly replicated log if the leader has the records
-// below Basis.Offset, in whose favour compaction has removed older values. A leader that has no record of that epoch may have other
-// records in their place, so the follower re-replicates in that case too.
+// handleBasis handles the response in the state VerifyingBasis. Compaction has removed old values from the follower's partly
+// replicated log, because records below Basis.Offset have the same keys. The follower keeps its log if the leader has those newer
+// records. A leader that has no record of that epoch may have other records in their place, so the follower re-replicates in that
+// case too.
 func (f *Follower) handleBasis(a *FetchResponse) FollowerAction {
 	switch {
 	case f.State() != VerifyingBasis: // the replica's membership has changed since the request
@@ -326,8 +330,8 @@ func (f *Follower) handleDiverging(a *FetchResponse) FollowerAction {
 	case f.Membership == Unelectable && a.Start >= 0 && a.Hint == CannotCompare:
 		return restart(a.Start, Incomparable)
 	case f.Membership == Unelectable && a.Start >= 0 && to < f.Basis.Offset:
-		// An unclean election has dropped records in whose favour compaction may have removed older values. The leader
-		// still has those.
+		// An unclean election has dropped records, and compaction may have removed the older values of their keys from this log. The
+		// leader still has the older values.
 		return restart(a.Start, LostBasis)
 	case to < start && a.Start < 0:
 		return restart(to, Diverged)

@@ -9,15 +9,16 @@ import (
 // for that partition either. But each request of the session implicitly repeats the follower's position. So the time of the session's
 // last request counts as the time at which the follower last fetched and was caught up, which keeps the follower in the ISR.
 
-// IdleSession is a follower's fetch session, for one period during which a partition is idle in that session.
+// IdleSession represents a follower's fetch session during one period in which a partition is idle: the partition has nothing new for
+// the follower, so the leader skips it when it handles the session's requests.
 type IdleSession interface {
 	// LastFetch returns the time of the session's last request within the period, and whether the partition is still idle. An append
 	// ends the period.
 	LastFetch() (at time.Duration, idle bool)
 }
 
-// RepeatsPosition reports whether a member of the ISR reports once more that it has the whole log, which ends at end. Fetched would
-// then update only the follower's timestamps.
+// RepeatsPosition reports whether a member of the ISR reports once more that it has the whole log, up to leaderEnd.
+// LeaderState.Fetched would then update only the follower's timestamps.
 func (l *LeaderState) RepeatsPosition(f FollowerPosition, end int64) bool {
 	p := l.follower(f.Node)
 	return p != nil && p.position == f && p.leaderEndAtFetch == end && f.Appended == end && slices.Contains(l.isr, f.Node)

@@ -8,8 +8,8 @@ import "time"
 // can block producers for that long.
 
 const (
-	// joinLag is how far behind the high watermark a replica may be to count as close. It also bounds the wait for such a replica:
-	// the first call of AwaitJoins after that time ends the wait.
+	// joinLag is how far behind the high watermark, in time, a replica outside the ISR may be to count as close to joining. It also
+	// bounds the wait for such a replica: the first call of AwaitJoins after that time ends the wait.
 	joinLag = time.Second
 	// joinGracePeriod is how long a close replica tries to join on its own, before the high watermark waits for it and
 	// delays producers.
@@ -19,8 +19,8 @@ const (
 // joinProgress tracks how closely a replica outside the ISR follows the high watermark.
 type joinProgress struct {
 	begun bool
-	// mark is the offset that the replica must reach next: the high watermark at the time marked. From the time since on, the replica
-	// has reached each mark within joinLag.
+	// targetOffset is the offset that the replica must reach next. It is the value that the high watermark had at targetSetAt.
+	// closeSince is the time since which the replica has reached each such target within joinLag.
 	mark          int64
 	marked, since time.Duration
 	// awaited is true while the high watermark waits for the replica.
@@ -28,8 +28,8 @@ type joinProgress struct {
 }
 
 // AwaitJoins decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
-// because nothing else ends such a wait. current reports whether the newest metadata shows a broker as unfenced and with that broker
-// epoch. The high watermark waits for no other replica, because the controller would not let it join.
+// because nothing else ends such a wait. isEligible reports whether the newest metadata shows a broker as unfenced and with that
+// broker epoch. The high watermark waits for no other replica, because the controller would not let it join.
 func (l *LeaderState) AwaitJoins(now time.Duration, current func(ISRMember) bool) {
 	for i := range l.followers {
 		p := &l.followers[i]

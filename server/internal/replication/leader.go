@@ -21,7 +21,8 @@ type LeaderState struct {
 	// epochStart is the offset at which this leader epoch begins, or -1 until SetEpochStart is called. The high watermark does not
 	// advance by replication before that call.
 	epochStart int64
-	// highWatermark falls only in Truncated. Replication does not advance it while the committed ISR is smaller than minISR.
+	// highWatermark decreases only when the leader truncates its own log (see Truncated). Replication does not advance the high
+	// watermark while the committed ISR is smaller than minISR.
 	highWatermark int64
 	// localOffset is how far the leader's own log counts towards the high watermark: its flushed offset or its log end offset,
 	// depending on the topic's durability.
@@ -43,7 +44,7 @@ type LeaderState struct {
 	minISR         int
 	countsFlushed  bool // flushed offsets count towards the high watermark, not appended ones
 	diskFull       bool // the leader's disk refuses writes (disk_full.go)
-	committedOnly  bool // see PlantCommittedOnly
+	committedOnly  bool // a bug that only the simulator plants (PlantCommittedOnly)
 	recovering     bool // elected uncleanly, and the controller has not yet recorded the recovery (KIP-704)
 
 	followers []followerState
@@ -177,14 +178,14 @@ func (l *LeaderState) SetEpochStart(start int64) {
 	l.advanceHighWatermark()
 }
 
-// BeginShutdown records that the broker is about to stop, and has acknowledged the records before end. A replica that joins the ISR
-// from now on may be the next leader, so it must have all of them.
+// BeginShutdown records that the broker is about to stop, and has acknowledged the records before the given offset. A replica that
+// joins the ISR from now on may be the next leader, so it must have all of them.
 func (l *LeaderState) BeginShutdown(end int64) { l.shutdownOffset = end }
 
 // HasEpochStart reports whether SetEpochStart was called.
 func (l *LeaderState) HasEpochStart() bool { return l.epochStart >= 0 }
 
-// Truncated records that the leader has truncated its own log, which now ends at end. Only the leader of a linked partition does
+// Truncated records that the leader has truncated its own log to the given log end offset. Only the leader of a linked partition does
 // that, since its log is a copy of a partition in another cluster. The positions that the followers have reported no longer count.
 func (l *LeaderState) Truncated(end int64) {
 	l.epochStart, l.highWatermark, l.localOffset = min(l.epochStart, end), min(l.highWatermark, end), min(l.localOffset, end)
@@ -210,8 +211,8 @@ func (l *LeaderState) SetLocalOffset(position int64) {
 	l.advanceHighWatermark()
 }
 
-// Fetched records a follower's position. end is where the leader's log ends now. It returns NOT_LEADER_OR_FOLLOWER for a node that is
-// not a replica, or that has registered again since.
+// Fetched records a follower's position. The argument end is the leader's current log end offset. The method returns
+// NOT_LEADER_OR_FOLLOWER for a node that is not a replica, or that has registered again since.
 func (l *LeaderState) Fetched(f FollowerPosition, end int64, now time.Duration) error {
 	p := l.follower(f.Node)
 	switch {
@@ -277,8 +278,8 @@ func (l *LeaderState) MarkCommitted(offset int64) { l.highWatermark = max(l.high
 // Proposing reports whether an ISR proposal awaits the controller's response.
 func (l *LeaderState) Proposing() bool { return l.pendingISR != nil }
 
-// FurthestFollower returns the follower with the highest log end offset among those that are in the ISR, can serve a fetch at offset,
-// and are accepted by wanted. It returns kafka.NoNode if there is none.
+// FurthestFollower returns the follower with the highest log end offset among those that are in the ISR, can serve a fetch at the
+// given offset, and pass the filter function wanted. It returns kafka.NoNode if there is none.
 func (l *LeaderState) FurthestFollower(offset int64, wanted func(node int32) bool) int32 {
 	best, has := kafka.NoNode, offset
 	for i := range l.followers {
@@ -344,8 +345,8 @@ func (l *LeaderState) countedOffset(p *followerState) int64 {
 // A replica joins when it has all committed records, and all records from before this leader epoch. A member is removed when it has
 // not fetched or not caught up for too long, or when its disk is full.
 //
-// current reports whether the newest metadata shows a broker as unfenced, and with the broker epoch that its fetches name (KIP-841,
-// KIP-903). The controller refuses the whole proposal if that is not true of a member.
+// isEligible reports whether the newest metadata shows a broker as unfenced, and with the broker epoch that its fetches name
+// (KIP-841, KIP-903). The controller refuses the whole proposal if that is not true of a member.
 func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func(ISRMember) bool) (isr []ISRMember, ok bool) {
 	if !l.mayPropose(now) {
 		return nil, false
@@ -381,7 +382,8 @@ func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func
 // RemovalReason is the reason why the leader removes a follower from the ISR.
 type RemovalReason uint8
 
-// The reasons, by precedence.
+// The reasons for a removal from the ISR. If several apply, the first is reported. RemovedSilent means that the follower has stopped
+// fetching.
 const (
 	NotRemoved RemovalReason = iota
 	RemovedSilent

@@ -12,7 +12,8 @@ import (
 // The source's bytes are not trusted: they must not bring anything into the log that log recovery would report as corruption. The
 // CRCs are not checked here, because the log checks them when it appends.
 
-// SourceState is what the leader of a linked partition knows when records arrive from the source.
+// SourceState is what the leader of a linked partition (a copy of a partition in another cluster, the source) knows when records
+// arrive from the source.
 type SourceState struct {
 	// LeaderEpoch is the epoch in which the source's leader has responded, or -1. HighWatermark is the high watermark in
 	// that response.
@@ -23,8 +24,8 @@ type SourceState struct {
 	LastEpoch int32
 }
 
-// ValidatedBatches are batches from the source that can be appended, provided that their CRCs are right and that they begin at or
-// after the local log end offset.
+// ValidatedBatches are batches from the source cluster of a link that can be appended, provided that their CRCs are right and that
+// they begin at or after the local log end offset.
 type ValidatedBatches struct {
 	Batches []byte
 	// First is the header of the first batch. Converted says that it was a message of an old format.
@@ -38,8 +39,8 @@ type ValidatedBatches struct {
 }
 
 const (
-	// epochMax is the highest leader epoch that a source may have. The epochs above it stay free for promotions, which make a linked
-	// partition writable.
+	// epochMax is the highest leader epoch that the source cluster of a link may have. The higher epochs are reserved for promotions.
+	// A promotion ends the copying from the source, and makes the local partition writable.
 	epochMax = math.MaxInt32 - 1<<22
 	// OffsetMax bounds the offsets of a source, and gapMax the distance between two batches. No log gets near them.
 	OffsetMax = 1 << 62
@@ -83,7 +84,7 @@ type sourceValidator struct {
 	compressor   *record.Compressor
 }
 
-// add validates the next batch and adds it to the result. sofar is the response up to the end of that batch.
+// add validates the next batch and adds it to the result. responsePrefix is the response up to the end of that batch.
 func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) {
 	old := h.Magic < 2
 	if old {

@@ -9,7 +9,7 @@ import (
 // The zero value means that no measurement is in progress.
 type delaySample struct {
 	offset int64
-	// begun is when the measurement started. ended is when the follower reported the offset, or 0 until it has.
+	// startedAt is when the measurement started. reportedAt is when the follower reported the offset, or 0 until it has.
 	begun, ended time.Duration
 }
 
@@ -19,8 +19,8 @@ func (s *delaySample) confirm(position int64, now time.Duration) {
 	}
 }
 
-// SampleDelays calls report for each finished measurement of the replication delay. It starts a new one for each follower in the ISR
-// if the high watermark is waiting for followers. Call it periodically.
+// SampleDelays calls the function report for each finished measurement of the replication delay. It starts a new one for each
+// follower in the ISR if the high watermark is waiting for followers. Call it periodically.
 func (l *LeaderState) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
 	for i := range l.followers {
 		p := &l.followers[i]

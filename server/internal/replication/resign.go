@@ -6,10 +6,12 @@ import (
 )
 
 // If all followers stop fetching while the controller still receives their heartbeats, the failure is most likely on the leader's
-// side. Shrinking the ISR would block writes for as long as the failure lasts. So the leader resigns instead, provided that
-// min.insync.replicas is at least 2, and that the followers in the ISR reach it without the leader.
+// side. Shrinking the ISR would block writes for as long as the failure lasts. So the leader resigns instead: it asks the controller
+// to elect one of the followers. A leader resigns only if min.insync.replicas is at least 2, and the ISR has at least that many
+// members besides the leader.
 
-// Resignation says how close a leader is to resigning.
+// Resignation says whether a leader should resign, that is, ask the controller to elect a follower because no follower fetches from
+// this leader any more.
 type Resignation uint8
 
 const (
@@ -27,9 +29,9 @@ const fencingMargin = time.Second
 
 // Resignation decides whether the leader resigns because no follower in the ISR fetches, and returns the successor.
 //
-// stall is how long a disk may hang before its broker requests to be fenced. The leader waits for that time too, or it
-// could hand the partition to a follower that hangs. unreachable reports whether a broker is unfenced and has not fetched
-// any partition since a time.
+// diskStallTimeout is how long a disk may hang before its broker requests to be fenced. The leader also waits for that timeout,
+// because otherwise it could hand the partition to a follower whose disk hangs. isSilentSince reports whether a broker is unfenced
+// and has not fetched any partition since the given time.
 func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.Duration,
 	unreachable func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
 	if l.minISR < 2 || len(l.isr)-1 < l.minISR {
@@ -53,7 +55,8 @@ func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.
 	if l.silenceNoticedAt <= lastFetch {
 		l.silenceNoticedAt = now
 	}
-	// The second condition makes a leader wait whose own process was paused, and which has only just noticed that no fetches arrive.
+	// If the leader's own process was paused, the leader has only just noticed that no fetches arrive. The second condition makes the
+	// leader wait in that case.
 	if now-lastFetch < lags.MaxSilence+stall+fencingMargin || now-l.silenceNoticedAt < stall {
 		return ResignationPending, successor
 	}

@@ -26,10 +26,10 @@ const UntrustedBrokerEpoch = 0
 // The values are part of the protocol.
 type DivergenceHint int8
 
-// The hints.
+// The values of DivergenceHint, which a leader sends to a follower together with a diverging epoch.
 const (
 	NoHint DivergenceHint = iota
-	// LeaderMayLack says that the leader is unverified, and may lack acknowledged records.
+	// LeaderMayLack says that the leader may have started on an older copy of its disk, and so may lack acknowledged records.
 	LeaderMayLack
 	// LeaderYields says that the leader may lack acknowledged records, has acknowledged nothing from the diverging offset on, and
 	// waits to be replaced.
@@ -55,7 +55,8 @@ type LeaderYield struct {
 	until      time.Duration
 }
 
-// Offer returns the hint for an electable follower whose log extends the log that the leader was elected with.
+// Offer offers the leadership to a follower, unless the leader makes no more offers, and returns the hint for the Fetch response. The
+// follower must be in the ISR or the ELR, and its log must extend the log that the leader had at its election.
 func (y *LeaderYield) Offer(node int32, now time.Duration) DivergenceHint {
 	if len(y.candidates) == 0 {
 		y.until = now + yieldTimeout
@@ -75,15 +76,16 @@ func (y *LeaderYield) Agreed(node int32) {
 }
 
 // MayAckAlone reports whether the leader may append a record that it acknowledges without waiting for its followers. Once it has
-// returned true, the leader never yields.
+// returned true, the leader no longer offers the leadership to a follower with a longer log.
 func (y *LeaderYield) MayAckAlone(now time.Duration) bool {
 	y.closed = y.closed || len(y.candidates) == 0 || now >= y.until
 	return y.closed
 }
 
-// LeaderDispute lists the electable followers that have records which an unverified leader lacks. Each of them may object, and the
-// controller then replaces the leader although its lease (the time for which it may rely on its leadership) has not expired. So the
-// leader must not rely on the lease while a dispute is open. Otherwise this could happen:
+// LeaderDispute lists the followers in the ISR or the ELR that have records which the leader lacks, if the leader may have started on
+// an older copy of its disk. Each of these followers may object, that is, request another leader. The controller then replaces the
+// leader although its lease (the time for which it may rely on its leadership) has not expired. So the leader must not rely on the
+// lease while a dispute is open. Otherwise this could happen:
 //
 //  1. A follower objects.
 //  2. The leader loses its network connections.
@@ -98,7 +100,8 @@ type LeaderDispute struct {
 // objectionDelay is how long a follower's objection, its request to replace the leader, may take to reach the controller.
 const objectionDelay = 3 * time.Second
 
-// Raise opens or extends the dispute. Call it for each fetch response that the follower may object to.
+// Raise records that a follower may ask the controller to replace this leader, which opens or extends the dispute. Call it for each
+// fetch response that may cause the follower to do so.
 func (d *LeaderDispute) Raise(node int32, now, lease time.Duration) {
 	if !d.Open(now, lease) {
 		d.followers = nil
@@ -115,8 +118,8 @@ func (d *LeaderDispute) Agreed(node int32) {
 }
 
 // Open reports whether a follower may be requesting that the controller replace this leader. A dispute lasts longer than any lease
-// that the controller grants before the objection arrives. lease is the longest lease term so far, which a broker that has just
-// started may learn only after Raise.
+// that the controller grants before the objection arrives. leaseTerm is the longest lease that the controller has granted so far. A
+// broker that has just started may learn that duration only after the call of Raise.
 func (d *LeaderDispute) Open(now, lease time.Duration) bool {
 	return len(d.followers) > 0 && now < d.raised+max(yieldTimeout, objectionDelay+lease)
 }
