@@ -25,6 +25,7 @@ func environment(t *testing.T, variables ...string) {
 	}
 	home := t.TempDir()
 	t.Setenv("HOME", home)
+	t.Setenv("PATH", os.Getenv("PATH")+string(os.PathListSeparator)+"/bin") // the SDK looks for sh there
 	write := func(name, content string) {
 		if err := os.WriteFile(filepath.Join(home, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -170,5 +170,8 @@ func processError(err error) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return fmt.Errorf("credential_process: %w", exit)
 	}
+	if missing, ok := errors.AsType[*exec.Error](err); ok {
+		return fmt.Errorf("credential_process needs a shell: %w", missing)
+	}
 	return errors.New(`credential_process has printed no credentials as JSON with "Version": 1`)
 }

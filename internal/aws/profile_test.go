@@ -134,3 +134,17 @@ func TestANormalizedFileLeavesNoCopy(t *testing.T) {
 		t.Errorf("%v remains", left)
 	}
 }
+
+func TestCredentialProcessWithoutAShell(t *testing.T) {
+	environment(t, "AWS_CONFIG_FILE", "$HOME/config", "PATH", "$HOME")
+	if err := os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte("[profile p]\ncredential_process=program"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := Login{Profile: "p"}.Keys("")
+	if err == nil {
+		_, err = keys.GetWithContext(nil)
+	}
+	if err == nil || !strings.Contains(err.Error(), "needs a shell") {
+		t.Errorf("got %v", err)
+	}
+}
