@@ -21,7 +21,9 @@ const (
 	// behind those writes.
 	drainStep = 8
 	// lateDrainStep is how many logs a drain takes in one step when it is behind its schedule.
-	lateDrainStep = 64
+	// Their fsyncs run together, because each wave of fsyncs waits for another commit of the file system's journal. A drain that is
+	// slower than the producers leaves both halves full, and every append then needs an fsync of its own.
+	lateDrainStep = 128
 	// drainPauseMax is the longest pause between two steps.
 	drainPauseMax = 50 * time.Millisecond
 )
@@ -153,7 +155,7 @@ func (d *Dir) syncFiles(logs []*Log, pace stepFunc) []error {
 		for _, l := range some {
 			l.log.WriteBack()
 		}
-		inParallel(len(some), d.tasks.atOnce(drainStep), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
+		inParallel(len(some), d.tasks.atOnce(len(some)), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
 		at += len(some)
 	}
 	return errs
