@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/access"
 	clusterlinks "github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
@@ -47,6 +48,7 @@ func (s *site) trim(topic string, before int64) {
 }
 
 func TestAFailbackAppendsToTheLinksSource(t *testing.T) {
+	testrun.NeedsWhole(t)
 	t.Parallel()
 	w, old, home := failbackWorld(t)
 	first := []string{"t-busy", "t-quiet", "t-expired", "t-stray"}

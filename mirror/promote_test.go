@@ -206,6 +206,7 @@ func TestPromoteWaitsForOpenTransactions(t *testing.T) {
 }
 
 func TestPromoteWaitsForTheFlowsUpstreamInARing(t *testing.T) {
+	testrun.NeedsWhole(t)
 	t.Parallel()
 	for onward, want := range map[string]string{"t": "refused, C has a transaction", "other": "ready"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -229,6 +230,7 @@ func TestPromoteWaitsForTheFlowsUpstreamInARing(t *testing.T) {
 }
 
 func TestAStoppedUpstreamFlowBlocksOnlyWithRecordsThatTheRegionLacks(t *testing.T) {
+	testrun.NeedsWhole(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, map[string]string{"clusters": "A,B,C"})
@@ -266,6 +268,7 @@ func TestASourceThatStopsAnsweringWithRecordsToSendIsNotTakenForLost(t *testing.
 }
 
 func TestATimeoutUnderAQuotaNamesIt(t *testing.T) {
+	testrun.NeedsWhole(t)
 	t.Parallel()
 	for _, provenance := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

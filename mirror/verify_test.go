@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -14,6 +15,7 @@ import (
 // The test writes the copies and the bookkeeping itself, as a mirror that was killed or is faulty leaves them. The source has the
 // records 0 to 2499. Whatever the index says, the counts are the same.
 func TestVerifyCountsByContent(t *testing.T) {
+	testrun.NeedsWhole(t)
 	t.Parallel()
 	type stretch struct{ from, to int64 } // of the source's records; those from 2500 on are not in it
 	indexes := map[string]func(topic string, copies []stretch) []*kgo.Record{
