@@ -155,7 +155,7 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 		if c.away[b.ID] == nil {
 			c.away[b.ID] = new(lasting)
 		}
-		if !c.away[b.ID].exceeds(b.Fenced && !controller.Drains(image, b.ID), now, limit) {
+		if !c.away[b.ID].exceeds(b.Fenced && !controller.IsDraining(image, b.ID), now, limit) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {

@@ -31,7 +31,7 @@ func (s *instance) CancelDrain(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case !controller.Drains(s.node.broker.Image(), s.cfg.NodeID):
+	case !controller.IsDraining(s.node.broker.Image(), s.cfg.NodeID):
 		return nil
 	case mode == balance.Off.String():
 		return s.setBalance(ctx, balance.Open)
@@ -158,14 +158,14 @@ func (s *instance) removeVote(ctx context.Context) error {
 }
 
 // retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now. A leader
-// before metadata.TieredLevel skips that condition. Under such a leader the voters with the lowest ids stay, so that enough remain
+// before metadata.TieredCopiesLevel skips that condition. Under such a leader the voters with the lowest ids stay, so that enough remain
 // whichever others retire.
 func retireAt(ctx context.Context, ask quorum.CallFunc, leader int32, voters []int32, request *wire.RemoveRaftVoterRequest) error {
 	level, err := api.ProbeLevel(ctx, ask, leader)
 	if err != nil {
 		return err
 	}
-	if level < metadata.TieredLevel && slices.Index(voters, request.VoterID) < leastVoters {
+	if level < metadata.TieredCopiesLevel && slices.Index(voters, request.VoterID) < leastVoters {
 		return kafka.PolicyViolation.Errorf("node %d leads with a release that does not check how many voters remain", leader)
 	}
 	request.LeastVoters = leastVoters

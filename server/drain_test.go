@@ -17,7 +17,7 @@ func TestThreeVotersStayUnderALeaderThatDoesNotCount(t *testing.T) {
 	}{
 		{nil, 3, kafka.PolicyViolation},
 		{nil, 4, kafka.None},
-		{[]wire.ApiVersionsResponseSupportedFeatures{{Name: metadata.LinkFeature, MaxVersion: metadata.TieredLevel}}, 3, kafka.None},
+		{[]wire.ApiVersionsResponseSupportedFeatures{{Name: metadata.MillraceFeature, MaxVersion: metadata.TieredCopiesLevel}}, 3, kafka.None},
 	} {
 		removed := false
 		leader := func(_ context.Context, _ int32, request wire.Message) (wire.Message, error) {

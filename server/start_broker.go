@@ -60,7 +60,9 @@ func (s *instance) startBroker(ctx context.Context, n *node) error {
 		NodeID: s.cfg.NodeID, FS: s.fs, Dirs: n.dirs.logs, Locked: true, Cluster: n.broker, Log: s.log, Budget: n.budget, Handles: ownDescriptors().logs,
 		TopicConfig: n.configs.OfTopic, Broker: settings, Peers: leaders{n.brokers}, Tier: tiered, Cleaner: n.cleanerConfig, ProducerExpiration: n.producerExpiration,
 		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker, OnCut: n.findings.NoteCut, DynamicBroker: n.dynamicBrokerConfig,
-		ArrivalRate: func(image *metadata.Image) int64 { return controller.ArrivalRate(image, n.brokerKeys, n.layers(image)) },
+		ArrivalRate: func(image *metadata.Image) int64 {
+			return controller.AddingReplicasThrottle(image, n.brokerKeys, n.layers(image))
+		},
 	})
 	s.publishParts(n)
 	s.onClose("the logs", n.replicas.Close)

@@ -145,7 +145,7 @@ func (s *stopped) planLoss(c *checking, name string, force bool) (*lossPlan, err
 		}
 	}
 	o := c.options(p.Dir, tp)
-	o.Floor = durable.To
+	o.DurableFloor = durable.To
 	if p.salvage, err = commitlog.PlanSalvage(c.o.FS, p.Dir, durable.From, o); err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (s *stopped) planLoss(c *checking, name string, force bool) (*lossPlan, err
 			return nil, err
 		}
 	}
-	p.EndOffset, p.Interrupted = p.salvage.End, p.salvage.Interrupted
+	p.EndOffset, p.Interrupted = p.salvage.End, p.salvage.InterruptedProducers
 	longer := f.clean && p.EndOffset > durable.To // a start refuses a log that differs from the manifest
 	p.Damaged = p.salvage.Needed() || p.localStart > 0 || longer || f.contradicted[tp] != nil
 	for _, lost := range p.salvage.Lost {
@@ -241,7 +241,7 @@ func (s *stopped) locate(c *checking, p *lossPlan) (durable commitlog.Offsets, e
 func (p *lossPlan) carryOut(fsys vfs.FS) error {
 	logDir := path.Dir(p.Dir)
 	aside := path.Join(logDir, commitlog.StrayDirName(p.name))
-	if kept := logdir.KeptJournal(fsys, logDir, p.id); kept != "" {
+	if kept := logdir.PreservedJournalFile(fsys, logDir, p.id); kept != "" {
 		if err := fsys.MkdirAll(aside, 0o755); err != nil {
 			return err
 		}
@@ -255,8 +255,8 @@ func (p *lossPlan) carryOut(fsys vfs.FS) error {
 	if _, err := fsys.Stat(aside); err == nil {
 		p.SetAside = aside
 	}
-	if err := logdir.ForgetSummary(fsys, logDir, p.name); err != nil || p.localStart == 0 {
+	if err := logdir.RemoveFromManifest(fsys, logDir, p.name); err != nil || p.localStart == 0 {
 		return err
 	}
-	return logdir.SetStart(fsys, logDir, p.name, p.id.TopicID, p.localStart)
+	return logdir.SetLogStartOffset(fsys, logDir, p.name, p.id.TopicID, p.localStart)
 }

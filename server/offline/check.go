@@ -82,7 +82,7 @@ func Check(ctx context.Context, paths []string, o CheckOptions, found func(Check
 		found(Checked{Dir: f.Path, Findings: []Finding{f}})
 	}
 	for _, dir := range c.missing {
-		found(Checked{Dir: dir, Findings: []Finding{{commitlog.Damaged.String(), dir, -1, -1, "the directory of this log is missing"}}})
+		found(Checked{Dir: dir, Findings: []Finding{{commitlog.SeverityDamaged.String(), dir, -1, -1, "the directory of this log is missing"}}})
 	}
 	return nil
 }
@@ -113,8 +113,8 @@ type floors struct {
 
 	contradicted map[kafka.TopicPartition]*commitlog.Damage
 
-	starts         logdir.Starts
-	startsComplete bool // as logdir.ReadStarts
+	starts         logdir.LogStartOffsets
+	startsComplete bool // as logdir.ReadLogStartOffsets
 	clean          bool // the node stopped cleanly
 }
 
@@ -124,10 +124,10 @@ func (f floors) of(log kafka.TopicIDPartition) int64 { return max(f.byID[log], f
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node. Unreadable log starts are an error.
 func (c *checking) readFloors(logDir string, journal logdir.JournalState) (err error) {
-	f := floors{journaled: journal.Ends, completes: journal.Completes, contradicted: journal.Contradicted}
-	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
+	f := floors{journaled: journal.RequiredEndOffsets, completes: journal.OffsetsToReplay, contradicted: journal.Contradicted}
+	f.byID, _ = logdir.ReadDurableFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
-	f.starts, f.startsComplete, err = logdir.ReadStarts(c.o.FS, logDir)
+	f.starts, f.startsComplete, err = logdir.ReadLogStartOffsets(c.o.FS, logDir)
 	_, f.clean, _ = commitlog.ReadCleanShutdown(c.o.FS, logDir)
 	f.sizes = logdir.ReadSizes(c.o.FS, logDir)
 	c.forgetMoved(logDir, f)
@@ -244,11 +244,11 @@ func (c *checking) add(dir, logDir string) error {
 			return err
 		}
 		if err := c.readFloors(logDir, journal); err != nil {
-			c.ofDirs = append(c.ofDirs, Finding{commitlog.Damaged.String(), logDir, -1, -1, err.Error()})
+			c.ofDirs = append(c.ofDirs, Finding{commitlog.SeverityDamaged.String(), logDir, -1, -1, err.Error()})
 		}
-		maps.Copy(c.lacks, journal.Lacks)
+		maps.Copy(c.lacks, journal.BytesToReplay)
 		if journal.BadFrames > 0 {
-			c.ofDirs = append(c.ofDirs, Finding{commitlog.Damaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})
+			c.ofDirs = append(c.ofDirs, Finding{commitlog.SeverityDamaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})
 		}
 	}
 	entries, err := c.o.FS.ReadDir(dir)
@@ -278,7 +278,7 @@ func (c *checking) readImage(logDir string) {
 func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckOptions {
 	o := commitlog.CheckOptions{Compacted: c.o.Compacted, Deep: c.o.Deep, Progress: func(read, _ int64) { c.tell(c.before + read) }}
 	if tp.Topic != kafka.MetadataTopic {
-		o.Floor, o.Size = c.floor(dir, tp), c.floors[path.Dir(dir)].sizes[tp]
+		o.DurableFloor, o.Size = c.floor(dir, tp), c.floors[path.Dir(dir)].sizes[tp]
 	}
 	if c.image != nil && tp.Topic != kafka.MetadataTopic {
 		o.Compacted = o.Compacted || strings.Contains(c.image.Config(kafka.ResourceTopic, tp.Topic)["cleanup.policy"], "compact")
@@ -290,7 +290,7 @@ func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckO
 		o.CompactedTo = compacted[tp]
 	}
 	if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); err == nil {
-		o.CopiedGaps = logdir.ReadBasis(c.o.FS, path.Dir(dir), kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}).Offset
+		o.CopiedGaps = logdir.ReadCompactionBasis(c.o.FS, path.Dir(dir), kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}).Offset
 	}
 	return o
 }
@@ -301,17 +301,17 @@ func (c *checking) verify(dir string, tp kafka.TopicPartition) commitlog.Report 
 	f := c.floors[path.Dir(dir)]
 	id, _ := commitlog.ReadPartitionMetadata(c.o.FS, dir)
 	id = cmp.Or(id, o.TopicID)
-	end := max(o.Floor, f.of(kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}))
+	end := max(o.DurableFloor, f.of(kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}))
 	// A metadata log begins as a snapshot alone.
-	o.MayBeNew = tp.Topic == kafka.MetadataTopic || end == 0 && !id.IsZero() && logdir.HasFloor(c.o.FS, path.Dir(dir))
+	o.MayBeNew = tp.Topic == kafka.MetadataTopic || end == 0 && !id.IsZero() && logdir.HasDurableFloorFile(c.o.FS, path.Dir(dir))
 	r := commitlog.Check(c.o.FS, dir, o)
-	if r.Err != nil || slices.ContainsFunc(r.Findings, func(f commitlog.Finding) bool { return f.Severity == commitlog.Damaged }) {
+	if r.Err != nil || slices.ContainsFunc(r.Findings, func(f commitlog.Finding) bool { return f.Severity == commitlog.SeverityDamaged }) {
 		return r
 	}
 	start, _ := f.starts.Of(tp, id)
 	if from, lacks := f.firstLost(&r, o, commitlog.Offsets{From: start, To: end}); lacks {
 		r.Findings = append(r.Findings, commitlog.Finding{
-			Severity: commitlog.Damaged, Position: -1, Offset: from, Problem: "records from here on were on the disk, and are missing",
+			Severity: commitlog.SeverityDamaged, Position: -1, Offset: from, Problem: "records from here on were on the disk, and are missing",
 		})
 	}
 	return r
@@ -326,18 +326,18 @@ func (c *checking) log(dir string) Checked {
 		checked.Findings = append(checked.Findings, Finding{f.Severity.String(), path.Join(dir, f.File), f.Position, f.Offset, f.Problem})
 	}
 	if d := c.floors[path.Dir(dir)].contradicted[tp]; d != nil {
-		checked.Findings = append(checked.Findings, Finding{commitlog.Damaged.String(), d.File, d.Position, d.From, d.Cause.Error()})
+		checked.Findings = append(checked.Findings, Finding{commitlog.SeverityDamaged.String(), d.File, d.Position, d.From, d.Cause.Error()})
 	}
 	for _, file := range slices.Sorted(maps.Keys(c.lacks)) {
 		if path.Dir(file) == dir {
-			checked.Findings = append(checked.Findings, Finding{commitlog.Rebuilt.String(), file, -1, -1,
+			checked.Findings = append(checked.Findings, Finding{commitlog.SeverityRebuildable.String(), file, -1, -1,
 				fmt.Sprintf("the node did not stop cleanly, and its journal has %d bytes that the file lacks: the next start writes them", c.lacks[file])})
 		}
 	}
 	if tp.Topic == kafka.MetadataTopic && len(r.Findings) == 0 {
 		_, err := quorum.ReadStored(c.o.FS, path.Dir(dir), metadata.NewLoader())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			checked.Findings = append(checked.Findings, Finding{commitlog.Damaged.String(), dir, -1, -1, err.Error()})
+			checked.Findings = append(checked.Findings, Finding{commitlog.SeverityDamaged.String(), dir, -1, -1, err.Error()})
 		}
 	}
 	c.before += r.Bytes

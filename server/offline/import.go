@@ -204,7 +204,7 @@ func (i *importer) plan() (err error) {
 		return err
 	}
 	// The floors of a Millrace node stay behind. An interrupted move has checked them before it began.
-	if i.resumed == nil && slices.ContainsFunc(i.o.From, func(dir string) bool { return logdir.HasFloor(i.o.FS, dir) }) {
+	if i.resumed == nil && slices.ContainsFunc(i.o.From, func(dir string) bool { return logdir.HasDurableFloorFile(i.o.FS, dir) }) {
 		if err := n.whole(i.transfer.ctx, i.o.FS); err != nil {
 			return err
 		}

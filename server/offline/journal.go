@@ -36,7 +36,7 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 		for _, damage := range journal.Contradicted {
 			return nil, damage
 		}
-		if len(journal.Lacks) > 0 {
+		if len(journal.BytesToReplay) > 0 {
 			needed = append(needed, d.path)
 		}
 	}

@@ -288,7 +288,7 @@ func (d *stoppedDir) checkpoint(fsys vfs.FS, name, to string) (entries []commitl
 	if name != startsCheckpoint {
 		return commitlog.ReadCheckpoint(fsys, path.Join(d.path, name))
 	}
-	starts, _, err := logdir.ReadStarts(fsys, d.path)
+	starts, _, err := logdir.ReadLogStartOffsets(fsys, d.path)
 	for tp := range starts {
 		id, _ := commitlog.ReadPartitionMetadata(fsys, path.Join(to, tp.String())) // without it the name decides
 		if start, known := starts.Of(tp, id); known {
@@ -358,16 +358,16 @@ func (s *stopped) kafkaRecords(moved map[kafka.DirectoryID]kafka.DirectoryID) (r
 					continue
 				}
 			case *wire.FeatureLevelRecord:
-				if m.Name == metadata.LinkFeature {
+				if m.Name == metadata.MillraceFeature {
 					continue
 				}
 			case *wire.TopicRecord:
 				m.Born = 0
 			case *wire.PartitionRecord:
 				m.Directories = renamed(m.Directories, moved)
-				metadata.LinkCopy{}.Put(m)
+				metadata.LinkCopy{}.WriteToRecord(m)
 			case *wire.RegisterBrokerRecord:
-				m.Features = slices.DeleteFunc(m.Features, func(f wire.RegisterBrokerRecordFeatures) bool { return f.Name == metadata.LinkFeature })
+				m.Features = slices.DeleteFunc(m.Features, func(f wire.RegisterBrokerRecordFeatures) bool { return f.Name == metadata.MillraceFeature })
 				m.LogDirs = slices.Compact(slices.SortedFunc(slices.Values(renamed(m.LogDirs, moved)), func(a, b kafka.DirectoryID) int { return bytes.Compare(a[:], b[:]) }))
 				if m.CordonedLogDirs != nil {
 					m.CordonedLogDirs = renamed(m.CordonedLogDirs, moved)

@@ -97,7 +97,7 @@ func (f floors) firstLost(r *commitlog.Report, o commitlog.CheckOptions, durable
 		}
 	}
 	for _, bad := range r.Findings { // recovery stops at a bad batch among deleted records too
-		if !f.clean && bad.Severity != commitlog.Rebuilt && bad.Position >= 0 && bad.Offset < min(durable.From, inFiles) {
+		if !f.clean && bad.Severity != commitlog.SeverityRebuildable && bad.Position >= 0 && bad.Offset < min(durable.From, inFiles) {
 			return durable.From, true
 		}
 	}

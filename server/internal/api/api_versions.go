@@ -17,7 +17,7 @@ import (
 // softwareName is what a client may call itself and its version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// featureProbe is the software name with which a node asks another for its levels of metadata.LinkFeature. Clients do not see them.
+// featureProbe is the software name with which a node asks another for its levels of metadata.MillraceFeature. Clients do not see them.
 const featureProbe = "millrace-feature-probe"
 
 func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
@@ -42,9 +42,9 @@ func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
 		response.SupportedFeatures = append(response.SupportedFeatures, wire.ApiVersionsResponseSupportedFeatures{Name: name, MinVersion: levels.Min, MaxVersion: levels.Max})
 	}
 	if request.ClientSoftwareName == featureProbe {
-		levels := metadata.BrokerFeatures()[metadata.LinkFeature]
+		levels := metadata.BrokerFeatures()[metadata.MillraceFeature]
 		response.SupportedFeatures = append(response.SupportedFeatures,
-			wire.ApiVersionsResponseSupportedFeatures{Name: metadata.LinkFeature, MinVersion: levels.Min, MaxVersion: levels.Max})
+			wire.ApiVersionsResponseSupportedFeatures{Name: metadata.MillraceFeature, MinVersion: levels.Min, MaxVersion: levels.Max})
 	}
 	response.FinalizedFeaturesEpoch = c.image.Offset()
 	finalized := c.finalizedFeatures()

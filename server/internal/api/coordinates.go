@@ -73,7 +73,7 @@ func hold[M any, P interface {
 	return func(t *Table, r *listener.Request) {
 		if t.o.Replicas == nil {
 			leased(replica.Confirmation{})(t, r)
-		} else if confirmed, ok := t.o.Replicas.Leased(); ok {
+		} else if confirmed, ok := t.o.Replicas.ConfirmByLease(); ok {
 			leased(confirmed)(t, r)
 		} else {
 			later(t, r)

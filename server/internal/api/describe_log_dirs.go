@@ -13,7 +13,7 @@ import (
 // get any of them without asking for the rates.
 func describeLogDirs(c *call, request *wire.DescribeLogDirsRequest) wire.Message {
 	// The coordinator of a link asks as a node, about the partitions that it names.
-	ofLink := request.Topics != nil && c.image.Feature(metadata.LinkFeature) > 0 && c.shows(OpClusterAction, ResCluster, clusterName)
+	ofLink := request.Topics != nil && c.image.Feature(metadata.MillraceFeature) > 0 && c.shows(OpClusterAction, ResCluster, clusterName)
 	if !ofLink && !c.allowed(OpDescribe, ResCluster, clusterName) {
 		return &wire.DescribeLogDirsResponse{ErrorCode: kafka.ClusterAuthorizationFailed}
 	}

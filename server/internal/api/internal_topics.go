@@ -168,7 +168,7 @@ const brokersWait = 30 * time.Second
 func internalReplicas(image *metadata.Image, wanted int64, voters []int32, self int32) (n int16, more bool) {
 	brokers := int64(0)
 	for b := range image.Brokers() {
-		if (len(b.CordonedDirs) == 0 || len(b.CordonedDirs) < len(b.LogDirs)) && !controller.Drains(image, b.ID) { // else it takes no replica
+		if (len(b.CordonedDirs) == 0 || len(b.CordonedDirs) < len(b.LogDirs)) && !controller.IsDraining(image, b.ID) { // else it takes no replica
 			brokers++
 		}
 	}

@@ -35,7 +35,7 @@ func closes(image *metadata.Image, topic string) bool {
 		return false
 	}
 	for t := range image.LinkedTopics(image.LinkOf(topic)) {
-		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Link == metadata.LinkClosing }) {
+		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Link == metadata.LinkBecomingReadOnly }) {
 			return true
 		}
 	}

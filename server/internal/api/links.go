@@ -62,7 +62,7 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 	case c.t.o.Links == nil:
 		return kafka.InvalidRequest.Errorf("links are changed through a broker, which checks the source")
 	}
-	if c.image.Feature(metadata.LinkFeature) == 0 {
+	if c.image.Feature(metadata.MillraceFeature) == 0 {
 		if err := c.checkControllers(); err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 func (c *call) checkControllers() error {
 	request := &wire.DescribeConfigsRequest{Resources: []wire.DescribeConfigsRequestResources{{ResourceType: int8(kafka.ResourceLink)}}}
 	for _, id := range c.t.voters() {
-		if b := c.image.Broker(id); b != nil && b.Features[metadata.LinkFeature].Max > 0 {
+		if b := c.image.Broker(id); b != nil && b.Features[metadata.MillraceFeature].Max > 0 {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
@@ -127,14 +127,14 @@ func (c *call) checkControllers() error {
 	return nil
 }
 
-// levelNeed is a change that needs a level of metadata.LinkFeature, with the words for its refusal.
+// levelNeed is a change that needs a level of metadata.MillraceFeature, with the words for its refusal.
 type levelNeed struct {
 	level        int16
 	change, harm string
 }
 
 var (
-	tieredCopies = levelNeed{metadata.TieredLevel, "the first tiered copy", "without tiered copies"}
+	tieredCopies = levelNeed{metadata.TieredCopiesLevel, "the first tiered copy", "without tiered copies"}
 	tierPeriods  = levelNeed{metadata.SafeguardsLevel, "the first topic that is tiered again", "that cannot read its metadata"}
 )
 
@@ -159,7 +159,7 @@ func (c *call) checkTiering(kind int8, name, key string, value *string) error {
 // checkVoters refuses a change that finalizes a level while a voter could not replay that record, and would stop. The
 // controller checks the voters that are brokers too.
 func (c *call) checkVoters(voters []int32, need levelNeed) error {
-	if c.image.Feature(metadata.LinkFeature) >= need.level {
+	if c.image.Feature(metadata.MillraceFeature) >= need.level {
 		return nil
 	}
 	if c.t.o.AskController == nil {

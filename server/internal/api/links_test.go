@@ -29,7 +29,7 @@ func TestTheFirstTieredCopyNeedsAllVoters(t *testing.T) {
 			t.Errorf("voter %d: got %q, want %q in it", voter, got, want)
 		}
 	}
-	g.apply(&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: metadata.TieredLevel})
+	g.apply(&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: metadata.TieredCopiesLevel})
 	if err := g.call(1).checkVoters([]int32{away}, tieredCopies); err != nil {
 		t.Errorf("a further copy: %v", err)
 	}

@@ -115,7 +115,7 @@ func (c *call) listOffset(request *wire.ListOffsetsRequest, topic string, p *wir
 	one := wire.NewListOffsetsResponsePartitions()
 	one.PartitionIndex = p.PartitionIndex
 	since, known := timestampSince[p.Timestamp]
-	known = known || request.FromNode && p.Timestamp == replica.TimestampReadableEnd
+	known = known || request.FromNode && p.Timestamp == replica.QueryLastReadableEnd
 	switch {
 	case repeated:
 		one.ErrorCode = kafka.InvalidRequest

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
-// ProbeLevel asks a controller for the highest level of metadata.LinkFeature that it supports, which tells its release. Releases before
-// metadata.TieredLevel do not say, and have 0.
+// ProbeLevel asks a controller for the highest level of metadata.MillraceFeature that it supports, which tells its release. Releases before
+// metadata.TieredCopiesLevel do not say, and have 0.
 func ProbeLevel(ctx context.Context, ask quorum.CallFunc, node int32) (int16, error) {
 	request := wire.NewApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = featureProbe, "1"
@@ -18,7 +18,7 @@ func ProbeLevel(ctx context.Context, ask quorum.CallFunc, node int32) (int16, er
 		return 0, err
 	}
 	for _, f := range response.(*wire.ApiVersionsResponse).SupportedFeatures {
-		if f.Name == metadata.LinkFeature {
+		if f.Name == metadata.MillraceFeature {
 			return f.MaxVersion, nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-var deletionProtection = levelNeed{metadata.ProtectionLevel, "the first protected topic", "without " + topicpolicy.DeletionProtection}
+var deletionProtection = levelNeed{metadata.DeletionProtectionLevel, "the first protected topic", "without " + topicpolicy.DeletionProtection}
 
 // checkProtectingVoters refuses the first protected topic of a cluster while a voter would delete it as the active controller. Later
 // ones are not checked, so that they can be created while a controller is down.

@@ -103,7 +103,7 @@ var (
 // New makes a broker. It may be given images at once; Start begins its life.
 func New(o Options) *Broker {
 	// The lease must count with the pace that the controller sees, or it would outlast the fencing after a closed connection.
-	o.Config.HeartbeatInterval = min(o.Config.HeartbeatInterval, metadata.MaxRenewal)
+	o.Config.HeartbeatInterval = min(o.Config.HeartbeatInterval, metadata.MaxHeartbeatInterval)
 	registration := wire.BrokerRegistrationRequest{
 		BrokerID:            o.NodeID,
 		ClusterID:           o.ClusterID,

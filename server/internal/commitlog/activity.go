@@ -58,9 +58,9 @@ func (l *Log) FirstDamage() *Damage {
 // deletedBy reports whether the damaged records lie below the log start offset start, so that no reader can meet them.
 func (d *Damage) deletedBy(start int64) bool { return start >= d.To || d.endUnknown && start > d.From }
 
-// ClosedAt returns the end offset of the closed segment that contains offset, and the total size of all newer segments. ok is false
+// ClosedSegmentEnd returns the end offset of the closed segment that contains offset, and the total size of all newer segments. ok is false
 // if the offset is in the active segment, or if the log is cold (not loaded in memory). It does no I/O.
-func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
+func (l *Log) ClosedSegmentEnd(offset int64) (end, newerBytes int64, ok bool) {
 	l.viewMu.Lock()
 	h := l.hot
 	if h == nil {

@@ -30,16 +30,16 @@ type AppendOptions struct {
 	LeaderEpoch    int32
 	Origin         Origin
 	ProduceVersion int16 // the version of the Produce request, if Origin is Client
-	// Hold allows the records to be buffered in memory instead of written at once. They are written at the latest when the log is
+	// MayBuffer allows the records to be buffered in memory instead of written at once. They are written at the latest when the log is
 	// flushed or, if the journal (the directory's write-ahead log) has made them durable, when the log's files are fsynced. If the
 	// process is killed before that, they are missing from the file, as after a power loss.
-	Hold bool
-	// Verified enables transaction verification (KIP-890): a client's transactional batch is appended only if its transaction is
+	MayBuffer bool
+	// VerifyTransaction enables transaction verification (KIP-890): a client's transactional batch is appended only if its transaction is
 	// already open in this partition, or if the field Guard has the value that BeginVerification returned.
-	Verified bool
-	Guard    Guard
-	// RefuseGap makes a batch that skips sequences fail with ErrOvertakes, also if the log does not know its producer.
-	RefuseGap bool
+	VerifyTransaction bool
+	Guard             VerificationGuard
+	// RefuseSequenceGap makes a batch that skips sequences fail with ErrOvertakesEarlierBatch, also if the log does not know its producer.
+	RefuseSequenceGap bool
 	// TransactionVersion is set for a transaction marker. It is the transaction.version that the marker's producer uses.
 	TransactionVersion int8
 }
@@ -66,9 +66,9 @@ type AppendInfo struct {
 	Position int64
 }
 
-// ErrOvertakes refuses a batch that would be stored before an earlier batch of its producer, which is still missing. Its code is
+// ErrOvertakesEarlierBatch refuses a batch that would be stored before an earlier batch of its producer, which is still missing. Its code is
 // NOT_ENOUGH_REPLICAS, because all producers retry that error at the same leader.
-var ErrOvertakes = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
+var ErrOvertakesEarlierBatch = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
 
 // ErrUnexpectedOffset says that batches from a leader do not continue the log.
 var ErrUnexpectedOffset = errors.New("unexpected offset")
@@ -141,7 +141,7 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 	if a.LeaderEpoch > h.epochs.latest() {
 		l.assignEpoch(h, a.LeaderEpoch, info.FirstOffset)
 	}
-	if err := l.write(h, &c, v.batches, info.LastOffset, v.maxTimestamp, v.producer, a.Hold, now); err != nil {
+	if err := l.write(h, &c, v.batches, info.LastOffset, v.maxTimestamp, v.producer, a.MayBuffer, now); err != nil {
 		info.FirstOffset, info.LastOffset = -1, -1
 		return info, err
 	}
@@ -158,7 +158,7 @@ func (l *Log) AppendFollower(records []byte, now time.Time) (AppendInfo, error) 
 	return l.appendFollower(records, anyWriter, false, now)
 }
 
-func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.Time) (AppendInfo, error) {
+func (l *Log) appendFollower(records []byte, w writerRole, mayBuffer bool, now time.Time) (AppendInfo, error) {
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: record.NoTimestamp, StartOffset: l.StartOffset(), MaxTimestamp: record.NoTimestamp}
 	whole := records
 	producer, gaps := false, false
@@ -221,7 +221,7 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 			if err != nil {
 				return info, err
 			}
-			if run > 0 && (int64(run+b.Length) > c.SegmentBytes || b.LastOffset()-l.end.Load() > segment.MaxSpan) {
+			if run > 0 && (int64(run+b.Length) > c.SegmentBytes || b.LastOffset()-l.end.Load() > segment.MaxRelativeOffset) {
 				break
 			}
 			if err := l.bridgeGap(h, &c, &b, now); err != nil {
@@ -232,7 +232,7 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 			}
 			run, last, greatest, rest = run+b.Length, b.LastOffset(), max(greatest, b.MaxTimestamp), after
 		}
-		if err := l.write(h, &c, whole[:run], last, greatest, producer, hold, now); err != nil {
+		if err := l.write(h, &c, whole[:run], last, greatest, producer, mayBuffer, now); err != nil {
 			return info, err
 		}
 		whole = whole[run:]
@@ -243,7 +243,7 @@ func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.T
 // write appends batches that already have their offsets to the active segment, after a roll if that segment is full or too old. It
 // then updates the producer state and publishes the new log end offset. producer says that some batch affects the producer state, and
 // mayBuffer that the batches may be buffered in memory. The caller holds mu.
-func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
+func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, mayBuffer bool, now time.Time) error {
 	l.assertEpochs(h, batches)
 	l.writes.Add(1)
 	defer l.writes.Add(1)
@@ -261,7 +261,7 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 		}
 		seg = h.active()
 	}
-	if h.pending != nil {
+	if h.pendingSnapshot != nil {
 		if err := l.advanceSnapshot(h, batches); err != nil {
 			return l.fail("write a producer snapshot", err)
 		}
@@ -275,7 +275,7 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 		defer file.Release()
 	}
 	at, rollbacks := seg.Size(), seg.Rollbacks()
-	if err := seg.Append(batches, c.IndexIntervalBytes, hold, now); err != nil {
+	if err := seg.Append(batches, c.IndexIntervalBytes, mayBuffer, now); err != nil {
 		// A failed write was truncated away. That truncation needs an fsync, also if the log rolls, becomes cold or closes next.
 		if seg.Rollbacks() != rollbacks {
 			l.viewMu.Lock()
@@ -292,11 +292,11 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 			return l.failPermanently("note a producer", err)
 		}
 	}
-	h.sinceSnap += int64(len(batches))
+	h.bytesSinceSnapshot += int64(len(batches))
 
 	l.viewMu.Lock()
-	if hold {
-		l.heldEnd.Store(last + 1)
+	if mayBuffer {
+		l.bufferedEnd.Store(last + 1)
 	}
 	l.end.Store(last + 1)
 	l.size += int64(len(batches))
@@ -352,10 +352,10 @@ func affectsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Con
 // applyProducerBatch applies one batch to the producer state. bytes is needed only for a control batch. If the batch aborts a
 // transaction, and its offset is at or above firstUnindexed, the transaction is added to the transaction index of seg. Below that
 // offset the index has its entries already.
-func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
+func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, firstUnindexed int64) error {
 	if header.ProducerID < 0 {
 		if record.Batch(bytes).IsOpened() {
-			h.producers.forgetAll()
+			h.producers.clearAtPromotion()
 		}
 		return nil
 	}
@@ -366,11 +366,11 @@ func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *reco
 	l.viewMu.Lock()
 	h.completedTxns = append(h.completedTxns, e.txn)
 	l.viewMu.Unlock()
-	if !e.aborted || e.last < unindexed {
+	if !e.aborted || e.last < firstUnindexed {
 		return nil
 	}
 	h.noteUnsyncedIndexes(seg)
-	return seg.Txns.Append(AbortedTxn{ProducerID: e.producerID, FirstOffset: e.first, LastOffset: e.last, LastStableOffset: e.stable})
+	return seg.Txns.Append(AbortedTxn{ProducerID: e.producerID, FirstOffset: e.first, LastOffset: e.last, LastStableOffset: e.lastStableOffset})
 }
 
 // assignEpoch records that a leader epoch begins at the offset start. The caller holds mu.

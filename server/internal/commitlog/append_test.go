@@ -197,7 +197,7 @@ func TestOldFormats(t *testing.T) {
 	// They are covered by a CRC of their own.
 	flip(t, disk, name, 8*(len(old)-1))
 	o := testOptions(disk, testConfig())
-	o.Floor = 4
+	o.DurableFloor = 4
 	if _, err := Open(o, t0); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a flipped bit: %v", err)
 	}

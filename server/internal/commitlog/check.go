@@ -28,13 +28,13 @@ type Severity int8
 
 // The severities.
 const (
-	// Rebuilt marks a problem in a file that the next startup rebuilds from the batches, if the last shutdown was not clean.
-	Rebuilt Severity = iota
-	// Torn marks a problem at the end of the log: an incomplete write, or a corrupt last batch. The next startup truncates it if it
+	// SeverityRebuildable marks a problem in a file that the next startup rebuilds from the batches, if the last shutdown was not clean.
+	SeverityRebuildable Severity = iota
+	// SeverityTorn marks a problem at the end of the log: an incomplete write, or a corrupt last batch. The next startup truncates it if it
 	// lies above the durable floor, the offset up to which the log is known to have been fsynced.
-	Torn
-	// Damaged marks corrupt or missing records, or a wrong partition.metadata.
-	Damaged
+	SeverityTorn
+	// SeverityDamaged marks corrupt or missing records, or a wrong partition.metadata.
+	SeverityDamaged
 )
 
 // String returns the name of the severity.
@@ -89,9 +89,9 @@ type CheckOptions struct {
 	CopiedGaps  int64         // gaps inside a segment below this offset were replicated from a compacted log, and are normal
 	Deep        bool          // decompress and parse every record, too
 	TopicID     kafka.TopicID // the id that partition.metadata must have; zero accepts any
-	// Floor is the durable floor: all records below it were once fsynced, so bad or missing batches there are damage. 0 means
+	// DurableFloor is the durable floor: all records below it were once fsynced, so bad or missing batches there are damage. 0 means
 	// unknown.
-	Floor int64
+	DurableFloor int64
 	// Size is the size in bytes that the log had at a clean shutdown, or 0. If the log is smaller now, a gap between segments counts
 	// as a lost segment even in a compacted log.
 	Size int64
@@ -152,7 +152,7 @@ func (c *checker) run() error {
 			c.chain.copiedGapsBelow = max(c.chain.copiedGapsBelow, gapsFileOffset(e.Name()))
 		case state == segment.DeletedSuffix:
 		case state != "":
-			c.report(Rebuilt, e.Name(), -1, -1, "compaction was interrupted; the next start finishes or forgets it")
+			c.report(SeverityRebuildable, e.Name(), -1, -1, "compaction was interrupted; the next start finishes or forgets it")
 		case kind == segment.LogSuffix:
 			logs = append(logs, offset)
 			if info, err := e.Info(); err == nil {
@@ -170,19 +170,19 @@ func (c *checker) run() error {
 	}
 	if len(logs) == 0 {
 		if !c.o.MayBeNew || len(indexFiles)+len(c.chain.epochs) > 0 {
-			c.report(Damaged, ".", -1, -1, "the directory holds no segment")
+			c.report(SeverityDamaged, ".", -1, -1, "the directory holds no segment")
 		}
 		return nil
 	}
 	c.r.StartOffset = logs[0]
-	c.chain.next, c.chain.epoch, c.chain.gaps, c.chain.compactedBelow, c.chain.epochsValidBelow = logs[0], record.NoLeaderEpoch, c.o.Compacted, c.o.CompactedTo, math.MaxInt64
-	c.chain.vote = func() ([]EpochEntry, bool) { return c.voteOnEpochs(logs) }
+	c.chain.next, c.chain.epoch, c.chain.gapsAllowed, c.chain.compactedBelow, c.chain.epochsValidBelow = logs[0], record.NoLeaderEpoch, c.o.Compacted, c.o.CompactedTo, math.MaxInt64
+	c.chain.resolveEpochMismatch = func() ([]EpochEntry, bool) { return c.resolveEpochMismatch(logs) }
 	if err := c.loadOpenTxns(snapshots, logs[0]); err != nil {
 		return err
 	}
 	for i, base := range logs {
 		if i > 0 && base != c.chain.next && (!c.mayGapBetweenSegments() || base < c.chain.next) {
-			c.report(Damaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
+			c.report(SeverityDamaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
 			c.r.Lost = append(c.r.Lost, Offsets{min(base, c.chain.next), max(base, c.chain.next)})
 			c.chain.next = base
 		}
@@ -196,15 +196,15 @@ func (c *checker) run() error {
 		}
 	}
 	c.r.EndOffset = c.chain.next
-	if c.r.EndOffset < c.o.Floor {
-		c.report(Damaged, segment.FileName(logs[len(logs)-1], segment.LogSuffix), -1, c.r.EndOffset, "the log ends here; it was on the disk up to offset %d", c.o.Floor-1)
+	if c.r.EndOffset < c.o.DurableFloor {
+		c.report(SeverityDamaged, segment.FileName(logs[len(logs)-1], segment.LogSuffix), -1, c.r.EndOffset, "the log ends here; it was on the disk up to offset %d", c.o.DurableFloor-1)
 	}
 	for _, e := range c.chain.epochs {
 		if _, inside := c.epochsInBatch[e.Start]; inside {
-			c.report(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins inside a batch", e.Epoch)
+			c.report(SeverityRebuildable, EpochFile, -1, e.Start, "epoch %d begins inside a batch", e.Epoch)
 		}
 		if e.Start > c.r.EndOffset {
-			c.report(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins behind the log's end, %d", e.Epoch, c.r.EndOffset)
+			c.report(SeverityRebuildable, EpochFile, -1, e.Start, "epoch %d begins behind the log's end, %d", e.Epoch, c.r.EndOffset)
 		}
 	}
 	for _, offset := range snapshots {
@@ -215,7 +215,7 @@ func (c *checker) run() error {
 	for name := range indexFiles {
 		offset, _, _, _ := segment.ParseFileName(name)
 		if _, found := slices.BinarySearch(logs, offset); !found {
-			c.report(Rebuilt, name, -1, -1, "an index without its segment")
+			c.report(SeverityRebuildable, name, -1, -1, "an index without its segment")
 		}
 	}
 	sort.SliceStable(c.r.Findings, func(i, j int) bool {
@@ -228,10 +228,10 @@ func (c *checker) run() error {
 	return nil
 }
 
-// voteOnEpochs is called when the leader epoch of a batch contradicts the epoch file. It compares all batches with the file to decide
-// whether the file is wrong rather than the batch (epochsByVote). If so, it reports a finding, and returns the epochs of the batches
+// resolveEpochMismatch is called when the leader epoch of a batch contradicts the epoch file. It compares all batches with the file to decide
+// whether the file is wrong rather than the batch (compareEpochFileWithBatches). If so, it reports a finding, and returns the epochs of the batches
 // and true.
-func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
+func (c *checker) resolveEpochMismatch(logs []int64) ([]EpochEntry, bool) {
 	var segs []*segment.Segment
 	for _, base := range logs {
 		seg := segment.New(c.handles, c.dir, base)
@@ -244,11 +244,11 @@ func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
 		segs = append(segs, seg)
 	}
 	file := c.chain.epochs
-	right, outvoted := epochsByVote(segs, file, max(logs[0], file[0].Start), math.MaxInt64) // records below were deleted
-	if outvoted {
-		c.report(Rebuilt, EpochFile, -1, -1, "it has %s, and the batches have %s", epochText(file), epochText(right))
+	batchEpochs, fileIsWrong := compareEpochFileWithBatches(segs, file, max(logs[0], file[0].Start), math.MaxInt64) // records below were deleted
+	if fileIsWrong {
+		c.report(SeverityRebuildable, EpochFile, -1, -1, "it has %s, and the batches have %s", epochText(file), epochText(batchEpochs))
 	}
-	return right, outvoted
+	return batchEpochs, fileIsWrong
 }
 
 // epochText formats the first epochs for a message, each with its start offset.
@@ -292,7 +292,7 @@ func (c *checker) checkSmallFiles() error {
 		return err
 	}
 	if err != nil {
-		c.report(Rebuilt, EpochFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(SeverityRebuildable, EpochFile, -1, -1, "%v", trimDir(err, c.dir))
 	}
 	c.chain.epochs = known
 	id, err := ReadPartitionMetadata(c.fs, c.dir)
@@ -301,11 +301,11 @@ func (c *checker) checkSmallFiles() error {
 	case errors.Is(err, ErrIO):
 		return err
 	case err != nil && c.o.MayBeNew && c.total == 0:
-		c.report(Rebuilt, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(SeverityRebuildable, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case err != nil:
-		c.report(Damaged, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(SeverityDamaged, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case !c.o.TopicID.IsZero() && id != c.o.TopicID:
-		c.report(Damaged, PartitionMetadataFile, -1, -1, "the log belongs to topic id %s, not to %s", id, c.o.TopicID)
+		c.report(SeverityDamaged, PartitionMetadataFile, -1, -1, "the log belongs to topic id %s, not to %s", id, c.o.TopicID)
 	}
 	return nil
 }
@@ -348,12 +348,12 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 			bytes, err = sc.Bytes()
 		}
 		if err != nil {
-			if !segment.IsBad(err) {
+			if !segment.IsBadBatch(err) {
 				return err
 			}
-			severity := Damaged
-			if last && c.chain.next >= c.o.Floor {
-				severity = Torn
+			severity := SeverityDamaged
+			if last && c.chain.next >= c.o.DurableFloor {
+				severity = SeverityTorn
 			}
 			c.report(severity, name, sc.Position(), c.chain.next, "%v; %d bytes from here on cannot be read", err, size-sc.Position())
 			c.r.Lost = append(c.r.Lost, Offsets{c.chain.next, next})
@@ -363,9 +363,9 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 		c.noteEpochsInBatch(&b)
 		c.r.Bytes += int64(b.Length)
 		c.r.Records += int64(b.Count)
-		severity := Damaged
-		if last && b.End() == size && b.LastOffset() >= c.o.Floor {
-			severity = Torn
+		severity := SeverityDamaged
+		if last && b.End() == size && b.LastOffset() >= c.o.DurableFloor {
+			severity = SeverityTorn
 		}
 		valid, from := true, c.chain.next
 		c.chain.check(&b, bytes, func(problem string) {
@@ -381,13 +381,13 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 		}
 		for len(offsets) > 0 && offsets[0].Position <= b.Position {
 			if e := offsets[0]; e.Position != b.Position || e.Offset != b.LastOffset() {
-				c.report(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry says that a batch that ends at offset %d begins at position %d; there is one at %d that ends at %d", e.Offset, e.Position, b.Position, b.LastOffset())
+				c.report(SeverityRebuildable, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry says that a batch that ends at offset %d begins at position %d; there is one at %d that ends at %d", e.Offset, e.Position, b.Position, b.LastOffset())
 			}
 			offsets = offsets[1:]
 		}
 		for len(times) > 0 && times[0].Offset <= b.LastOffset() {
 			if e := times[0]; e.Timestamp != b.MaxTimestamp || b.MaxTimestamp <= greatest || e.Offset != b.LastOffset() && !c.recordAt(bytes, e) {
-				c.report(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry says that timestamp %d is the greatest up to offset %d; the batch there (offsets %d to %d) has %d, before it %d was reached", e.Timestamp, e.Offset, b.BaseOffset, b.LastOffset(), b.MaxTimestamp, greatest)
+				c.report(SeverityRebuildable, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry says that timestamp %d is the greatest up to offset %d; the batch there (offsets %d to %d) has %d, before it %d was reached", e.Timestamp, e.Offset, b.BaseOffset, b.LastOffset(), b.MaxTimestamp, greatest)
 			}
 			times = times[1:]
 		}
@@ -397,10 +397,10 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 		}
 	}
 	for _, e := range offsets {
-		c.report(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry points at position %d, where no batch begins", e.Position)
+		c.report(SeverityRebuildable, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry points at position %d, where no batch begins", e.Position)
 	}
 	for _, e := range times {
-		c.report(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry (timestamp %d) names an offset that no batch has", e.Timestamp)
+		c.report(SeverityRebuildable, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry (timestamp %d) names an offset that no batch has", e.Timestamp)
 	}
 	return c.checkTxnIndex(seg, base, aborted, indexFiles)
 }
@@ -445,7 +445,7 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, indexFiles map[s
 		name := segment.FileName(seg.Base, x.suffix)
 		if !indexFiles[name] {
 			if size > 0 && !last {
-				c.report(Rebuilt, name, -1, -1, "the index is missing")
+				c.report(SeverityRebuildable, name, -1, -1, "the index is missing")
 			}
 			continue
 		}
@@ -454,10 +454,10 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, indexFiles map[s
 			return nil, nil, err
 		}
 		if info.Size()%x.width != 0 {
-			c.report(Rebuilt, name, info.Size()-info.Size()%x.width, -1, "%d bytes are not a whole number of entries of %d", info.Size(), x.width)
+			c.report(SeverityRebuildable, name, info.Size()-info.Size()%x.width, -1, "%d bytes are not a whole number of entries of %d", info.Size(), x.width)
 		}
 		if err := x.verify(); errors.Is(err, segment.ErrIndexCorrupt) {
-			c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+			c.report(SeverityRebuildable, name, -1, -1, "%s", trimDir(err, c.dir))
 		} else if err != nil {
 			return nil, nil, err
 		}
@@ -473,7 +473,7 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, indexFiles map[s
 			return nil, nil, err
 		}
 		if empty := info.Size()/x.width - n; empty > 0 && !last {
-			c.report(Rebuilt, name, n*x.width, -1, "%d entries of zeros at the end of an index that is sealed", empty)
+			c.report(SeverityRebuildable, name, n*x.width, -1, "%d entries of zeros at the end of an index that is sealed", empty)
 		}
 	}
 	return offsets, times, nil
@@ -488,7 +488,7 @@ func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	if b.Magic < 2 {
 		for _, err := range recordsOf(b, bytes) {
 			if err != nil {
-				c.report(Damaged, name, b.Position, b.BaseOffset, "a message of an old format: %v", err)
+				c.report(SeverityDamaged, name, b.Position, b.BaseOffset, "a message of an old format: %v", err)
 				return
 			}
 		}
@@ -498,18 +498,18 @@ func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	next := b.BaseOffset
 	for r, err := range record.Batch(bytes).Records(&c.d) {
 		if err != nil {
-			c.report(Damaged, name, b.Position, b.BaseOffset, "record %d: %v", n, err)
+			c.report(SeverityDamaged, name, b.Position, b.BaseOffset, "record %d: %v", n, err)
 			return
 		}
 		if r.Offset < next || r.Offset > b.LastOffset() {
-			c.report(Damaged, name, b.Position, b.BaseOffset, "record %d has offset %d; its batch has %d to %d, and %d must follow", n, r.Offset, b.BaseOffset, b.LastOffset(), next)
+			c.report(SeverityDamaged, name, b.Position, b.BaseOffset, "record %d has offset %d; its batch has %d to %d, and %d must follow", n, r.Offset, b.BaseOffset, b.LastOffset(), next)
 		}
 		next = r.Offset + 1
 		greatest = max(greatest, r.Timestamp)
 		n++
 	}
 	if !c.o.Compacted && b.BaseOffset >= max(c.o.CompactedTo, c.chain.copiedGapsBelow) && n > 0 && greatest != b.MaxTimestamp {
-		c.report(Damaged, name, b.Position, b.BaseOffset, "the greatest timestamp of the records is %d, the batch says %d", greatest, b.MaxTimestamp)
+		c.report(SeverityDamaged, name, b.Position, b.BaseOffset, "the greatest timestamp of the records is %d, the batch says %d", greatest, b.MaxTimestamp)
 	}
 }
 
@@ -519,7 +519,7 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 	var have []AbortedTxn
 	if indexFiles[name] {
 		if err := seg.Txns.Verify(); errors.Is(err, segment.ErrIndexCorrupt) {
-			c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+			c.report(SeverityRebuildable, name, -1, -1, "%s", trimDir(err, c.dir))
 		} else if err != nil {
 			return err
 		}
@@ -530,12 +530,12 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 	}
 	for _, w := range want {
 		for len(have) > 0 && have[0].LastOffset < w.LastOffset {
-			c.report(Rebuilt, name, -1, have[0].LastOffset, "an entry names an abort marker that is not there")
+			c.report(SeverityRebuildable, name, -1, have[0].LastOffset, "an entry names an abort marker that is not there")
 			have = have[1:]
 		}
 		if len(have) == 0 || have[0].LastOffset > w.LastOffset {
 			if w.FirstOffset >= 0 {
-				c.report(Rebuilt, name, -1, w.LastOffset, "the transaction that producer %d began at offset %d and aborted here is missing", w.ProducerID, w.FirstOffset)
+				c.report(SeverityRebuildable, name, -1, w.LastOffset, "the transaction that producer %d began at offset %d and aborted here is missing", w.ProducerID, w.FirstOffset)
 			}
 			continue
 		}
@@ -548,11 +548,11 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 			wrong = wrong || c.txnsComplete && h.LastStableOffset != w.LastStableOffset || w.FirstOffset >= 0 && h.FirstOffset != w.FirstOffset
 		}
 		if wrong {
-			c.report(Rebuilt, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w)
+			c.report(SeverityRebuildable, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w)
 		}
 	}
 	for _, h := range have {
-		c.report(Rebuilt, name, -1, h.LastOffset, "an entry names an abort marker that is not there")
+		c.report(SeverityRebuildable, name, -1, h.LastOffset, "an entry names an abort marker that is not there")
 	}
 	return nil
 }
@@ -560,21 +560,21 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 func (c *checker) checkSnapshot(offset int64) error {
 	name := segment.FileName(offset, segment.SnapshotSuffix)
 	if offset > c.r.EndOffset {
-		c.report(Rebuilt, name, -1, -1, "it is of offset %d, behind the log's end, %d", offset, c.r.EndOffset)
+		c.report(SeverityRebuildable, name, -1, -1, "it is of offset %d, behind the log's end, %d", offset, c.r.EndOffset)
 	}
 	seen := map[int64]bool{}
 	err := ReadSnapshot(c.fs, path.Join(c.dir, name), func(e SnapshotEntry) error {
 		if seen[e.ProducerID] {
-			c.report(Rebuilt, name, -1, -1, "producer %d is listed twice", e.ProducerID)
+			c.report(SeverityRebuildable, name, -1, -1, "producer %d is listed twice", e.ProducerID)
 		}
 		seen[e.ProducerID] = true
 		if e.LastOffset >= offset {
-			c.report(Rebuilt, name, -1, e.LastOffset, "producer %d has a batch behind the snapshot", e.ProducerID)
+			c.report(SeverityRebuildable, name, -1, e.LastOffset, "producer %d has a batch behind the snapshot", e.ProducerID)
 		}
 		return nil
 	})
 	if errors.Is(err, ErrSnapshotCorrupt) {
-		c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+		c.report(SeverityRebuildable, name, -1, -1, "%s", trimDir(err, c.dir))
 		return nil
 	}
 	return err

@@ -60,12 +60,12 @@ type CleanOptions struct {
 // Removals says on which part of the log the removals of a compaction pass depend. A record is removed because a later one with the
 // same key supersedes it, so a log that loses the later record has no value for that key any more.
 type Removals struct {
-	// Covered is the offset up to which the pass has collected keys. Each record that supersedes a removed one lies below it.
-	Covered int64
-	// Decided is the offset after the last marker of the transactions that the pass has found open at KeysCollectedTo, or
+	// KeysCollectedTo is the offset up to which the pass has collected keys. Each record that supersedes a removed one lies below it.
+	KeysCollectedTo int64
+	// TxnsDecidedTo is the offset after the last marker of the transactions that the pass has found open at KeysCollectedTo, or
 	// KeysCollectedTo itself if there are none. A transactional record supersedes another only if its transaction commits, so the
 	// removals depend on these markers too.
-	Decided int64
+	TxnsDecidedTo int64
 	// Purged says that this pass has removed a tombstone or a marker because its delete horizon has passed.
 	Purged bool
 }
@@ -97,8 +97,8 @@ func (c *Cleanable) Ratio() float64 {
 	return float64(c.Dirty) / float64(c.Clean+c.Dirty)
 }
 
-// ErrReplaced says that the segments which an operation has read are no longer those of the log. The caller may start over.
-var ErrReplaced = errors.New("the log's segments have changed meanwhile")
+// ErrSegmentsChanged says that the segments which an operation has read are no longer those of the log. The caller may start over.
+var ErrSegmentsChanged = errors.New("the log's segments have changed meanwhile")
 
 // Cleanable measures the clean and the dirty part of the log. firstDirty is the offset up to which earlier passes have compacted it,
 // and limit is the last stable offset.
@@ -153,13 +153,13 @@ func (l *Log) CompactedBelow(known int64) int64 {
 // counter of truncations (TruncationGeneration) had when the segments were listed.
 func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 	c := l.Config()
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return nil, c, 0, err
 	}
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
-	return h.segs[h.segmentsBelow(l.start.Load()):], c, l.generation, nil
+	return h.segs[h.segmentsBelow(l.start.Load()):], c, l.truncationGeneration, nil
 }
 
 // TruncationGeneration returns a counter that each truncation increments. While it stays the same, no offset is reassigned to another
@@ -167,7 +167,7 @@ func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 func (l *Log) TruncationGeneration() uint32 {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
-	return l.generation
+	return l.truncationGeneration
 }
 
 // truncatedSince reports whether the log was truncated since TruncationGeneration returned generation.
@@ -222,27 +222,27 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	if gaps := l.deletedSegments(); len(gaps) > 0 { // merging the segments around a deleted one would hide the loss
 		return done, gaps[0]
 	}
-	n, err := l.countCleanable(segs, &config, min(o.Limit, l.recovery.Load()), o.Now)
+	n, err := l.countCleanable(segs, &config, min(o.Limit, l.recoveryPoint.Load()), o.Now)
 	done.Bound = max(segs[n].Base, done.FirstDirty)
 	if err != nil || done.Bound == done.FirstDirty {
 		return done, err
 	}
-	p := &cleanerPass{log: l, ctx: ctx, CleanOptions: o, config: config, generation: generation, segs: segs[:n], bound: segs[n].Base, result: &done}
-	p.all, p.end, p.version = segs, end, version
+	p := &cleanerPass{log: l, ctx: ctx, CleanOptions: o, config: config, truncationGeneration: generation, segs: segs[:n], firstUncleanable: segs[n].Base, result: &done}
+	p.allSegments, p.end, p.version = segs, end, version
 	defer p.close()
 	if err := p.run(); err != nil {
 		err = ioError(fmt.Errorf("compact %s: %w", l.tp, err))
 		l.mu.Lock() // wait for a running truncation, which removes files before it increments the generation
 		defer l.mu.Unlock()
 		if errors.Is(err, ErrDamaged) && l.truncatedSince(generation) || isMissing(err) && l.start.Load() != start {
-			return done, ErrReplaced
+			return done, ErrSegmentsChanged
 		}
 		return done, err
 	}
 	if l.truncatedSince(generation) { // the records that were appended after the truncation are not compacted
-		return done, ErrReplaced
+		return done, ErrSegmentsChanged
 	}
-	done.FirstDirty, done.KeysUsed = p.covered, p.keys.utilization()
+	done.FirstDirty, done.KeysUsed = p.keysCollectedTo, p.keys.utilization()
 	return done, nil
 }
 
@@ -252,24 +252,24 @@ type cleanerPass struct {
 	log    *Log
 	ctx    context.Context
 	config Config
-	// generation is the log's truncation generation when the pass began. Comparing the segments would not reveal a truncation: a
+	// truncationGeneration is the log's truncation generation when the pass began. Comparing the segments would not reveal a truncation: a
 	// segment that was truncated and appended to is the same object with other records.
-	generation uint32
-	segs       []*segment.Segment // the segments that may be compacted
-	bound      int64              // the offset at which segs end
-	keys       *KeyMap
-	// covered is the offset up to which the KeyMap has every key of the dirty part. All records from that offset on are retained.
-	covered int64
-	// openAtCovered has the transactions that are open at keysCollectedTo, by producer id. txnsDecidedTo is the offset after the last
+	truncationGeneration uint32
+	segs                 []*segment.Segment // the segments that may be compacted
+	firstUncleanable     int64              // the offset at which segs end
+	keys                 *KeyMap
+	// keysCollectedTo is the offset up to which the KeyMap has every key of the dirty part. All records from that offset on are retained.
+	keysCollectedTo int64
+	// undecidedTxns has the transactions that are open at keysCollectedTo, by producer id. txnsDecidedTo is the offset after the last
 	// of their markers, or keysCollectedTo if there are none.
-	openAtCovered map[int64]openTxn
-	decided       int64
-	// all has the segments that may be compacted (segs) followed by the newer ones, up to the log end offset in the field end. The
+	undecidedTxns map[int64]openTxn
+	txnsDecidedTo int64
+	// allSegments has the segments that may be compacted (segs) followed by the newer ones, up to the log end offset in the field end. The
 	// pass lists the aborted transactions, audits the transaction indexes and rewrites segments from this one list, so that no index
 	// entry escapes the audit when the log start offset moves.
-	all     []*segment.Segment
-	end     int64
-	version logVersion
+	allSegments []*segment.Segment
+	end         int64
+	version     logVersion
 	// aborts are the aborted transactions that begin below firstUncleanable, by first offset.
 	aborts []AbortedTxn
 	// sawAbort is true if an abort marker lies between the first dirty offset and txnsDecidedTo.
@@ -302,7 +302,7 @@ func (p *cleanerPass) run() error {
 	if p.BufferBytes <= 0 {
 		p.BufferBytes = segment.BatchWindow
 	}
-	from, maxKeys := p.result.FirstDirty, p.bound-p.result.FirstDirty
+	from, maxKeys := p.result.FirstDirty, p.firstUncleanable-p.result.FirstDirty
 	if p.Keys != nil {
 		p.keys = p.Keys(maxKeys)
 	} else {
@@ -324,7 +324,7 @@ func (p *cleanerPass) run() error {
 	}
 	// The pass removes values because later transactions have committed. A power loss must not lose their markers, so fsync those
 	// first.
-	if p.decided > p.log.Flushed() {
+	if p.txnsDecidedTo > p.log.Flushed() {
 		if err := p.log.syncFiles(); err != nil {
 			return err
 		}
@@ -333,12 +333,12 @@ func (p *cleanerPass) run() error {
 		return err
 	}
 	p.txns = newCleanTxns(p.aborts)
-	for rest := p.segs; len(rest) > 0 && rest[0].Base < p.covered; {
+	for rest := p.segs; len(rest) > 0 && rest[0].Base < p.keysCollectedTo; {
 		n, err := p.groupLength(rest)
 		if err != nil {
 			return err
 		}
-		end := p.bound
+		end := p.firstUncleanable
 		if n < len(rest) {
 			end = rest[n].Base
 		}
@@ -406,12 +406,12 @@ func (p *cleanerPass) throttle(bytes int) error {
 }
 
 // readKeys puts the keys of the dirty part into the KeyMap, beginning at the given offset, until the map is full. It sets
-// p.keysCollectedTo to the offset that it has reached, and p.openAtCovered to the transactions that are open there.
+// p.keysCollectedTo to the offset that it has reached, and p.undecidedTxns to the transactions that are open there.
 func (p *cleanerPass) readKeys(from int64) error {
 	txns := newCleanTxns(p.aborts)
 	full := false
 	for i, seg := range p.segs {
-		end := nextBase(p.segs, i, p.bound)
+		end := nextBase(p.segs, i, p.firstUncleanable)
 		if end <= from {
 			continue
 		}
@@ -420,7 +420,7 @@ func (p *cleanerPass) readKeys(from int64) error {
 				if b.LastOffset() < from {
 					return true, nil
 				}
-				var m endMarker
+				var m txnMarker
 				if b.Control() {
 					m = p.noteMarker(b, bytes)
 				}
@@ -429,18 +429,18 @@ func (p *cleanerPass) readKeys(from int64) error {
 				}
 				err := p.records(b, bytes, func(r *record.Record) bool {
 					if r.Offset >= from && r.Key != nil && !p.keys.put(r.Key, r.Offset) {
-						p.covered, full = r.Offset, true
+						p.keysCollectedTo, full = r.Offset, true
 					}
 					return !full
 				})
 				return !full, err
 			})
 		})
-		p.openAtCovered = txns.open
+		p.undecidedTxns = txns.open
 		if full || err != nil {
 			return err
 		}
-		p.covered = end
+		p.keysCollectedTo = end
 	}
 	return nil
 }
@@ -448,29 +448,29 @@ func (p *cleanerPass) readKeys(from int64) error {
 // findMarkers reads on from p.keysCollectedTo, the offset up to which the keys were collected, until the transactions that are open
 // there have ended. It sets p.txnsDecidedTo to the offset after the last of their markers.
 func (p *cleanerPass) findMarkers() error {
-	p.decided = p.covered
-	segs, end := p.all, p.end
+	p.txnsDecidedTo = p.keysCollectedTo
+	segs, end := p.allSegments, p.end
 	var err error
-	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.openAtCovered) > 0; i++ {
-		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			p.decided = b.NextOffset()
+	for i := find(segs, p.keysCollectedTo); err == nil && i < len(segs) && len(p.undecidedTxns) > 0; i++ {
+		err = eachHeaderIn(segs[i], p.keysCollectedTo, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+			p.txnsDecidedTo = b.NextOffset()
 			if b.Control() {
 				raw, err := bytes()
 				if err != nil {
 					return err
 				}
 				p.noteMarker(b, raw)
-				delete(p.openAtCovered, b.ProducerID)
+				delete(p.undecidedTxns, b.ProducerID)
 			}
-			if len(p.openAtCovered) == 0 {
+			if len(p.undecidedTxns) == 0 {
 				return io.EOF
 			}
 			return nil
 		})
 	}
 	switch {
-	case p.log.truncatedSince(p.generation):
-		return ErrReplaced
+	case p.log.truncatedSince(p.truncationGeneration):
+		return ErrSegmentsChanged
 	case err == io.EOF:
 		return nil
 	}
@@ -478,7 +478,7 @@ func (p *cleanerPass) findMarkers() error {
 }
 
 // noteMarker returns the transaction marker in a control batch, and sets sawAbort if it is an abort marker.
-func (p *cleanerPass) noteMarker(b *segment.Batch, bytes []byte) endMarker {
+func (p *cleanerPass) noteMarker(b *segment.Batch, bytes []byte) txnMarker {
 	m := markerOf(bytes, &b.Header)
 	p.sawAbort = p.sawAbort || m.found && !m.commit
 	return m
@@ -519,13 +519,13 @@ func (p *cleanerPass) groupLength(segs []*segment.Segment) (n int, err error) {
 		if err != nil {
 			return n, err
 		}
-		end := p.bound
+		end := p.firstUncleanable
 		if n+1 < len(segs) {
 			end = segs[n+1].Base
 		}
 		size, entries = size+segs[n].Size(), entries+count
 		if n > 0 && (size > p.config.SegmentBytes || entries*8 > p.config.SegmentIndexBytes ||
-			end-segs[0].Base > segment.MaxSpan || segs[n].Base >= p.covered) {
+			end-segs[0].Base > segment.MaxRelativeOffset || segs[n].Base >= p.keysCollectedTo) {
 			break
 		}
 	}

@@ -19,15 +19,15 @@ import (
 // listAborts reads the aborted transactions from the transaction indexes, once for the whole pass. It reads every index instead of
 // stopping by an entry's last stable offset, so that a wrong value there cannot hide later entries.
 func (p *cleanerPass) listAborts() error {
-	for _, seg := range p.all {
-		entries, err := seg.Txns.Checked()
+	for _, seg := range p.allSegments {
+		entries, err := seg.Txns.ValidatedEntries()
 		if errors.Is(err, segment.ErrIndexCorrupt) || isMissing(err) {
 			err = cmp.Or(p.audit(p.end), err)
 		}
 		if err != nil {
 			return err
 		}
-		p.aborts = append(p.aborts, slices.DeleteFunc(entries, func(t AbortedTxn) bool { return t.FirstOffset >= p.bound })...)
+		p.aborts = append(p.aborts, slices.DeleteFunc(entries, func(t AbortedTxn) bool { return t.FirstOffset >= p.firstUncleanable })...)
 	}
 	slices.SortFunc(p.aborts, func(a, b AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	return nil
@@ -40,7 +40,7 @@ func (p *cleanerPass) verifyAborts() error {
 	if len(p.aborts) == 0 && !p.sawAbort {
 		return nil
 	}
-	to := p.covered
+	to := p.keysCollectedTo
 	for _, t := range p.aborts {
 		to = max(to, min(t.LastOffset, p.end-1)+1)
 	}
@@ -48,7 +48,7 @@ func (p *cleanerPass) verifyAborts() error {
 }
 
 // audit compares the transaction indexes with the markers in the log, up to the given offset. If it has rebuilt an index, it returns
-// ErrReplaced, since the pass has listed its aborted transactions from the wrong index.
+// ErrSegmentsChanged, since the pass has listed its aborted transactions from the wrong index.
 func (p *cleanerPass) audit(to int64) error {
 	rebuilt, err := p.auditOnce(to)
 	if err == nil && rebuilt {
@@ -56,14 +56,14 @@ func (p *cleanerPass) audit(to int64) error {
 		rebuilt, err = p.auditOnce(to)
 	}
 	switch {
-	case p.log.truncatedSince(p.generation):
-		return ErrReplaced
+	case p.log.truncatedSince(p.truncationGeneration):
+		return ErrSegmentsChanged
 	case err != nil:
 		return err
 	case rebuilt:
 		return fmt.Errorf("%w: a transaction index contradicts the batches after it was rebuilt", segment.ErrIndexCorrupt)
 	case p.log.version() != p.version:
-		return ErrReplaced
+		return ErrSegmentsChanged
 	}
 	return nil
 }
@@ -71,10 +71,10 @@ func (p *cleanerPass) audit(to int64) error {
 // auditOnce compares the transaction indexes with the batches up to the given offset, and at least until all transactions of the
 // segments to be rewritten have ended. It reports whether it has rebuilt an index.
 func (p *cleanerPass) auditOnce(to int64) (rebuilt bool, err error) {
-	version, segs := p.log.version(), p.all
-	rewritten := nextBase(segs, find(segs, p.covered-1), p.end)
-	if version.generation != p.version.generation {
-		return false, ErrReplaced
+	version, segs := p.log.version(), p.allSegments
+	rewritten := nextBase(segs, find(segs, p.keysCollectedTo-1), p.end)
+	if version.truncationGeneration != p.version.truncationGeneration {
+		return false, ErrSegmentsChanged
 	}
 	a := p.log.newTxnAudit(version, segs, segs[0].Base, max(to, rewritten))
 	for i := 0; err == nil && i < len(segs) && segs[i].Base < a.to; i++ {

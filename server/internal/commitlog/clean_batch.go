@@ -26,9 +26,9 @@ const (
 	overflowedHorizon = 1
 )
 
-// horizon returns the delete horizon (KIP-534) for the tombstones and markers that this pass is the first to keep: the time in ms
+// newDeleteHorizon returns the delete horizon (KIP-534) for the tombstones and markers that this pass is the first to keep: the time in ms
 // from which a later pass may remove them.
-func (p *cleanerPass) horizon() int64 {
+func (p *cleanerPass) newDeleteHorizon() int64 {
 	return max(p.Now.UnixMilli()+min(p.config.TombstoneRetention, longestTombstoneRetention), overflowedHorizon+1)
 }
 
@@ -42,7 +42,7 @@ func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([
 		horizon = b.BaseTimestamp
 	}
 	expired := horizon > 0 && horizon <= p.Now.UnixMilli() && (p.MayPurge == nil || p.MayPurge(b.LastOffset(), horizon))
-	var m endMarker
+	var m txnMarker
 	if b.Control() {
 		m = markerOf(bytes, &b.Header)
 	}
@@ -87,12 +87,12 @@ func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([
 		}
 		return dst, batchDropped, nil
 	}
-	due := horizon == 0 && (tombstones || orphanMarker)
-	if staying == int(b.Count) && !due {
+	needsHorizon := horizon == 0 && (tombstones || orphanMarker)
+	if staying == int(b.Count) && !needsHorizon {
 		return dst, batchKept, nil
 	}
-	if due {
-		horizon = p.horizon()
+	if needsHorizon {
+		horizon = p.newDeleteHorizon()
 	}
 	dst, err := p.builder.Thin(dst, bytes, horizon, p.keep, p.decompressor)
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([
 // shouldRetain reports whether compaction keeps a record. expired says that the tombstones of its batch may be removed.
 func (p *cleanerPass) shouldRetain(r *record.Record, expired bool) bool {
 	switch {
-	case r.Offset >= p.covered:
+	case r.Offset >= p.keysCollectedTo:
 		return true
 	case r.Key == nil: // it was written before the topic became compacted
 		return false
@@ -165,7 +165,7 @@ func (p *cleanerPass) filterLegacy(dst []byte, b *segment.Batch, bytes []byte) (
 	}
 	horizon := int64(0)
 	if tombstones {
-		horizon = p.horizon()
+		horizon = p.newDeleteHorizon()
 	}
 	dst, err = p.builder.Thin(dst, whole, horizon, p.keep, p.decompressor)
 	return dst, batchRewritten, err

@@ -128,7 +128,7 @@ func (h *history) pass(limiter Limiter) {
 	start, rebuilds := h.log.StartOffset(), h.log.TxnIndexRebuilds()
 	done, err := h.log.Clean(h.Context(), o)
 	h.firstDirty = done.FirstDirty
-	if !errors.Is(err, ErrReplaced) || h.log.StartOffset() == start && h.log.TxnIndexRebuilds() == rebuilds {
+	if !errors.Is(err, ErrSegmentsChanged) || h.log.StartOffset() == start && h.log.TxnIndexRebuilds() == rebuilds {
 		h.must(err)
 	}
 }

@@ -41,10 +41,10 @@ type cleanOutput struct {
 // with nothing to remove is left as it is, and nothing is written.
 func (p *cleanerPass) cleanGroup(group []*segment.Segment, end int64) error {
 	out := &cleanOutput{pass: p, next: group[0].Base, epoch: record.NoLeaderEpoch}
-	p.txns.ended = p.txns.ended[:0]
-	// reach is the offset that the output must extend to. It is below end only if the next segment is more than segment.MaxSpan away.
+	p.txns.retainedAborts = p.txns.retainedAborts[:0]
+	// reach is the offset that the output must extend to. It is below end only if the next segment is more than segment.MaxRelativeOffset away.
 	// The group is then a single segment, which the output replaces because it has the same name.
-	reach := group[0].Base + min(end-group[0].Base, segment.MaxSpan+1)
+	reach := group[0].Base + min(end-group[0].Base, segment.MaxRelativeOffset+1)
 	written := false
 	err := func() error {
 		if len(group) > 1 {
@@ -201,7 +201,7 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 			modified = t
 		}
 	}
-	for _, t := range o.pass.txns.ended {
+	for _, t := range o.pass.txns.retainedAborts {
 		if err := o.seg.Txns.Append(t); err != nil {
 			return err
 		}
@@ -211,9 +211,9 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 
 // replaceSegments replaces the old segments with the finished output of their compaction. If that fails before the new segment is in
 // the log's segment list, its files are removed.
-func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) error {
+func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, output *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
-		l.discardOutput(with)
+		l.discardOutput(output)
 		l.viewMu.Lock()
 		if l.hot != nil {
 			l.hot.dirSeq++ // if the fsync below fails, the next flush repeats it
@@ -222,7 +222,7 @@ func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segm
 		return errors.Join(err, l.syncDirIfChanged())
 	}
 	if p.BeforeReplace != nil {
-		if err := p.BeforeReplace(Removals{Covered: p.covered, Decided: p.decided, Purged: p.purged}); err != nil {
+		if err := p.BeforeReplace(Removals{KeysCollectedTo: p.keysCollectedTo, TxnsDecidedTo: p.txnsDecidedTo, Purged: p.purged}); err != nil {
 			return giveUp(err)
 		}
 	}
@@ -233,14 +233,14 @@ func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segm
 		}
 		defer release()
 	}
-	err := with.ChangeSuffix(segment.CleanedSuffix, segment.SwapSuffix)
+	err := output.ChangeSuffix(segment.CleanedSuffix, segment.SwapSuffix)
 	if err == nil {
 		err = l.fs().SyncDir(l.Dir())
 	}
 	if err != nil {
 		return giveUp(err)
 	}
-	before, after, taken, err := l.swapSegments(p, old, with, end)
+	before, after, taken, err := l.swapSegments(p, old, output, end)
 	if !taken {
 		return giveUp(err)
 	}
@@ -254,7 +254,7 @@ func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segm
 	if err := l.handles.RetryOnFDLimit(l.syncDirIfChanged); err != nil {
 		return l.failPermanently("name a compacted segment", err)
 	}
-	if err := l.finishSwap(with); err != nil {
+	if err := l.finishSwap(output); err != nil {
 		return err
 	}
 	return l.syncDirIfChanged()
@@ -271,7 +271,7 @@ func (l *Log) discardOutput(output *segment.Segment) {
 
 // swapSegments puts the new segment into the log's segment list in place of the old ones, and renames those to .deleted. The results
 // before and after are the sizes of the old segments and of the new one. swapped is false if the list is unchanged.
-func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) (before, after int64, taken bool, err error) {
+func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, output *segment.Segment, end int64) (before, after int64, swapped bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h, err := l.writable()
@@ -279,24 +279,24 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment
 		return 0, 0, false, err
 	}
 	i := slices.Index(h.segs, old[0])
-	if l.truncatedSince(p.generation) || i < 0 || i+len(old) >= len(h.segs) || !slices.Equal(h.segs[i:i+len(old)], old) {
-		return 0, 0, false, ErrReplaced
+	if l.truncatedSince(p.truncationGeneration) || i < 0 || i+len(old) >= len(h.segs) || !slices.Equal(h.segs[i:i+len(old)], old) {
+		return 0, 0, false, ErrSegmentsChanged
 	}
 	for _, seg := range old {
 		before += seg.Size()
 	}
-	after = with.Size()
-	times, err := readTimes(with) // the pass has just built its indexes
+	after = output.Size()
+	times, err := readTimes(output) // the pass has just built its indexes
 	if err != nil {
 		return 0, 0, false, err
 	}
 	l.assertNotJournaled(old)
 	l.compactedBelow.Store(max(l.compactedBelow.Load(), end))
 	l.viewMu.Lock()
-	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{with}, h.segs[i+len(old):])
+	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{output}, h.segs[i+len(old):])
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	h.boundaries.clear()
-	l.swaps++
+	l.compactionSwaps++
 	l.size += after - before
 	if i == 0 {
 		l.oldestTime = times.largest
@@ -324,7 +324,7 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment
 func (l *Log) finishSwap(seg *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClosed() || !l.holds(seg) { // the next startup renames it, or the segment is deleted already
+	if l.isClosed() || !l.containsSegment(seg) { // the next startup renames it, or the segment is deleted already
 		return nil
 	}
 	if err := seg.ChangeSuffix(segment.SwapSuffix, ""); err != nil {

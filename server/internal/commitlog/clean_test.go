@@ -100,7 +100,7 @@ func (h *history) send(id int64) {
 		sent = append(sent, r)
 		b.Append(record.Record{Timestamp: h.now.UnixMilli() + int64(len(sent)), Key: []byte(r.key), Value: bytesOrNil(r.value)})
 	}
-	info, err := h.log.Append(b.Build(nil), AppendOptions{ProduceVersion: 12, Hold: h.dice.IntN(2) == 0}, h.now)
+	info, err := h.log.Append(b.Build(nil), AppendOptions{ProduceVersion: 12, MayBuffer: h.dice.IntN(2) == 0}, h.now)
 	if err != nil || info.FirstOffset != int64(len(h.written)) {
 		h.Fatalf("append: %v, at %d instead of %d", err, info.FirstOffset, len(h.written))
 	}
@@ -361,7 +361,7 @@ func TestPowerCutsInCompaction(t *testing.T) {
 				for _, c := range disks {
 					cuts++
 					o := testOptions(c.disk, h.config)
-					o.RecoveryPoint, o.Floor = point, point
+					o.RecoveryPoint, o.DurableFloor = point, point
 					l, err := Open(o, h.now)
 					if err != nil {
 						t.Fatalf("after a cut at %s: %v", c.what, err)
@@ -473,7 +473,7 @@ func TestTruncationDuringCompaction(t *testing.T) {
 				}
 				value("other", "new")
 			}})
-			if !errors.Is(err, ErrReplaced) {
+			if !errors.Is(err, ErrSegmentsChanged) {
 				t.Errorf("the pass returned %v", err)
 			}
 			var values []string
@@ -527,7 +527,7 @@ func TestALossReachesToTheMarkersOfOpenTransactionsAndNoFurther(t *testing.T) {
 	h.end(11, false)
 	h.send(11)
 	h.end(10, true)
-	want := Removals{Covered: covered, Decided: h.log.EndOffset()}
+	want := Removals{KeysCollectedTo: covered, TxnsDecidedTo: h.log.EndOffset()}
 	h.end(11, true)
 	h.send(-1)
 	mustFlush(t, h.log)
@@ -590,7 +590,7 @@ func TestAPassIsGivenUpWhenItsSegmentsAreDeleted(t *testing.T) {
 			h.unlinkRetired()
 		}
 	}}})
-	if !errors.Is(err, ErrReplaced) {
+	if !errors.Is(err, ErrSegmentsChanged) {
 		t.Errorf("got %v, want ErrReplaced", err)
 	}
 }
@@ -605,7 +605,7 @@ func TestARetiredSegmentDoesNotUnlinkTheIndexOfItsSuccessor(t *testing.T) {
 func TestACompactedSegmentMayBeDeletedBeforeItHasItsName(t *testing.T) {
 	h := scripted(t, "a=1 a=2 | b=1")
 	h.moves.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Hook: func(vfs.Op, string) {
-		if h.log.version().swaps > 0 && h.log.StartOffset() == 0 {
+		if h.log.version().compactionSwaps > 0 && h.log.StartOffset() == 0 {
 			h.must(h.log.AdvanceStart(2))
 			h.unlinkRetired()
 		}

@@ -9,9 +9,9 @@ type cleanTxns struct {
 	aborted []AbortedTxn
 	// open has the transactions that are open at the current batch, by producer id.
 	open map[int64]openTxn
-	// ended are the transactions whose abort marker was read and of which a batch was seen. The transaction index of the new segments
+	// retainedAborts are the transactions whose abort marker was read and of which a batch was seen. The transaction index of the new segments
 	// must still list them.
-	ended []AbortedTxn
+	retainedAborts []AbortedTxn
 }
 
 // openTxn is what a compaction pass knows of an open transaction. seen says that the pass has met one of its data batches.
@@ -26,7 +26,7 @@ func newCleanTxns(aborted []AbortedTxn) cleanTxns {
 
 // batch advances over batch b; m is its marker if it is a control batch. discard is true if the batch's records are not needed: they
 // were aborted, or the batch is the marker of a transaction of which no records are left.
-func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
+func (t *cleanTxns) batch(b *segment.Batch, m txnMarker) (discard bool) {
 	for len(t.aborted) > 0 && t.aborted[0].FirstOffset <= b.LastOffset() {
 		a := t.aborted[0]
 		if t.aborted = t.aborted[1:]; a.LastOffset >= b.BaseOffset {
@@ -49,7 +49,7 @@ func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
 	}
 	delete(t.open, b.ProducerID)
 	if m.found && o.aborted && o.seen {
-		t.ended = append(t.ended, o.txn)
+		t.retainedAborts = append(t.retainedAborts, o.txn)
 	}
 	return !o.seen || b.Count == 0
 }

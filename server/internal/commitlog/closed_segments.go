@@ -26,16 +26,16 @@ type ClosedSegment struct {
 	listed      fileLayout
 }
 
-// ClosedFrom lists the closed segments in order, beginning with the one that contains offset.
-func (l *Log) ClosedFrom(offset int64) (closed []ClosedSegment, err error) {
+// ClosedSegmentsFrom lists the closed segments in order, beginning with the one that contains offset.
+func (l *Log) ClosedSegmentsFrom(offset int64) (closed []ClosedSegment, err error) {
 	err = l.readConsistently(offset, func() (err error) {
-		closed, err = l.closedFrom(offset)
+		closed, err = l.closedSegmentsFrom(offset)
 		return err
 	})
 	return closed, ioError(err)
 }
 
-func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
+func (l *Log) closedSegmentsFrom(offset int64) ([]ClosedSegment, error) {
 	listed, truncations := l.layout(), l.segmentTruncations.Load()
 	segs, err := l.segmentsFrom(offset)
 	if err != nil {
@@ -55,10 +55,10 @@ func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
 	return closed, nil
 }
 
-// OpenClosed returns the bytes of a closed segment, which the caller must release, and its aborted transactions. The bytes stay
-// readable when retention deletes the segment, but reads fail after a truncation inside any segment of the log. After ErrReplaced the
+// OpenClosedSegment returns the bytes of a closed segment, which the caller must release, and its aborted transactions. The bytes stay
+// readable when retention deletes the segment, but reads fail after a truncation inside any segment of the log. After ErrSegmentsChanged the
 // caller must list the segments again.
-func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
+func (l *Log) OpenClosedSegment(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	var s Slice
 	var aborted []AbortedTxn
 	f, err := c.seg.Log.View()
@@ -68,7 +68,7 @@ func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	}
 	switch {
 	case l.changedSince(c.listed, c.End-1) || c.End <= c.listed.start:
-		err = ErrReplaced
+		err = ErrSegmentsChanged
 	case err != nil:
 		err = ioError(fmt.Errorf("open the segment %d of %s: %w", c.Base, l.tp, err))
 	default:
@@ -87,11 +87,11 @@ func (l *Log) SizeFrom(offset int64) (int64, error) {
 	return sizeOf(segs), nil
 }
 
-// CloseOlder rolls the active segment if all its records are below the high watermark, and its newest record is older than the time
+// RollIfOlderThan rolls the active segment if all its records are below the high watermark, and its newest record is older than the time
 // thresholdMs. An idle log would otherwise keep its last segment forever, since only closed segments are copied and deleted.
-func (l *Log) CloseOlder(than, highWatermark int64, now time.Time) error {
+func (l *Log) RollIfOlderThan(thresholdMs, highWatermark int64, now time.Time) error {
 	l.viewMu.Lock()
-	idle := l.size == 0 || l.hot == nil && l.maxTime >= than && l.maxTime <= now.UnixMilli()
+	idle := l.size == 0 || l.hot == nil && l.maxTime >= thresholdMs && l.maxTime <= now.UnixMilli()
 	l.viewMu.Unlock()
 	if idle || l.end.Load() > highWatermark {
 		return nil
@@ -110,7 +110,7 @@ func (l *Log) CloseOlder(than, highWatermark int64, now time.Time) error {
 	if err != nil {
 		return l.fail("look for the age of the active segment", err)
 	}
-	if newest >= than {
+	if newest >= thresholdMs {
 		return nil
 	}
 	return l.roll(h, now)

@@ -17,7 +17,7 @@ func (l *Log) OpenIfChanged() error {
 	if l.end.Load() == 0 || !l.isColdAndUsable() || l.filesMatchSummary() {
 		return nil
 	}
-	_, err := l.wakeWithRetry()
+	_, err := l.ensureLoadedWithRetry()
 	return err
 }
 
@@ -67,8 +67,8 @@ func (l *Log) reopenSegments(h *hotState, dir *dirContents, s recoveryScope) err
 	return nil
 }
 
-// EndsEarly reports whether the log is read-only because its last records are missing.
-func (l *Log) EndsEarly() bool {
+// IsMissingLastRecords reports whether the log is read-only because its last records are missing.
+func (l *Log) IsMissingLastRecords() bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.hot != nil && l.hot.missingEnd != nil

@@ -17,23 +17,23 @@ func (l *Log) layout() fileLayout { return fileLayout{l.version(), l.start.Load(
 
 // changedSince reports whether records at or above the given offset may have been removed or replaced since Log.layout returned the
 // given earlier layout. It waits for a removal that is in progress.
-func (l *Log) changedSince(was fileLayout, from int64) bool {
-	if l.removals.Load() > 0 {
+func (l *Log) changedSince(earlier fileLayout, from int64) bool {
+	if l.removalsInProgress.Load() > 0 {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 	}
 	now := l.layout()
-	return now.generation != was.generation ||
-		now.swaps != was.swaps && from < l.compactedBelow.Load() ||
-		now.start != was.start && from < now.start
+	return now.truncationGeneration != earlier.truncationGeneration ||
+		now.compactionSwaps != earlier.compactionSwaps && from < l.compactedBelow.Load() ||
+		now.start != earlier.start && from < now.start
 }
 
 // beginRemoval tells readers that files are about to be removed or truncated. Readers detect such a change by
 // Log.truncationGeneration, which is incremented only afterwards. So until done is called, changedSince waits for mu, which the
 // caller must hold for that long.
 func (l *Log) beginRemoval() (done func()) {
-	l.removals.Add(1)
-	return func() { l.removals.Add(-1) }
+	l.removalsInProgress.Add(1)
+	return func() { l.removalsInProgress.Add(-1) }
 }
 
 // readConsistently runs read, which uses the offsets at or above from, and repeats it until that part of the log has not changed
@@ -55,7 +55,7 @@ func (l *Log) readConsistently(from int64, read func() error) error {
 
 // segmentsFrom returns the segment that contains offset, and all later ones.
 func (l *Log) segmentsFrom(offset int64) ([]*segment.Segment, error) {
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return nil, err
 	}

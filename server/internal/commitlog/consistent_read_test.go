@@ -31,7 +31,7 @@ func logWithAborts(t *testing.T) (*Log, *vfs.Fail) {
 		mustDo(t, err, l.Roll(t0))
 	}
 	l = OpenCold(testOptions(disk, c), mustClose(t, l))
-	_, err := l.wake()
+	_, err := l.ensureLoaded()
 	mustDo(t, err)
 	return l, disk
 }
@@ -93,15 +93,15 @@ func TestAnAnswerComesFromOneStateOfTheLog(t *testing.T) {
 func TestAClosedSegmentIsOpenedWithItsAbortsOrNotAtAll(t *testing.T) {
 	for name, change := range logChanges {
 		l, _ := logWithAborts(t)
-		closed, err := l.ClosedFrom(0)
+		closed, err := l.ClosedSegmentsFrom(0)
 		mustDo(t, err)
-		bytes, aborted, err := l.OpenClosed(&closed[0])
+		bytes, aborted, err := l.OpenClosedSegment(&closed[0])
 		mustDo(t, err)
 		if want := []AbortedTxn{{FirstOffset: 1, LastOffset: 2, LastStableOffset: 3}}; !reflect.DeepEqual(aborted, want) {
 			t.Errorf("aborted: %v, want %v", aborted, want)
 		}
 		change(t, l)
-		if _, _, err := l.OpenClosed(&closed[0]); !errors.Is(err, ErrReplaced) {
+		if _, _, err := l.OpenClosedSegment(&closed[0]); !errors.Is(err, ErrSegmentsChanged) {
 			t.Errorf("after %s: %v", name, err)
 		}
 		bytes.Release()

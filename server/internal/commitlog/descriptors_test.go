@@ -62,7 +62,7 @@ func TestOutOfDescriptors(t *testing.T) {
 			until("flush", l.flushAll)
 			fail.Clear()
 			o := options(mem.CrashClone(vfs.CrashOptions{}))
-			o.Floor, o.RecoveryPoint = l.Flushed(), l.RecoveryPoint()
+			o.DurableFloor, o.RecoveryPoint = l.Flushed(), l.RecoveryPoint()
 			serves(t, l, want)
 			if l, err = Open(o, t0); err != nil {
 				t.Fatal(err)

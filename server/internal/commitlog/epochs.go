@@ -17,10 +17,10 @@ import (
 // and may be read under either. Log.viewMu guards the other fields.
 type epochCache struct {
 	entries []EpochEntry
-	// past has the epochs of the records below the log start offset, for a tiered log. After an unclean election, only they tell
+	// belowStart has the epochs of the records below the log start offset, for a tiered log. After an unclean election, only they tell
 	// which segments in object storage belong to this log's history. The file lists them before entries, as Apache Kafka's does for a
 	// tiered log.
-	past []EpochEntry
+	belowStart []EpochEntry
 	// changed says that the file is out of date; saved is the latest epoch in the file.
 	changed bool
 	saved   int32
@@ -116,7 +116,7 @@ func (e *epochCache) truncateEnd(end int64) {
 		e.entries, e.changed = e.entries[:n:n], true
 	}
 	if n == 0 { // with no epoch left, a leader could not detect that the epochs below the log start offset diverge from its own
-		e.forgetPast()
+		e.dropBelowStart()
 	}
 }
 
@@ -131,19 +131,19 @@ func (e *epochCache) truncateStart(start int64) {
 		return
 	}
 	past := slices.DeleteFunc(e.history(), func(entry EpochEntry) bool { return entry.Start >= start })
-	e.past = past[max(0, len(past)-maxPastEpochs):]
+	e.belowStart = past[max(0, len(past)-maxPastEpochs):]
 	e.entries = append([]EpochEntry{{e.entries[i-1].Epoch, start}}, e.entries[i:]...)
 }
 
-func (e *epochCache) forgetPast() {
-	if len(e.past) > 0 {
-		e.past, e.changed = nil, true
+func (e *epochCache) dropBelowStart() {
+	if len(e.belowStart) > 0 {
+		e.belowStart, e.changed = nil, true
 	}
 }
 
 // history returns all known epochs as one new list: those below the log start offset (belowStart), followed by entries.
 func (e *epochCache) history() []EpochEntry {
-	all := slices.Clone(e.past)
+	all := slices.Clone(e.belowStart)
 	for _, entry := range e.entries {
 		n := len(all)
 		for n > 0 && (all[n-1].Epoch > entry.Epoch || all[n-1].Start >= entry.Start) {
@@ -161,30 +161,30 @@ func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	l.start.Store(start)
 	h.epochs.truncateStart(start)
 	if !c.Tiered {
-		h.epochs.forgetPast()
+		h.epochs.dropBelowStart()
 	}
 }
 
-// DropUntieredPast drops the epochs below the log start offset, unless the log is tiered. The code that has opened the log calls it
+// DropEpochsBelowStartUnlessTiered drops the epochs below the log start offset, unless the log is tiered. The code that has opened the log calls it
 // after Open, once the topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch
 // file was last written before the log start offset advanced.
-func (l *Log) DropUntieredPast() {
+func (l *Log) DropEpochsBelowStartUnlessTiered() {
 	tiered := l.Config().Tiered
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	switch {
 	case tiered:
 	case l.hot == nil:
-		l.dropPastOnWake = true
+		l.dropTieredEpochsOnLoad = true
 	default:
-		l.hot.epochs.forgetPast()
+		l.hot.epochs.dropBelowStart()
 	}
 }
 
-// History returns the start offset of each leader epoch. For a tiered log the list reaches below the log start offset, as far as this
+// EpochHistory returns the start offset of each leader epoch. For a tiered log the list reaches below the log start offset, as far as this
 // replica once had the records.
-func (l *Log) History() ([]EpochEntry, error) {
-	h, err := l.wakeWithRetry()
+func (l *Log) EpochHistory() ([]EpochEntry, error) {
+	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
 		return nil, ioError(err)
 	}
@@ -193,11 +193,11 @@ func (l *Log) History() ([]EpochEntry, error) {
 	return h.epochs.history(), nil
 }
 
-// epochsByVote decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and the epoch of
+// compareEpochFileWithBatches decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and the epoch of
 // a batch lies outside of its CRC, so either may have changed on the disk. If only one batch contradicts the file, the batch is as
 // likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and fileIsWrong is true.
 // batchEpochs has the epochs according to the batches in [from, to).
-func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (right []EpochEntry, outvoted bool) {
+func compareEpochFileWithBatches(segs []*segment.Segment, file []EpochEntry, from, to int64) (batchEpochs []EpochEntry, fileIsWrong bool) {
 	var found epochCache
 	against := 0
 	for _, seg := range segs {
@@ -230,38 +230,38 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
-// epochVote returns the function that a batchChain (the check that each batch continues the previous one) calls when the leader epoch
+// epochMismatchResolver returns the function that a batchChain (the check that each batch continues the previous one) calls when the leader epoch
 // of a batch contradicts the epoch file, whose entries are in the parameter known. That function compares all flushed batches with
-// the file (epochsByVote), and corrects the log's epochs if the file is wrong.
-func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
+// the file (compareEpochFileWithBatches), and corrects the log's epochs if the file is wrong.
+func (l *Log) epochMismatchResolver(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
-		right, outvoted := epochsByVote(segs, known, start, flushed)
-		if outvoted {
-			l.correctEpochs(h, generation, right, flushed)
+		batchEpochs, fileIsWrong := compareEpochFileWithBatches(segs, known, start, flushed)
+		if fileIsWrong {
+			l.correctEpochs(h, generation, batchEpochs, flushed)
 		}
-		return right, outvoted
+		return batchEpochs, fileIsWrong
 	}
 }
 
 // correctEpochs repairs the epoch cache after the epoch file was found to be wrong. The epochs that begin before the offset in the
 // parameter below are replaced by batchEpochs, the epochs that the batches have. The next flush saves them. It does nothing if the
 // log was truncated or has become cold meanwhile.
-func (l *Log) correctEpochs(h *hotState, generation uint32, right []EpochEntry, below int64) {
+func (l *Log) correctEpochs(h *hotState, generation uint32, batchEpochs []EpochEntry, below int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
-	if l.hot != h || l.generation != generation {
+	if l.hot != h || l.truncationGeneration != generation {
 		return
 	}
-	all := epochCache{entries: right, saved: -1}
+	all := epochCache{entries: batchEpochs, saved: -1}
 	for _, e := range h.epochs.entries {
 		if e.Start >= below && e.Epoch > all.latest() {
 			all.assign(e.Epoch, e.Start)
 		}
 	}
 	all.truncateStart(l.start.Load())
-	all.forgetPast()
+	all.dropBelowStart()
 	all.changed = true
 	h.epochs = all
 	l.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", l.tp, "dir", l.dir)

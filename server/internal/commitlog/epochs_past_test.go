@@ -14,7 +14,7 @@ func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
 		l := newTestLog(t, disk, c)
 		check := func(when, want string) {
 			t.Helper()
-			if got, err := l.History(); fmt.Sprint(got) != want || err != nil {
+			if got, err := l.EpochHistory(); fmt.Sprint(got) != want || err != nil {
 				t.Errorf("tiered=%t, %s: %v, %v, want %s", tiered, when, got, err, want)
 			}
 		}
@@ -37,12 +37,12 @@ func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("after a restart", want)
-		l.DropUntieredPast()
+		l.DropEpochsBelowStartUnlessTiered()
 		check("once its settings are known", want)
 		if tiered {
 			c.Tiered = false
 			l.SetConfig(c)
-			l.DropUntieredPast()
+			l.DropEpochsBelowStartUnlessTiered()
 			check("with settings that keep no past", "[{6 4}]")
 		}
 		if err := l.TruncateFullyAndStartAt(9); err != nil {
@@ -74,7 +74,7 @@ func TestAnEpochFileThatIsOlderThanTheStartTellsNoPast(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.History(); fmt.Sprint(got) != want || err != nil {
+		if got, err := l.EpochHistory(); fmt.Sprint(got) != want || err != nil {
 			t.Errorf("records=%t: %v, %v, want %s", records, got, err, want)
 		}
 		mustClose(t, l)

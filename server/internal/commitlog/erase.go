@@ -15,7 +15,7 @@ import (
 func (l *Log) Erase() error {
 	l.mu.Lock()
 	l.viewMu.Lock()
-	l.generation++
+	l.truncationGeneration++
 	l.closed = true
 	if l.hot != nil {
 		l.makeCold(l.hot)

@@ -64,9 +64,9 @@ func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is
 // (syncSnapshot), because a second fsync succeeds whether or not they are on the disk.
 func isTransient(err error) bool { return IsFull(err) || vfs.IsOutOfFiles(err) }
 
-// IsHeld reports whether an error says that the disk had no space to write the appends that are buffered in memory
-// (AppendOptions.Hold). Nothing is lost: they can be written once there is space.
-func IsHeld(err error) bool { return errors.Is(err, segment.ErrHeld) }
+// IsDiskFullForBuffered reports whether an error says that the disk had no space to write the appends that are buffered in memory
+// (AppendOptions.MayBuffer). Nothing is lost: they can be written once there is space.
+func IsDiskFullForBuffered(err error) bool { return errors.Is(err, segment.ErrDiskFullForBuffered) }
 
 // classifiedError wraps an error of the file system so that it also matches KAFKA_STORAGE_ERROR and, unless the disk is full,
 // ErrDamaged or ErrIO.
@@ -79,7 +79,7 @@ func (e *classifiedError) Unwrap() []error {
 	switch {
 	case IsFull(e.cause):
 		return []error{kafka.KafkaStorageError, e.cause}
-	case segment.IsBad(e.cause) || errors.Is(e.cause, segment.ErrIndexCorrupt) || isMissing(e.cause):
+	case segment.IsBadBatch(e.cause) || errors.Is(e.cause, segment.ErrIndexCorrupt) || isMissing(e.cause):
 		return []error{ErrDamaged, kafka.KafkaStorageError, e.cause}
 	}
 	return []error{ErrIO, kafka.KafkaStorageError, e.cause}

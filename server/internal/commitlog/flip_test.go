@@ -162,11 +162,11 @@ func TestFlippedBitInLog(t *testing.T) {
 	disk, c, want, _ := flipLog(t)
 	end := int64(len(want))
 	eachFlip(t, disk, segment.LogSuffix, func(t *testing.T, disk *vfs.Mem) {
-		if r := Check(disk, testDir, CheckOptions{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity >= Torn }) {
+		if r := Check(disk, testDir, CheckOptions{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity >= SeverityTorn }) {
 			t.Errorf("Check finds nothing: %+v", r)
 		}
 		o := testOptions(disk, c)
-		o.Floor = end
+		o.DurableFloor = end
 		if l, err := Open(o, t0); !errors.Is(err, ErrDamaged) {
 			t.Errorf("recovery takes it for good: %v; the log has %d to %d", err, l.StartOffset(), l.EndOffset())
 		}
@@ -245,7 +245,7 @@ func TestFlippedBitBesideLog(t *testing.T) {
 					t.Error("Check finds nothing")
 				}
 				o := testOptions(disk, c)
-				o.Floor = int64(len(want))
+				o.DurableFloor = int64(len(want))
 				l, err := Open(o, t0)
 				if errors.Is(err, ErrDamaged) && suffix == EpochFile {
 					return
@@ -274,20 +274,20 @@ func TestFlippedBitInEpochFile(t *testing.T) {
 	mustFlush(t, l)
 	want, end := readAll(t, l, 0), l.EndOffset()
 	mustClose(t, l)
-	right, err := ReadEpochs(disk, path.Join(testDir, EpochFile))
-	if err != nil || len(right) != 3 {
-		t.Fatal(right, err)
+	batchEpochs, err := ReadEpochs(disk, path.Join(testDir, EpochFile))
+	if err != nil || len(batchEpochs) != 3 {
+		t.Fatal(batchEpochs, err)
 	}
 	eachFlip(t, disk, EpochFile, func(t *testing.T, disk *vfs.Mem) {
 		later := firstEpochLater(t, disk)
 		r := Check(disk, testDir, CheckOptions{})
-		if r.Err != nil || len(r.Findings) == 0 && !later || slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Rebuilt }) {
+		if r.Err != nil || len(r.Findings) == 0 && !later || slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != SeverityRebuildable }) {
 			t.Errorf("Check: %+v", r)
 		}
 		for _, clean := range []bool{true, false} {
 			disk := disk.CrashClone(vfs.CrashOptions{All: true})
 			o := testOptions(disk, c)
-			o.Clean, o.Floor = clean, end
+			o.Clean, o.DurableFloor = clean, end
 			l, err := Open(o, t0)
 			if err != nil {
 				t.Fatalf("clean %v: %v", clean, err)
@@ -301,8 +301,8 @@ func TestFlippedBitInEpochFile(t *testing.T) {
 			mustAppend(t, l, plain(t0.UnixMilli(), "c"), 6, t0)
 			mustFlush(t, l)
 			mustClose(t, l)
-			if saved, err := ReadEpochs(disk, path.Join(testDir, EpochFile)); err != nil || !later && !slices.Equal(saved, right) {
-				t.Errorf("clean %v: the file has %v (%v), want %v", clean, saved, err, right)
+			if saved, err := ReadEpochs(disk, path.Join(testDir, EpochFile)); err != nil || !later && !slices.Equal(saved, batchEpochs) {
+				t.Errorf("clean %v: the file has %v (%v), want %v", clean, saved, err, batchEpochs)
 			}
 		}
 	})
@@ -391,7 +391,7 @@ func TestFlippedBitTakesNoMoreThanItsSegment(t *testing.T) {
 					o.Clean = true
 					l, err = Open(o, t0)
 				case "unclean":
-					o.RecoveryPoint, o.Floor = s.EndOffset, s.EndOffset
+					o.RecoveryPoint, o.DurableFloor = s.EndOffset, s.EndOffset
 					l, err = Open(o, t0)
 				}
 				if err == nil {

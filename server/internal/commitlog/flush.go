@@ -14,7 +14,7 @@ import (
 )
 
 // A flush makes appended batches durable in one of two ways. Either it fsyncs the segment files (Flush.Sync), or the owner copies the
-// new bytes into the journal, the write-ahead log of the log directory, and fsyncs only that (Flush.JournalRuns,
+// new bytes into the journal, the write-ahead log of the log directory, and fsyncs only that (Flush.JournalRanges,
 // Flush.MarkJournaled). In the second case SyncFiles fsyncs the segment files later. A checkpoint (PrepareCheckpoint) also makes the
 // indexes and the producer snapshots durable, and then advances the recovery point.
 //
@@ -33,16 +33,16 @@ type Flush struct {
 	hot *hotState
 	end int64 // the log is durable below this offset if the flush succeeds
 	// at is the file position of end, if it is known. The file may already be longer, because of an append in progress.
-	at         batchBoundary
-	generation uint32
-	n          int // the number of parts; first has the first two, which saves an allocation
-	first      [2]flushPart
-	more       []flushPart
-	dirSeq     uint32
-	syncDir    bool
-	created    bool
-	epochs     bool // the epoch file is out of date
-	journaled  bool
+	at                   batchBoundary
+	truncationGeneration uint32
+	n                    int // the number of parts; first has the first two, which saves an allocation
+	first                [2]flushPart
+	more                 []flushPart
+	dirSeq               uint32
+	syncDir              bool
+	newDirUnsynced       bool
+	epochsUnsaved        bool // the epoch file is out of date
+	journaled            bool
 }
 
 // flushPart is one segment file that a flush must make durable. The field size is the length of the file when the flush began. The
@@ -76,11 +76,11 @@ func (l *Log) beginFlush() (Flush, bool) {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	h := l.hot
-	if h == nil || len(h.dirty) == 0 && h.dirSeq == h.dirSynced && !h.created && l.flushed.Load() == l.end.Load() {
+	if h == nil || len(h.dirty) == 0 && h.dirSeq == h.dirSynced && !h.newDirUnsynced && l.flushed.Load() == l.end.Load() {
 		return Flush{}, false
 	}
-	f := Flush{log: l, hot: h, end: l.end.Load(), generation: l.generation, dirSeq: h.dirSeq, syncDir: h.dirSeq != h.dirSynced, created: h.created,
-		epochs: h.epochs.changed || h.epochs.saving}
+	f := Flush{log: l, hot: h, end: l.end.Load(), truncationGeneration: l.truncationGeneration, dirSeq: h.dirSeq, syncDir: h.dirSeq != h.dirSynced, newDirUnsynced: h.newDirUnsynced,
+		epochsUnsaved: h.epochs.changed || h.epochs.saving}
 	f.at, _ = h.boundaries.find(f.end)
 	for _, seg := range h.dirty {
 		p := flushPart{seg: seg, rollbacks: seg.Rollbacks()}
@@ -101,17 +101,17 @@ func (f *Flush) Sync() error {
 	l := f.log
 	for i := range f.n {
 		seg := f.part(i).seg
-		if err := seg.Log.Sync(); err != nil && (!isMissing(err) || l.holds(seg)) { // retention may have deleted the segment
+		if err := seg.Log.Sync(); err != nil && (!isMissing(err) || l.containsSegment(seg)) { // retention may have deleted the segment
 			return err
 		}
 		f.progress()
 	}
-	if f.created {
+	if f.newDirUnsynced {
 		if err := l.syncCreated(l.Dir()); err != nil {
 			return err
 		}
 	}
-	if f.epochs {
+	if f.epochsUnsaved {
 		saved, err := l.saveEpochs()
 		if err != nil && !IsFull(err) {
 			return err
@@ -140,9 +140,9 @@ func (f *Flush) progress() {
 	}
 }
 
-// Run is a range of bytes that a flush copies into the journal, the write-ahead log of the log directory. The range lies in the file
+// JournalRange is a range of bytes that a flush copies into the journal, the write-ahead log of the log directory. The range lies in the file
 // of the segment with the base offset Base.
-type Run struct {
+type JournalRange struct {
 	Base, Position int64
 	Length         int
 }
@@ -151,7 +151,7 @@ type Run struct {
 // an fsync of the log's files (Sync). ok is false if only Sync can do that: there are new files, the log was truncated, or an epoch
 // began.
 func (f *Flush) JournalBytes() (bytes int64, ok bool) {
-	if f.syncDir || f.created || f.epochs || f.n == 0 {
+	if f.syncDir || f.newDirUnsynced || f.epochsUnsaved || f.n == 0 {
 		return 0, false
 	}
 	for i := range f.n {
@@ -164,23 +164,23 @@ func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	return bytes, true
 }
 
-// JournalRuns yields the byte ranges of the segment files that the journal must store to make the flush durable. Pass both values to
-// ReadRun to get the bytes.
-func (f *Flush) JournalRuns(yield func(i int, r Run) bool) {
+// JournalRanges yields the byte ranges of the segment files that the journal must store to make the flush durable. Pass both values to
+// ReadJournalRange to get the bytes.
+func (f *Flush) JournalRanges(yield func(i int, r JournalRange) bool) {
 	for i := range f.n {
 		p := f.part(i)
-		if p.from < p.size && !yield(i, Run{Base: p.seg.Base, Position: p.from, Length: int(p.size - p.from)}) {
+		if p.from < p.size && !yield(i, JournalRange{Base: p.seg.Base, Position: p.from, Length: int(p.size - p.from)}) {
 			return
 		}
 	}
 }
 
-// ReadRun reads the bytes of range r, which JournalRuns has yielded with the index i.
-func (f *Flush) ReadRun(i int, r Run, into []byte) error {
+// ReadJournalRange reads the bytes of range r, which JournalRanges has yielded with the index i.
+func (f *Flush) ReadJournalRange(i int, r JournalRange, into []byte) error {
 	return f.part(i).seg.Log.ReadAt(into[:r.Length], r.Position)
 }
 
-// MarkJournaled records that the bytes of the flush (JournalRuns) are durable in the journal, the log directory's write-ahead log.
+// MarkJournaled records that the bytes of the flush (JournalRanges) are durable in the journal, the log directory's write-ahead log.
 // The journal must keep them until a flush that begins later has fsynced the files. The caller calls EndFlush next, without Sync.
 func (f *Flush) MarkJournaled() { f.journaled = true }
 
@@ -189,7 +189,7 @@ func (f *Flush) End() int64 { return f.end }
 
 // saveEpochs writes the epoch file if it is out of date, and fsyncs it and its directory. validBelow is the offset below which the
 // file is correct, whether or not the write has succeeded; it is math.MaxInt64 if no epoch is missing.
-func (l *Log) saveEpochs() (right int64, err error) {
+func (l *Log) saveEpochs() (validBelow int64, err error) {
 	l.epochFileMu.Lock()
 	defer l.epochFileMu.Unlock()
 	l.viewMu.Lock()
@@ -231,7 +231,7 @@ func syncFile(fsys vfs.FS, name string) error {
 
 // EndFlush takes the result of Sync, and returns the offset up to which the log is durable. The flush has no effect if the log was
 // truncated since it began. A failed flush is final, and the log takes no more writes. Two errors are exempt, and may be retried: a
-// lack of space for appends that are buffered in memory (IsHeld), and a lack of file descriptors.
+// lack of space for appends that are buffered in memory (IsDiskFullForBuffered), and a lack of file descriptors.
 func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.log != l {
 		return l.flushed.Load()
@@ -239,11 +239,11 @@ func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	h := l.hot
-	if h == nil || h != f.hot || f.generation != l.generation { // a log that became cold meanwhile was flushed by another caller
+	if h == nil || h != f.hot || f.truncationGeneration != l.truncationGeneration { // a log that became cold meanwhile was flushed by another caller
 		return l.flushed.Load()
 	}
 	if err != nil {
-		if l.failed == nil && !IsHeld(err) && !vfs.IsOutOfFiles(err) {
+		if l.failed == nil && !IsDiskFullForBuffered(err) && !vfs.IsOutOfFiles(err) {
 			l.failed = ioError(fmt.Errorf("%s: flush: %w", l.tp, err))
 		}
 		return l.flushed.Load()
@@ -286,8 +286,8 @@ func (f *Flush) filesSynced(h *hotState) {
 	if f.syncDir {
 		h.dirSynced = max(h.dirSynced, f.dirSeq)
 	}
-	if f.created {
-		h.created = false
+	if f.newDirUnsynced {
+		h.newDirUnsynced = false
 	}
 }
 
@@ -298,12 +298,12 @@ func (l *Log) needsJournal() bool {
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
-// HeldEnd returns the offset after the last append that may have been buffered in memory (AppendOptions.Hold). Until Flushed reaches
+// BufferedEndOffset returns the offset after the last append that may have been buffered in memory (AppendOptions.MayBuffer). Until Flushed reaches
 // that offset, a kill of the process may lose the unflushed records.
-func (l *Log) HeldEnd() int64 { return l.heldEnd.Load() }
+func (l *Log) BufferedEndOffset() int64 { return l.bufferedEnd.Load() }
 
-// WriteHeld writes the appends that are buffered in memory into their file. They stay in memory if that fails.
-func (l *Log) WriteHeld() error {
+// WriteBuffered writes the appends that are buffered in memory into their file. They stay in memory if that fails.
+func (l *Log) WriteBuffered() error {
 	l.viewMu.Lock()
 	if l.hot == nil {
 		l.viewMu.Unlock()
@@ -311,7 +311,7 @@ func (l *Log) WriteHeld() error {
 	}
 	active := l.hot.active()
 	l.viewMu.Unlock()
-	return active.Log.WriteHeld()
+	return active.Log.WriteBuffered()
 }
 
 // WriteBack starts writing the log's files to the disk if some of their bytes are durable only in the journal. It does not wait for
@@ -352,11 +352,11 @@ func (l *Log) syncFiles() error {
 			f.part(i).seg.Log.Close()
 		}
 		return nil
-	case f.generation != l.generation:
+	case f.truncationGeneration != l.truncationGeneration:
 		return nil // it was truncated meanwhile
 	case err != nil:
 		err = ioError(fmt.Errorf("%s: flush: %w", l.tp, err))
-		if l.failed == nil && !IsHeld(err) && !vfs.IsOutOfFiles(err) {
+		if l.failed == nil && !IsDiskFullForBuffered(err) && !vfs.IsOutOfFiles(err) {
 			l.failed = err
 		}
 		return err
@@ -387,7 +387,7 @@ const snapshotEvery = 16 << 20
 // advances the recovery point to that offset, and returns it. It holds no lock during the fsyncs.
 func (l *Log) PrepareCheckpoint() (recoveryPoint int64, err error) {
 	err = l.checkpoint()
-	return l.recovery.Load(), err
+	return l.recoveryPoint.Load(), err
 }
 
 func (l *Log) checkpoint() error {
@@ -408,14 +408,14 @@ func (l *Log) checkpoint() error {
 		return err
 	}
 	l.viewMu.Lock()
-	saved := !h.epochs.changed && h.dirSeq == h.dirSynced && !h.created
+	saved := !h.epochs.changed && h.dirSeq == h.dirSynced && !h.newDirUnsynced
 	l.viewMu.Unlock()
-	if saved && l.flushed.Load() == l.recovery.Load() && len(h.unsyncedIndexes) == 0 && len(h.unsyncedSnapshots) == 0 {
+	if saved && l.flushed.Load() == l.recoveryPoint.Load() && len(h.unsyncedIndexes) == 0 && len(h.unsyncedSnapshots) == 0 {
 		l.mu.Unlock()
 		return nil
 	}
-	if h.sinceSnap >= snapshotEvery && h.producers.changed && h.producers.count() > 0 {
-		if err := l.snapshot(h, l.end.Load()); err != nil {
+	if h.bytesSinceSnapshot >= snapshotEvery && h.producers.changed && h.producers.count() > 0 {
+		if err := l.snapshotProducers(h, l.end.Load()); err != nil {
 			l.mu.Unlock()
 			return l.fail("write a producer snapshot", err)
 		}
@@ -441,7 +441,7 @@ func (l *Log) checkpoint() error {
 	snapshots := h.unsyncedSnapshots
 	h.unsyncedIndexes, h.unsyncedSnapshots = nil, nil
 	l.viewMu.Lock()
-	generation, dirSeq, dir, created := l.generation, h.dirSeq, l.dir, h.created
+	generation, dirSeq, dir, created := l.truncationGeneration, h.dirSeq, l.dir, h.newDirUnsynced
 	l.viewMu.Unlock()
 	l.mu.Unlock()
 
@@ -458,11 +458,11 @@ func (l *Log) checkpoint() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.viewMu.Lock()
-	same := l.hot == h && l.generation == generation
+	same := l.hot == h && l.truncationGeneration == generation
 	if err == nil && same {
 		h.dirSynced = max(h.dirSynced, dirSeq)
-		h.created = h.created && !created
-		l.recovery.Store(max(l.recovery.Load(), target))
+		h.newDirUnsynced = h.newDirUnsynced && !created
+		l.recoveryPoint.Store(max(l.recoveryPoint.Load(), target))
 	}
 	l.viewMu.Unlock()
 	if err == nil || !same {

@@ -98,7 +98,7 @@ func TestRollWritesWhatIsHeld(t *testing.T) {
 	disk := vfs.NewMem()
 	l := newTestLog(t, disk, testConfig(func(c *Config) { c.SegmentBytes = 200 }))
 	for l.NumSegments() < 2 {
-		if _, err := l.Append(plain(t0.UnixMilli(), "a").batch(), AppendOptions{ProduceVersion: 12, Hold: true}, t0); err != nil {
+		if _, err := l.Append(plain(t0.UnixMilli(), "a").batch(), AppendOptions{ProduceVersion: 12, MayBuffer: true}, t0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestSnapshotsOnAThinVolume(t *testing.T) {
 		t.Fatal("nothing was deleted")
 	}
 	o := testOptions(mem.CrashClone(vfs.CrashOptions{}), c)
-	o.Floor, o.RecoveryPoint, o.StartOffset = l.Flushed(), l.RecoveryPoint(), l.StartOffset()
+	o.DurableFloor, o.RecoveryPoint, o.StartOffset = l.Flushed(), l.RecoveryPoint(), l.StartOffset()
 	l, err := Open(o, t0)
 	if err != nil {
 		t.Fatal(err)

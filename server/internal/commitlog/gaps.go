@@ -54,7 +54,7 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 		err = l.fs().SyncDir(l.Dir())
 	}
 	l.viewMu.Lock()
-	created := h.created
+	created := h.newDirUnsynced
 	l.viewMu.Unlock()
 	// A file in a new directory is durable only once the directory's own entry in its parent is.
 	if err == nil && created {
@@ -72,16 +72,16 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 
 // maxBridgedGap is the widest gap that bridgeGap fills. It limits the number of segments that one batch can create, because no
 // checksum covers the batch's base offset.
-const maxBridgedGap = 1024 * segment.MaxSpan
+const maxBridgedGap = 1024 * segment.MaxRelativeOffset
 
-// bridgeGap handles a gap before the copied batch next that is wider than a segment's range of offsets (segment.MaxSpan). It appends
+// bridgeGap handles a gap before the copied batch next that is wider than a segment's range of offsets (segment.MaxRelativeOffset). It appends
 // empty batches until a segment that begins at the log end offset can hold that batch. The caller holds mu.
 func (l *Log) bridgeGap(h *hotState, c *Config, next *record.Header, now time.Time) error {
-	for end := l.end.Load(); next.LastOffset()-end > segment.MaxSpan; end = l.end.Load() {
+	for end := l.end.Load(); next.LastOffset()-end > segment.MaxRelativeOffset; end = l.end.Load() {
 		if next.BaseOffset-end > maxBridgedGap {
 			return fmt.Errorf("%w: the leader of %s sent offset %d, too far beyond the log end %d", ErrUnexpectedOffset, l.tp, next.BaseOffset, end)
 		}
-		last := min(end+segment.MaxSpan, next.BaseOffset-1)
+		last := min(end+segment.MaxRelativeOffset, next.BaseOffset-1)
 		if err := l.write(h, c, emptyBatch(last, h.epochs.latest()), last, record.NoTimestamp, false, false, now); err != nil {
 			return err
 		}

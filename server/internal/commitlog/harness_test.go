@@ -33,7 +33,7 @@ func testConfig(change ...func(*Config)) Config {
 
 func testOptions(fsys vfs.FS, c Config) Options {
 	handles := segment.NewHandles(fsys, 16)
-	handles.SetHolding(segment.Holding{Budget: budget.New(1 << 20), Limit: 1 << 20}) // most appends are held
+	handles.EnableAppendBuffering(segment.AppendBufferConfig{Budget: budget.New(1 << 20), Limit: 1 << 20}) // most appends are held
 	return Options{Dir: testDir, Partition: testPartition, TopicID: testTopicID, Config: c, StartOffset: -1, Handles: handles}
 }
 
@@ -100,7 +100,7 @@ func marker(pid int64, epoch int16, commit bool, coordinatorEpoch int32) []byte 
 
 func mustAppend(t testing.TB, l *Log, s sent, epoch int32, now time.Time) AppendInfo {
 	t.Helper()
-	info, err := l.Append(s.batch(), AppendOptions{LeaderEpoch: epoch, ProduceVersion: 12, Hold: l.EndOffset()%4 != 0}, now)
+	info, err := l.Append(s.batch(), AppendOptions{LeaderEpoch: epoch, ProduceVersion: 12, MayBuffer: l.EndOffset()%4 != 0}, now)
 	if err != nil {
 		t.Fatalf("append: %v", err)
 	}

@@ -51,13 +51,13 @@ func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, t
 		return false, nil
 	}
 	err = l.rebuildIndexes(h, seg, err)
-	if vfs.IsOutOfFiles(err) || IsHeld(err) {
+	if vfs.IsOutOfFiles(err) || IsDiskFullForBuffered(err) {
 		return false, err
 	}
 	return err == nil, nil
 }
 
-// rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is about a bad batch (segment.IsBad), the
+// rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is about a bad batch (segment.IsBadBatch), the
 // indexes are still usable, and cover the batches as far as their headers can be followed. The caller holds mu.
 func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) error {
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
@@ -66,13 +66,13 @@ func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) err
 	if err == nil {
 		err = seg.WithOpenFiles(func() error {
 			err := seg.Reindex(l.Config().IndexIntervalBytes, checkBatch(seg, &badCRC))
-			if err != nil && !segment.IsBad(err) {
+			if err != nil && !segment.IsBadBatch(err) {
 				return err
 			}
 			return cmp.Or(finishIndexRebuild(seg, seg == h.active()), err)
 		})
 	}
-	if vfs.IsOutOfFiles(err) || IsHeld(err) {
+	if vfs.IsOutOfFiles(err) || IsDiskFullForBuffered(err) {
 		return err
 	}
 	h.noteUnsyncedIndexes(seg)
@@ -145,7 +145,7 @@ func (l *Log) timesOfLocked(h *hotState, seg *segment.Segment) (segmentTimes, er
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
 	}
-	if err := l.rebuildIndexes(h, seg, err); err != nil && !segment.IsBad(err) { // a reader or the scrubber reports a bad batch
+	if err := l.rebuildIndexes(h, seg, err); err != nil && !segment.IsBadBatch(err) { // a reader or the scrubber reports a bad batch
 		return times, err
 	}
 	return readTimes(seg)
@@ -167,14 +167,14 @@ func (l *Log) withRepairLock(repair func(*hotState) error) error {
 // rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries are implausible or out of order. The caller holds
 // mu.
 func (l *Log) rebuildCorruptTxnIndex(h *hotState, seg *segment.Segment) error {
-	_, err := seg.Txns.Checked()
+	_, err := seg.Txns.ValidatedEntries()
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return err
 	}
 	l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
 	err = l.rebuildTxns(h, []*segment.Segment{seg}, l.end.Load())
 	l.viewMu.Lock()
-	l.rebuilds++
+	l.txnIndexRebuilds++
 	l.viewMu.Unlock()
 	return err
 }

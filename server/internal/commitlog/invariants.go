@@ -21,7 +21,7 @@ func (l *Log) CheckFlushed() error {
 	if h == nil {
 		return nil
 	}
-	start, recovery, flushed, end := l.start.Load(), l.recovery.Load(), l.flushed.Load(), l.end.Load()
+	start, recovery, flushed, end := l.start.Load(), l.recoveryPoint.Load(), l.flushed.Load(), l.end.Load()
 	if recovery > flushed || flushed > end || start > end {
 		return fmt.Errorf("%s has the start %d, the recovery point %d, the flushed offset %d and the end %d", l.tp, start, recovery, flushed, end)
 	}

@@ -21,9 +21,9 @@ func journaled(t *testing.T, l *Log) (kept []byte, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	for i, run := range f.JournalRuns {
+	for i, run := range f.JournalRanges {
 		b := make([]byte, run.Length)
-		if err := f.ReadRun(i, run, b); err != nil {
+		if err := f.ReadJournalRange(i, run, b); err != nil {
 			t.Fatal(err)
 		}
 		kept = append(kept, b...)

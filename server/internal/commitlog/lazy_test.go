@@ -126,7 +126,7 @@ var usesOfTimestamps = map[string]func(l *Log) (got, want int64, err error){
 	"a truncation, and the roll of an idle segment": func(l *Log) (int64, int64, error) {
 		err := l.TruncateTo(baseOf(4) - 1)
 		if err == nil {
-			err = l.CloseOlder(newestIn(3), l.EndOffset(), t0)
+			err = l.RollIfOlderThan(newestIn(3), l.EndOffset(), t0)
 		}
 		return int64(l.NumSegments()), 5, err
 	},
@@ -139,7 +139,7 @@ var usesOfTimestamps = map[string]func(l *Log) (got, want int64, err error){
 		return at.Timestamp, newestIn(8), err
 	},
 	"the list for tiered storage": func(l *Log) (int64, int64, error) {
-		closed, err := l.ClosedFrom(0)
+		closed, err := l.ClosedSegmentsFrom(0)
 		if err != nil {
 			return 0, 0, err
 		}

@@ -14,17 +14,17 @@ import (
 // the copying and opens the partition for writes. The log marks that point with a control record, the opened record. The producer ids
 // before it were assigned by the source cluster, so the record clears the producer state.
 
-// Link returns the handle through which the leader of a linked partition, which copies a partition of another cluster, changes the
+// LinkWriter returns the handle through which the leader of a linked partition, which copies a partition of another cluster, changes the
 // log. That leader appends and truncates as a follower does, and never calls BeginEpoch, because the epochs in the log are the
 // source's.
-func (l *Log) Link(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
+func (l *Log) LinkWriter(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
-// Open promotes a linked partition: the partition stops mirroring a partition of another cluster, and takes writes. As the leader of
+// PromoteLinked promotes a linked partition: the partition stops mirroring a partition of another cluster, and takes writes. As the leader of
 // the given epoch, the method appends, in one write, an abort marker for each open transaction and then the opened record, a control
 // record that marks the promotion. They begin at the log end offset, or at the offset in the parameter from if that is higher. The
 // method returns the number of aborted transactions and the new log end offset. If the epoch has records already, the partition was
 // promoted before, and nothing is appended.
-func (l *Log) Open(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
+func (l *Log) PromoteLinked(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.mayWrite(leaderOf(epoch)); err != nil {
@@ -86,7 +86,7 @@ func (l *Log) CreatedBefore(t time.Time) bool {
 
 // LastWritten returns when the log was last appended to, by the wall clock.
 func (l *Log) LastWritten() (time.Time, error) {
-	h, err := l.wakeWithRetry()
+	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -100,9 +100,9 @@ func (l *Log) LastWritten() (time.Time, error) {
 // is re-replicated from scratch, which the topic id and the epochs cannot show (metadata.LinkCopy). Kafka ignores the file.
 const generationSuffix = ".generation"
 
-// CopyGeneration returns the highest link generation that MarkGeneration has recorded, or 0. That number changes whenever a linked
+// LinkGeneration returns the highest link generation that MarkLinkGeneration has recorded, or 0. That number changes whenever a linked
 // partition is re-replicated from scratch. The call lists the directory.
-func (l *Log) CopyGeneration() (generation int64, err error) {
+func (l *Log) LinkGeneration() (generation int64, err error) {
 	err = l.handles.RetryOnFDLimit(func() error {
 		entries, err := l.fs().ReadDir(l.Dir())
 		for _, e := range entries {
@@ -114,9 +114,9 @@ func (l *Log) CopyGeneration() (generation int64, err error) {
 	return generation, err
 }
 
-// MarkGeneration records, by creating a file in the log's directory, to which link generation (which copy of the source partition)
+// MarkLinkGeneration records, by creating a file in the log's directory, to which link generation (which copy of the source partition)
 // the log belongs. For a log whose end offset is 0 it does not fsync: the file then becomes durable together with the first segment.
-func (l *Log) MarkGeneration(generation int64) error {
+func (l *Log) MarkLinkGeneration(generation int64) error {
 	return l.handles.RetryOnFDLimit(func() error {
 		err := vfs.WriteFile(l.fs(), l.path(segment.FileName(generation, generationSuffix)), nil)
 		if err != nil || l.EndOffset() == 0 {

@@ -21,7 +21,7 @@ func placed(offset int64, batch []byte) []byte {
 
 func mustCopy(t *testing.T, l *Log, batches ...[]byte) {
 	t.Helper()
-	if _, err := l.Link(0).Append(slices.Concat(batches...), t0); err != nil {
+	if _, err := l.LinkWriter(0).Append(slices.Concat(batches...), t0); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -37,7 +37,7 @@ func openedLog(t *testing.T, fsys vfs.FS) *Log {
 	open.txn = true
 	mustCopy(t, l, placed(0, idem(1, 0, 0, "a").batch()), placed(1, idem(1, 0, 1, "b").batch()), placed(2, open.batch()))
 	for _, want := range []int{1, 0} { // the second call appends nothing
-		if aborted, end, err := l.Open(9, "source", 0, t0); aborted != want || end != 5 || err != nil {
+		if aborted, end, err := l.PromoteLinked(9, "source", 0, t0); aborted != want || end != 5 || err != nil {
 			t.Fatalf("open: %d aborted, end %d, %v", aborted, end, err)
 		}
 	}
@@ -89,7 +89,7 @@ func TestAnOpenedRecordEmptiesTheFileOfProducers(t *testing.T) {
 		s.txn = id < 5
 		mustCopy(t, l, placed(id, s.batch()))
 	}
-	if aborted, _, err := l.Open(9, "", 0, t0); aborted != 5 || err != nil {
+	if aborted, _, err := l.PromoteLinked(9, "", 0, t0); aborted != 5 || err != nil {
 		t.Fatalf("%d aborted, %v", aborted, err)
 	}
 	if info := mustAppend(t, l, idem(7, 0, 0, "x"), 9, t0); info.Duplicate || len(l.Producers()) != 1 {
@@ -119,7 +119,7 @@ func TestCopiedGaps(t *testing.T) {
 	batch := func(offset int64) []byte { return placed(offset, plain(t0.UnixMilli(), "v").batch()) }
 	recovered := func(fsys *vfs.Mem, floor int64) (*Log, error) {
 		o := testOptions(fsys.CrashClone(vfs.CrashOptions{}), testConfig())
-		o.Floor = floor
+		o.DurableFloor = floor
 		return Open(o, t0)
 	}
 	t.Run("outlast cleanup.policy=compact", func(t *testing.T) {

@@ -50,16 +50,16 @@ type Options struct {
 	RecoveryPoint int64
 	// StartOffset is the log start offset from the checkpoint, or -1 if the checkpoint has none for this log.
 	StartOffset int64
-	// SavesStart says that the log's owner saves the log start offset durably, and then calls Log.StartSaved. No segment below that
+	// SavesStart says that the log's owner saves the log start offset durably, and then calls Log.MarkStartOffsetSaved. No segment below that
 	// offset is deleted before the call.
 	SavesStart bool
 	// StartSaved says that the log's owner has always saved the log start offset before segments below it were deleted, and that
 	// StartOffset (-1 means 0) is that offset. A log whose first segment begins above it has then lost records. Without StartSaved,
 	// the log begins where its first segment does.
 	StartSaved bool
-	// Floor is the durable floor: the records below this offset were reported as fsynced. A bad batch below it is damage, and a bad
+	// DurableFloor is the durable floor: the records below this offset were reported as fsynced. A bad batch below it is damage, and a bad
 	// batch above it is a write that a crash has torn. It is 0 if not known.
-	Floor int64
+	DurableFloor int64
 	// Clean says that the last shutdown was clean: everything is durable and complete.
 	Clean bool
 	// ProducerIDExpiration returns how long an idle producer is remembered; nil means Kafka's 24 hours.
@@ -75,7 +75,7 @@ type Summary struct {
 	LastEpoch   int32
 	Segments    int32 // 0 if the log had damage, so that its first use searches for the missing parts again
 	Size        int64 // bytes of all .log files
-	// MaxTimestamp is the greatest timestamp in the active segment, which CloseOlder uses; releases up to 0.8.0 wrote that of the
+	// MaxTimestamp is the greatest timestamp in the active segment, which RollIfOlderThan uses; releases up to 0.8.0 wrote that of the
 	// whole log. OldestTimestamp is the greatest in the first segment, which retention uses. Both are in ms, and -1 without a
 	// timestamp.
 	MaxTimestamp    int64
@@ -110,10 +110,10 @@ type Log struct {
 
 	// These are the log start offset, the log end offset, the flushed offset and the recovery point. They are changed under mu,
 	// except that EndFlush raises flushed under viewMu alone. Invariant: recovery <= flushed <= end, start <= end.
-	start, end, flushed, recovery atomic.Int64
-	// heldEnd is the offset after the last append that may have been buffered in memory instead of written (HeldEnd). An append
+	start, end, flushed, recoveryPoint atomic.Int64
+	// bufferedEnd is the offset after the last append that may have been buffered in memory instead of written (BufferedEndOffset). An append
 	// raises it before it raises end.
-	heldEnd atomic.Int64
+	bufferedEnd atomic.Int64
 	// savedStart is the log start offset that the owner has saved durably: segments wholly below it may be deleted. It is
 	// math.MaxInt64 if the owner does not save the start offset.
 	savedStart atomic.Int64
@@ -126,10 +126,10 @@ type Log struct {
 	// segmentTruncations is incremented at the beginning and at the end of each truncation inside a segment. If it changes, a file
 	// position that a reader has found earlier may hold other bytes by now.
 	segmentTruncations atomic.Uint32
-	// removals is positive while files are being removed that readers still find in the segment list. Without this counter, a
+	// removalsInProgress is positive while files are being removed that readers still find in the segment list. Without this counter, a
 	// truncation could remove a transaction index, and a reader could find no aborted transactions there, see an unchanged
 	// truncationGeneration, and return that result.
-	removals atomic.Int32
+	removalsInProgress atomic.Int32
 	// writes is incremented at the beginning and at the end of each write of batches, so it is odd while one is in progress.
 	writes atomic.Uint32
 	// slowActivity is the Activity of the goroutine that holds mu, if that is a slow one, and Idle otherwise.
@@ -149,18 +149,18 @@ type Log struct {
 	opened atomic.Pointer[openedSearch]
 
 	// Guarded by viewMu.
-	dir            string
-	config         unique.Handle[Config]
-	hot            *hotState // nil while cold
-	size           int64     // the total size of the segments in bytes
-	maxTime        int64     // see Summary.MaxTimestamp
-	oldestTime     int64     // see Summary.OldestTimestamp
-	generation     uint32    // counts truncations, so that work which began before one can be discarded
-	swaps          uint32    // counts the segments that compaction has swapped in
-	rebuilds       uint32    // counts the rebuilds of transaction indexes
-	closed         bool
-	dropPastOnWake bool  // the next load must drop the epochs below the log start offset (DropUntieredPast)
-	failed         error // the error that has stopped all writes, or nil
+	dir                    string
+	config                 unique.Handle[Config]
+	hot                    *hotState // nil while cold
+	size                   int64     // the total size of the segments in bytes
+	maxTime                int64     // see Summary.MaxTimestamp
+	oldestTime             int64     // see Summary.OldestTimestamp
+	truncationGeneration   uint32    // counts truncations, so that work which began before one can be discarded
+	compactionSwaps        uint32    // counts the segments that compaction has swapped in
+	txnIndexRebuilds       uint32    // counts the rebuilds of transaction indexes
+	closed                 bool
+	dropTieredEpochsOnLoad bool  // the next load must drop the epochs below the log start offset (DropEpochsBelowStartUnlessTiered)
+	failed                 error // the error that has stopped all writes, or nil
 }
 
 // hotState is the in-memory state of a log that is in use. Unless a field says otherwise, its slices are replaced and not changed in
@@ -177,25 +177,25 @@ type hotState struct {
 	// dirSeq counts the changes of the directory's entries, and dirSynced is the value of dirSeq that the last fsync of the directory
 	// covered.
 	dirSeq, dirSynced uint32
-	created           bool // the directory is new, and its entry in the parent directory is not durable yet
+	newDirUnsynced    bool // the directory is new, and its entry in the parent directory is not durable yet
 
 	// failedSnapshots has the offsets of the producer snapshots whose fsync has failed (syncSnapshot). It is guarded by Log.viewMu.
 	failedSnapshots map[int64]bool
 
 	// Guarded by Log.mu.
 	producers         *producerTable
-	searches          searchCost
+	historySearchCost searchCost
 	unsyncedIndexes   []*segment.Segment // the segments with index entries that are not durable
 	snapshots         []int64            // offsets of the .snapshot files, ascending
 	unsyncedSnapshots []int64            // those of snapshots that are not durable
-	pending           *pendingSnapshot   // the newest snapshot while it is being written; nil otherwise
+	pendingSnapshot   *pendingSnapshot   // the newest snapshot while it is being written; nil otherwise
 	// interimSnapshot is the offset of the snapshot that is not at the base of a segment, or -1. The next snapshot replaces it.
-	interimSnapshot int64
-	sinceSnap       int64           // bytes appended since the last snapshot
-	pendingDeletes  []pendingDelete // segments that wait to be unlinked
-	unflushed       []int64         // offsets of the .unflushed files (unflushed.go)
-	unresolvedGap   *unresolvedGap  // a gap that Open has found, and that ResolveGap must classify
-	holes           []error         // the gaps between segments that Open has found (RefuseHoles)
+	interimSnapshot    int64
+	bytesSinceSnapshot int64           // bytes appended since the last snapshot
+	pendingDeletes     []pendingDelete // segments that wait to be unlinked
+	unflushed          []int64         // offsets of the .unflushed files (unflushed.go)
+	unresolvedGap      *unresolvedGap  // a gap that Open has found, and that ResolveGap must classify
+	holes              []error         // the gaps between segments that Open has found (RefuseReadsOfHoles)
 
 	// lostIndexes has the segments whose offset index was missing when the log was opened. Their transaction index may be lost too,
 	// so they stay listed until recoverTxnIndexes has rebuilt it.
@@ -297,12 +297,12 @@ func Create(o Options) (*Log, error) {
 			return nil, ioError(err)
 		}
 	}
-	for _, offset := range []*atomic.Int64{&l.start, &l.end, &l.flushed, &l.recovery} {
+	for _, offset := range []*atomic.Int64{&l.start, &l.end, &l.flushed, &l.recoveryPoint} {
 		offset.Store(start)
 	}
 	l.segments.Store(1)
 	if start > 0 || o.Config.Preallocate { // only a plain empty log at offset 0 can begin cold
-		l.hot = &hotState{segs: []*segment.Segment{seg}, epochs: epochCache{saved: -1}, dirSeq: 1, created: true, interimSnapshot: -1, producers: l.newProducers()}
+		l.hot = &hotState{segs: []*segment.Segment{seg}, epochs: epochCache{saved: -1}, dirSeq: 1, newDirUnsynced: true, interimSnapshot: -1, producers: l.newProducers()}
 		return l, nil
 	}
 	seg.Close()
@@ -325,7 +325,7 @@ func OpenCold(o Options, s Summary) *Log {
 	l := newLog(&o)
 	l.start.Store(s.StartOffset)
 	l.savedStart.Store(max(l.savedStart.Load(), s.StartOffset))
-	for _, offset := range []*atomic.Int64{&l.end, &l.flushed, &l.recovery} {
+	for _, offset := range []*atomic.Int64{&l.end, &l.flushed, &l.recoveryPoint} {
 		offset.Store(s.EndOffset)
 	}
 	l.lastEpoch.Store(s.LastEpoch)
@@ -359,7 +359,7 @@ func (l *Log) Flushed() int64 { return l.flushed.Load() }
 
 // RecoveryPoint returns the offset below which everything is durable, including indexes, epochs and producer state. It is the value
 // for recovery-point-offset-checkpoint. PrepareCheckpoint advances it.
-func (l *Log) RecoveryPoint() int64 { return l.recovery.Load() }
+func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 
 // LastEpoch is the latest leader epoch that the log knows; -1 without one.
 func (l *Log) LastEpoch() int32 { return l.lastEpoch.Load() }
@@ -428,7 +428,7 @@ func (l *Log) Err() error {
 // FirstUnstable returns the first offset of the oldest open transaction, but at least the log start offset. ok is false if no
 // transaction is open, or if the log cannot be loaded.
 func (l *Log) FirstUnstable() (offset int64, ok bool) {
-	if _, err := l.wakeWithRetry(); err != nil {
+	if _, err := l.ensureLoadedWithRetry(); err != nil {
 		return 0, false
 	}
 	offset = l.firstOpenTxn.Load()
@@ -442,7 +442,7 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 	if l.start.Load() == l.end.Load() && l.isColdAndUsable() { // an empty cold log has no transactions, and need not be loaded
 		return highWatermark
 	}
-	h, err := l.wakeWithRetry()
+	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
 		return l.start.Load()
 	}
@@ -455,7 +455,7 @@ func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
 	if l.start.Load() == l.end.Load() && l.isColdAndUsable() {
 		return highWatermark, true
 	}
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if vfs.IsOutOfFiles(err) {
 		return 0, false
 	}
@@ -490,10 +490,10 @@ func (h *hotState) forgetCompletedTxns(highWatermark int64) {
 
 // Wake loads the log's state from the disk if it is not in memory, so that its next use need not wait. If that fails, the next use
 // tries again and returns the error.
-func (l *Log) Wake() { l.wakeWithRetry() }
+func (l *Log) Wake() { l.ensureLoadedWithRetry() }
 
-// wake returns the in-memory state of the log. It first loads that state from the disk if the log is cold.
-func (l *Log) wake() (*hotState, error) {
+// ensureLoaded returns the in-memory state of the log. It first loads that state from the disk if the log is cold.
+func (l *Log) ensureLoaded() (*hotState, error) {
 	l.viewMu.Lock()
 	h := l.hot
 	whole := h != nil && !h.producersStale
@@ -503,21 +503,21 @@ func (l *Log) wake() (*hotState, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.wakeLocked()
+	return l.ensureLoadedLocked()
 }
 
-// wakeWithRetry returns the in-memory state of the log, and loads it if necessary. While no file descriptor is free, it waits and
+// ensureLoadedWithRetry returns the in-memory state of the log, and loads it if necessary. While no file descriptor is free, it waits and
 // retries. It is for callers that cannot report a transient error.
-func (l *Log) wakeWithRetry() (h *hotState, err error) {
+func (l *Log) ensureLoadedWithRetry() (h *hotState, err error) {
 	err = l.handles.RetryOnFDLimit(func() (err error) {
-		h, err = l.wake()
+		h, err = l.ensureLoaded()
 		return err
 	})
 	return h, err
 }
 
-// wakeLocked returns the in-memory state of the log, and loads it from the disk if necessary. The caller holds mu.
-func (l *Log) wakeLocked() (*hotState, error) {
+// ensureLoadedLocked returns the in-memory state of the log, and loads it from the disk if necessary. The caller holds mu.
+func (l *Log) ensureLoadedLocked() (*hotState, error) {
 	l.viewMu.Lock()
 	h, failed, closed := l.hot, l.failed, l.closed
 	l.viewMu.Unlock()
@@ -538,7 +538,7 @@ func (l *Log) writable() (*hotState, error) {
 	if err := l.Err(); err != nil {
 		return nil, err
 	}
-	h, err := l.wakeLocked()
+	h, err := l.ensureLoadedLocked()
 	if err == nil && h.missingEnd != nil {
 		return nil, h.missingEnd
 	}
@@ -604,13 +604,13 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 	}
 	// Write the appends that are buffered in memory before the next segment gets any records. Otherwise a kill could leave a hole
 	// between the two segments, which would look like a gap from compaction.
-	if err := old.Log.WriteHeld(); err != nil {
+	if err := old.Log.WriteBuffered(); err != nil {
 		return l.fail("write the end of a segment", err)
 	}
 	if err := old.Seal(); err != nil {
 		return l.fail("seal a segment", err)
 	}
-	if err := l.snapshot(h, base); err != nil {
+	if err := l.snapshotProducers(h, base); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
 	if h.interimSnapshot == base {
@@ -718,17 +718,17 @@ func (l *Log) Cool() bool {
 	if !l.Hot() {
 		return true
 	}
-	if l.flushed.Load() != l.end.Load() || l.Err() != nil || l.EndsEarly() {
+	if l.flushed.Load() != l.end.Load() || l.Err() != nil || l.IsMissingLastRecords() {
 		return false
 	}
 	l.mu.Lock()
 	h := l.hot
-	decided := func() bool { // readers change the list under viewMu alone
+	hasCompletedTxns := func() bool { // readers change the list under viewMu alone
 		l.viewMu.Lock()
 		defer l.viewMu.Unlock()
 		return len(h.completedTxns) > 0
 	}
-	if h == nil || l.closed || len(h.pendingDeletes) > 0 || decided() || l.segmentsBelowStart(h) > 0 || l.flushed.Load() != l.end.Load() || h.producers.verifying.pending() {
+	if h == nil || l.closed || len(h.pendingDeletes) > 0 || hasCompletedTxns() || l.segmentsBelowStart(h) > 0 || l.flushed.Load() != l.end.Load() || h.producers.verifying.pending() {
 		l.mu.Unlock()
 		return h == nil
 	}
@@ -751,8 +751,8 @@ func (l *Log) Cool() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.viewMu.Lock()
-	if l.hot != h || l.closed || l.activeScans.Load() > 0 || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
-		h.created || h.epochs.changed || len(h.unsyncedIndexes) > 0 || len(h.pendingDeletes) > 0 || h.producers.verifying.pending() {
+	if l.hot != h || l.closed || l.activeScans.Load() > 0 || l.recoveryPoint.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
+		h.newDirUnsynced || h.epochs.changed || len(h.unsyncedIndexes) > 0 || len(h.pendingDeletes) > 0 || h.producers.verifying.pending() {
 		l.viewMu.Unlock()
 		return false
 	}
@@ -780,8 +780,8 @@ func (l *Log) writeShutdownState(h *hotState) error {
 		h.noteUnsyncedIndexes(active)
 	}
 	end := l.end.Load()
-	if n := len(h.snapshots); (h.producers.used() || n > 0 || active.Size() > maxReplayBytes) && (n == 0 || h.snapshots[n-1] != end) {
-		if err := l.snapshot(h, end); err != nil {
+	if n := len(h.snapshots); (h.producers.mayNeedReload() || n > 0 || active.Size() > maxReplayBytes) && (n == 0 || h.snapshots[n-1] != end) {
+		if err := l.snapshotProducers(h, end); err != nil {
 			return l.fail("write a producer snapshot", err)
 		}
 		if active.Base != end {
@@ -838,7 +838,7 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	}
 	if err == nil {
 		l.mu.Lock()
-		err = l.unlinkDue(h, farFuture, 0)
+		err = l.unlinkExpiredDeletes(h, farFuture, 0)
 		l.mu.Unlock()
 	}
 	if err == nil {
@@ -893,7 +893,7 @@ func (l *Log) Delete(now time.Time) (renamed string, err error) {
 func (l *Log) CloseAndRename(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.WriteHeld() // the directory may be kept; the error is ignored, since a deletion must work on a full disk too
+	l.WriteBuffered() // the directory may be kept; the error is ignored, since a deletion must work on a full disk too
 	if l.hot != nil && !strings.HasSuffix(name, DeleteDirSuffix) {
 		l.hot.syncJournaled(l.Err())
 	}
@@ -912,7 +912,7 @@ func (l *Log) CloseAndRename(name string) (renamed string, err error) {
 	if renamed != "" {
 		l.dir = renamed
 	}
-	l.generation++
+	l.truncationGeneration++
 	l.closed = true
 	if h := l.hot; h != nil {
 		for _, s := range h.segs {

@@ -355,11 +355,11 @@ func (m *model) kill() {
 		mustFlush(m, m.log)
 		return
 	}
-	if h, err := m.log.wake(); err == nil {
+	if h, err := m.log.ensureLoaded(); err == nil {
 		h.active().Log.WriteBack()
 	}
 	o := m.options()
-	o.RecoveryPoint, o.Floor = m.point, m.log.Flushed()
+	o.RecoveryPoint, o.DurableFloor = m.point, m.log.Flushed()
 	m.open(o)
 	m.high = max(m.high, m.point)
 	m.note("killed; opened above %d", m.point)
@@ -379,7 +379,7 @@ func (m *model) restart(disk *vfs.Mem, floor, start int64) {
 	m.fs = disk
 	m.fs.SetSyncHook(m.synced)
 	o := m.options()
-	o.RecoveryPoint, o.Floor, o.StartOffset = m.point, floor, start
+	o.RecoveryPoint, o.DurableFloor, o.StartOffset = m.point, floor, start
 	if _, err := disk.ReadDir(o.Dir); errors.Is(err, fs.ErrNotExist) && floor == 0 {
 		var err error
 		if m.log, err = Create(o); err != nil { // as a node does: it does not find the directory

@@ -18,22 +18,22 @@ import (
 // application as a message, so consumers must not receive it. Within its leader epoch only abort markers precede it. The log
 // therefore finds it from the start offsets of the epochs, and stores nothing extra.
 
-// Opened has the offsets of a log's opened records, ascending. Each is a control record that marks where a mirror of another
+// OpenedRecordOffsets has the offsets of a log's opened records, ascending. Each is a control record that marks where a mirror of another
 // cluster's partition was promoted to take writes.
-type Opened []int64
+type OpenedRecordOffsets []int64
 
 // Has reports whether the record at an offset is an opened record, the control record that marks where a mirror partition was
 // promoted to take writes.
-func (o Opened) Has(offset int64) bool { return slices.Contains(o, offset) }
+func (o OpenedRecordOffsets) Has(offset int64) bool { return slices.Contains(o, offset) }
 
 // Within reports whether [from, to) has an opened record, the control record that marks where a mirror partition was promoted to take
 // writes.
-func (o Opened) Within(from, to int64) bool {
+func (o OpenedRecordOffsets) Within(from, to int64) bool {
 	return slices.ContainsFunc(o, func(at int64) bool { return from <= at && at < to })
 }
 
 // End lowers an end offset so that it excludes the opened records directly before it, which consumers never receive.
-func (o Opened) End(end int64) int64 {
+func (o OpenedRecordOffsets) End(end int64) int64 {
 	for o.Has(end - 1) {
 		end--
 	}
@@ -42,7 +42,7 @@ func (o Opened) End(end int64) int64 {
 
 // openedSearch is the immutable result of a search for opened records. It stays in memory while the log is cold.
 type openedSearch struct {
-	offsets Opened
+	offsets OpenedRecordOffsets
 	// final has the epochs whose result no further append can change, each with the offset of its opened record or kafka.NoOffset.
 	final map[EpochEntry]int64
 	// The result is valid while the log's last epoch is lastEpoch, and its end offset is between minEnd and maxEnd, inclusive.
@@ -50,10 +50,10 @@ type openedSearch struct {
 	minEnd, maxEnd int64
 }
 
-// Opened returns the offsets of the opened records, the control records that mark where a mirror of another cluster's partition was
+// OpenedRecordOffsets returns the offsets of the opened records, the control records that mark where a mirror of another cluster's partition was
 // promoted to take writes. Only leader epochs from linkproto.PromotedEpoch on can have one, and it reads the first batch headers of
 // each such epoch once. A record that was found stays in the result after retention has deleted it, until the log is closed.
-func (l *Log) Opened() (Opened, error) {
+func (l *Log) OpenedRecordOffsets() (OpenedRecordOffsets, error) {
 	last, end, known := l.LastEpoch(), l.end.Load(), l.opened.Load()
 	switch {
 	case known == nil && last < linkproto.PromotedEpoch:
@@ -72,7 +72,7 @@ func (l *Log) Opened() (Opened, error) {
 }
 
 func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (l *Log) openedFrom(offset, limit int64) (at int64, final bool, err error) 
 		switch {
 		case err != nil || !ok:
 			return kafka.NoOffset, false, err
-		case isOpened(&h):
+		case isOpenedRecord(&h):
 			return h.BaseOffset, true, nil
 		case !h.Control():
 			return kafka.NoOffset, true, nil
@@ -147,15 +147,15 @@ func parseAnyHeader(head []byte) (record.Header, error) {
 	return record.ParseHeader(head)
 }
 
-// isOpened reports whether a batch is an opened record, the control record that marks where a mirror partition was promoted to take
+// isOpenedRecord reports whether a batch is an opened record, the control record that marks where a mirror partition was promoted to take
 // writes. The header suffices: every other control batch of a topic is a transaction marker, which has a producer id.
-func isOpened(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
+func isOpenedRecord(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
 
-// EndBeforeOpened shortens a slice so that it ends before its first opened record, the control record that marks where a mirror
+// EndBeforeOpenedRecord shortens a slice so that it ends before its first opened record, the control record that marks where a mirror
 // partition was promoted to take writes. Consumers must not receive that record. The slice thus stays one range of a file. If the
 // slice begins with that record, it becomes empty, and NextOffset is the offset after the record. opened is the header of the record,
 // or nil if the slice has none. After an error the slice is unchanged.
-func (s *Slice) EndBeforeOpened() (opened *record.Header, err error) {
+func (s *Slice) EndBeforeOpenedRecord() (opened *record.Header, err error) {
 	var unread []byte // the buffered bytes from position at on
 	buf, next := make([]byte, 8<<10), int64(0)
 	for at, size := 0, s.Range.Len(); at < size; {
@@ -170,7 +170,7 @@ func (s *Slice) EndBeforeOpened() (opened *record.Header, err error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case !isOpened(&h):
+		case !isOpenedRecord(&h):
 			at, next, unread = at+h.Length, h.LastOffset()+1, unread[min(h.Length, len(unread)):]
 			continue
 		case at == 0:

@@ -16,7 +16,7 @@ func TestOpenedFollowsTheLog(t *testing.T) {
 	l := newTestLog(t, vfs.NewMem(), testConfig())
 	has := func(want ...int64) {
 		t.Helper()
-		if got, err := l.Opened(); err != nil || !slices.Equal(got, want) {
+		if got, err := l.OpenedRecordOffsets(); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("got %v, %v, want %v", got, err, want)
 		}
 	}
@@ -36,10 +36,10 @@ func TestOpenedFollowsTheLog(t *testing.T) {
 	has(2)
 	mustCopy(t, l, data(3, first), opened(4, second), opened(5, second+1))
 	has(2, 4, 5)
-	if all, _ := l.Opened(); all.End(6) != 4 || all.End(4) != 4 {
+	if all, _ := l.OpenedRecordOffsets(); all.End(6) != 4 || all.End(4) != 4 {
 		t.Errorf("the ends are %d and %d", all.End(6), all.End(4))
 	}
-	if err := l.Link(0).TruncateTo(2); err != nil {
+	if err := l.LinkWriter(0).TruncateTo(2); err != nil {
 		t.Fatal(err)
 	}
 	mustCopy(t, l, data(2, first+1), data(3, first+1), data(4, first+1), data(5, first+1))
@@ -53,19 +53,19 @@ func (bytesRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false }
 func (bytesRange) Intact() error                          { return nil }
 func (bytesRange) Release()                               {}
 
-// Object storage may return any bytes. What EndBeforeOpened leaves of them has no opened record.
+// Object storage may return any bytes. What EndBeforeOpenedRecord leaves of them has no opened record.
 func FuzzCutOpened(f *testing.F) {
 	data, opened := placed(0, idem(1, 0, 0, "a").batch()), record.AppendOpened(nil, 1, 9, "source", 0, t0.UnixMilli())
 	f.Add(slices.Concat(data, opened, data))
 	f.Add(slices.Concat(opened, data))
 	f.Fuzz(func(t *testing.T, all []byte) {
 		s := Slice{Range: bytesRange{bytes.NewReader(all)}}
-		if _, err := s.EndBeforeOpened(); err != nil || s.Range == nil {
+		if _, err := s.EndBeforeOpenedRecord(); err != nil || s.Range == nil {
 			return
 		}
 		for at := 0; at < s.Range.Len(); {
 			h, err := parseAnyHeader(all[at:])
-			if err != nil || isOpened(&h) {
+			if err != nil || isOpenedRecord(&h) {
 				t.Fatalf("at position %d: %v, %v", at, h, err)
 			}
 			at += h.Length

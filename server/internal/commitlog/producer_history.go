@@ -48,14 +48,14 @@ func (c *searchCost) allows(leaderEpoch int32) bool {
 
 // checkProducer validates the producer epoch and the sequence of a batch, and returns the original if the batch is a duplicate. It
 // also recognizes a duplicate whose original is no longer in the producer state, by searching the log. The caller holds mu.
-func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
+func (l *Log) checkProducer(h *hotState, b *record.Header, m txnMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = l.checkWithHistory(h, b, m, a)
 	if err == nil || a.Origin != Client || kafka.CodeOf(err) != kafka.OutOfOrderSequenceNumber {
 		return duplicate, err
 	}
 	original, readErr := findBeforeElection(h, b, a.LeaderEpoch)
 	switch {
-	case readErr != nil && !segment.IsBad(readErr): // a bad batch is reported when it is fetched
+	case readErr != nil && !segment.IsBadBatch(readErr): // a bad batch is reported when it is fetched
 		return nil, ioError(fmt.Errorf("%s: look for a batch of producer %d from the previous leader: %w", l.tp, b.ProducerID, readErr))
 	case original == nil:
 		return nil, err
@@ -73,23 +73,23 @@ func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *Appen
 //     meanwhile.
 func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batchMetadata, error) {
 	p := h.producers.resident[b.ProducerID]
-	if p == nil || !p.knowsOnlyLater(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
+	if p == nil || !p.precedesKnownBatches(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
 		return nil, nil
 	}
 	elected := h.epochs.entries[len(h.epochs.entries)-1].Start
-	for window := int64(minHistoryBytes); window <= maxHistoryBytes && h.searches.allows(leaderEpoch); window *= 4 {
+	for window := int64(minHistoryBytes); window <= maxHistoryBytes && h.historySearchCost.allows(leaderEpoch); window *= 4 {
 		from, err := offsetNear(h, elected, -window)
 		if err != nil {
 			return nil, err
 		}
 		found, err := lastBatches(h, from, map[int64]int64{p.id: elected})
-		marks := found[p.id]
-		for i := range marks {
-			if marks[i].firstSequence() == b.BaseSequence && marks[i].lastSequence == b.LastSequence() {
-				return &marks[i], nil
+		batches := found[p.id]
+		for i := range batches {
+			if batches[i].firstSequence() == b.BaseSequence && batches[i].lastSequence == b.LastSequence() {
+				return &batches[i], nil
 			}
 		}
-		if err != nil || len(marks) == keptBatches {
+		if err != nil || len(batches) == keptBatches {
 			return nil, err
 		}
 	}
@@ -98,25 +98,25 @@ func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batc
 
 // checkWithHistory validates a batch against its producer's state. A producer snapshot has only each producer's last batch, so before
 // it refuses a possible duplicate of an earlier one, it loads the earlier batches from the log and checks again.
-func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
+func (l *Log) checkWithHistory(h *hotState, b *record.Header, m txnMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = h.producers.check(b, m, a, l.tp)
 	if err == nil || a.Origin != Client {
 		return duplicate, err
 	}
 	p := h.producers.resident[b.ProducerID] // check has loaded the producer into memory
-	if p == nil || p.searched || !p.mayHaveForgotten(b) {
+	if p == nil || p.historySearchFailed || !p.mayRepeatUnknownBatch(b) {
 		return nil, err
 	}
 	window := int64(minHistoryBytes)
-	for !p.searched && p.mayHaveForgotten(b) && h.searches.allows(a.LeaderEpoch) {
+	for !p.historySearchFailed && p.mayRepeatUnknownBatch(b) && h.historySearchCost.allows(a.LeaderEpoch) {
 		err := loadEarlierBatches(h, p.firstKnownOffset(), window)
 		window = min(4*window, maxHistoryBytes)
-		if segment.IsBad(err) { // a bad batch is reported when it is fetched
+		if segment.IsBadBatch(err) { // a bad batch is reported when it is fetched
 			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because nearby batches in the "+
 				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check` (the "+
 				"batches before a producer snapshot cannot be read)",
 				"partition", l.tp, "producer", p.id, "err", err)
-			p.searched = true
+			p.historySearchFailed = true
 			break
 		}
 		if err != nil {
@@ -126,15 +126,15 @@ func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *Ap
 	return h.producers.check(b, m, a, l.tp)
 }
 
-// mayHaveForgotten reports whether b may repeat one of the producer's last keptBatches that is not in memory: fewer than that are
+// mayRepeatUnknownBatch reports whether b may repeat one of the producer's last keptBatches that is not in memory: fewer than that are
 // known, and b precedes them.
-func (p *producer) mayHaveForgotten(b *record.Header) bool {
-	return p.n < keptBatches && p.knowsOnlyLater(b)
+func (p *producer) mayRepeatUnknownBatch(b *record.Header) bool {
+	return p.numBatches < keptBatches && p.precedesKnownBatches(b)
 }
 
-// knowsOnlyLater reports whether b has the producer's current epoch, and its sequences precede those of all known batches.
-func (p *producer) knowsOnlyLater(b *record.Header) bool {
-	return p.n > 0 && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
+// precedesKnownBatches reports whether b has the producer's current epoch, and its sequences precede those of all known batches.
+func (p *producer) precedesKnownBatches(b *record.Header) bool {
+	return p.numBatches > 0 && b.ProducerEpoch == p.epoch && refused.IsLaterSequence(p.batches[0].firstSequence(), b.LastSequence())
 }
 
 // firstKnownOffset returns the base offset of the producer's oldest known batch.
@@ -144,14 +144,14 @@ func (p *producer) firstKnownOffset() int64 {
 
 // addEarlier inserts batches before the producer's known ones. It stops where the sequence numbers have restarted, because a new
 // batch could otherwise be mistaken for a duplicate of one from before the restart.
-func (p *producer) addEarlier(marks []batchMetadata) {
-	for _, mark := range slices.Backward(marks) {
-		if p.n == keptBatches || !refused.IsLater(p.batches[0].firstSequence(), mark.lastSequence) {
+func (p *producer) addEarlier(batches []batchMetadata) {
+	for _, mark := range slices.Backward(batches) {
+		if p.numBatches == keptBatches || !refused.IsLaterSequence(p.batches[0].firstSequence(), mark.lastSequence) {
 			return
 		}
-		copy(p.batches[1:], p.batches[:p.n])
+		copy(p.batches[1:], p.batches[:p.numBatches])
 		p.batches[0] = mark
-		p.n++
+		p.numBatches++
 	}
 }
 
@@ -170,7 +170,7 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 	from, to = min(from, offset), max(to, offset)
 	before := map[int64]int64{}
 	for id, p := range h.producers.resident {
-		if p.n > 0 && p.n < keptBatches && from <= p.firstKnownOffset() && p.firstKnownOffset() <= to {
+		if p.numBatches > 0 && p.numBatches < keptBatches && from <= p.firstKnownOffset() && p.firstKnownOffset() <= to {
 			before[id] = p.firstKnownOffset()
 		}
 	}
@@ -182,7 +182,7 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 		p := h.producers.resident[id]
 		p.addEarlier(found[id])
 		if window == maxHistoryBytes && first >= offset && p.firstKnownOffset() == first {
-			p.searched = true
+			p.historySearchFailed = true
 		}
 	}
 	return nil
@@ -194,7 +194,7 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
 	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		h.searches.bytes += min(int64(b.Length), segment.HeaderWindow)
+		h.historySearchCost.bytes += min(int64(b.Length), segment.HeaderWindow)
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
 			if err == nil && record.Batch(raw).IsOpened() { // earlier batches are of another cluster's producers with the same ids
@@ -203,8 +203,8 @@ func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]b
 			return err
 		}
 		if id := b.ProducerID; b.LastOffset() < before[id] && b.ProducerEpoch == h.producers.resident[id].epoch && !b.Control() {
-			marks := append(found[id], batchMetadataOf(&b.Header))
-			found[id] = slices.Delete(marks, 0, max(len(marks)-keptBatches, 0))
+			batches := append(found[id], batchMetadataOf(&b.Header))
+			found[id] = slices.Delete(batches, 0, max(len(batches)-keptBatches, 0))
 		}
 		return nil
 	}

@@ -48,7 +48,7 @@ func TestDuplicatesBeforeASnapshot(t *testing.T) {
 		"a crash": func(t *testing.T, disk *vfs.Mem, l *Log) *Log {
 			mustFlush(t, l)
 			o := testOptions(disk.CrashClone(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(1, 1))}), testConfig())
-			o.RecoveryPoint, o.Floor = l.RecoveryPoint(), l.Flushed()
+			o.RecoveryPoint, o.DurableFloor = l.RecoveryPoint(), l.Flushed()
 			return reopened(t, o)
 		},
 		"a clean stop": func(t *testing.T, disk *vfs.Mem, l *Log) *Log {
@@ -280,8 +280,8 @@ func TestBatchesBeforeAPromotionAreNotRecalled(t *testing.T) {
 	if !mustAppend(t, l, idem(7, 0, 0, "v"), 9, t0).Duplicate {
 		t.Error("a resent batch was stored again")
 	}
-	if marks := l.hot.producers.resident[8]; marks.n != 1 {
-		t.Errorf("the target's producer has the batches %v", marks.batches[:marks.n])
+	if batches := l.hot.producers.resident[8]; batches.numBatches != 1 {
+		t.Errorf("the target's producer has the batches %v", batches.batches[:batches.numBatches])
 	}
 }
 
@@ -290,7 +290,7 @@ func TestSearchesAreLimitedInEachLeaderEpoch(t *testing.T) {
 	disk := vfs.NewFail(vfs.NewMem())
 	l, _ := writeInTurns(t, disk, producers, 0)
 	mustAppend(t, l, plain(t0.UnixMilli(), "begins the epoch"), 1, t0)
-	l.hot.searches = searchCost{leaderEpoch: 1, bytes: maxSearchedBytes - left}
+	l.hot.historySearchCost = searchCost{leaderEpoch: 1, bytes: maxSearchedBytes - left}
 	reads := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}
 	disk.Add(reads)
 	var refused []int64

@@ -13,8 +13,8 @@ import (
 // Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
 // its offsets and sizes. A spilled producer is one whose state was moved from memory to a file (spill.go).
 
-// yield releases mu briefly, so that other goroutines can change the log. The caller holds mu before and after.
-func (l *Log) yield() {
+// yieldLock releases mu briefly, so that other goroutines can change the log. The caller holds mu before and after.
+func (l *Log) yieldLock() {
 	l.mu.Unlock()
 	runtime.Gosched()
 	l.mu.Lock()
@@ -35,7 +35,7 @@ func (l *Log) ExpireProducers(now time.Time) error {
 	ps := h.producers
 	current := func() bool { return l.hot == h && h.producers == ps && l.Err() == nil }
 	limit := now.UnixMilli() - l.expiration().Milliseconds()
-	for from := int64(math.MinInt64); current(); l.yield() {
+	for from := int64(math.MinInt64); current(); l.yieldLock() {
 		next, done, err := ps.expire(from, limit)
 		if err != nil {
 			return l.fail("expire producers", err)
@@ -53,7 +53,7 @@ func (l *Log) producerEntries() ([]SnapshotEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		h, err := l.wakeLocked()
+		h, err := l.ensureLoadedLocked()
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +64,7 @@ func (l *Log) producerEntries() ([]SnapshotEntry, error) {
 				w.end()
 				return nil, ioError(err)
 			}
-			l.yield()
+			l.yieldLock()
 		}
 		if w.done() {
 			return entries, nil

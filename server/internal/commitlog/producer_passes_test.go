@@ -116,7 +116,7 @@ func TestAPendingSnapshotHasTheProducersOfItsOffset(t *testing.T) {
 			rollNow(t, l)
 			mustAppend(t, l, idem(manyProducers-2, 0, 1, "ahead of the walk"), 1, t0)
 			mustFlush(t, l)
-			if l.hot.pending == nil {
+			if l.hot.pendingSnapshot == nil {
 				t.Fatal("one append wrote the whole snapshot")
 			}
 			if err := then(t, l, disk); err != nil {
@@ -150,7 +150,7 @@ func TestAPendingSnapshotIsLostWithoutHarm(t *testing.T) {
 	mustFlush(t, l)
 	for name, after := range map[string]*vfs.Mem{"a power cut": disk.CrashClone(vfs.CrashOptions{}), "a kill": disk.Kill()} {
 		o := testOptions(after, testConfig())
-		o.RecoveryPoint, o.Floor = l.RecoveryPoint(), l.Flushed()
+		o.RecoveryPoint, o.DurableFloor = l.RecoveryPoint(), l.Flushed()
 		again, err := Open(o, t0)
 		if err != nil {
 			t.Fatal(err)
@@ -228,7 +228,7 @@ func TestLargeAppendsCompleteASnapshotBeforeTheNextRoll(t *testing.T) {
 	for range 2 {
 		mustAppend(t, l, at(0, strings.Repeat("x", int(l.Config().SegmentBytes/4))), 1, t0)
 	}
-	if l.hot.pending != nil {
+	if l.hot.pendingSnapshot != nil {
 		t.Error("the segment is half full, and its snapshot is pending")
 	}
 }

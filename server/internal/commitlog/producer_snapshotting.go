@@ -32,13 +32,13 @@ func (l *Log) snapshotPath(offset int64) string {
 	return l.path(segment.FileName(offset, segment.SnapshotSuffix))
 }
 
-// snapshot writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a pendingSnapshot.
+// snapshotProducers writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a pendingSnapshot.
 // The caller holds mu.
-func (l *Log) snapshot(h *hotState, offset int64) error {
+func (l *Log) snapshotProducers(h *hotState, offset int64) error {
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
 		return nil
 	}
-	if h.pending != nil && h.pending.offset == h.interimSnapshot { // the new snapshot replaces it, so do not finish it
+	if h.pendingSnapshot != nil && h.pendingSnapshot.offset == h.interimSnapshot { // the new snapshot replaces it, so do not finish it
 		l.dropInterimSnapshot(h)
 	}
 	if err := l.completeSnapshot(h); err != nil {
@@ -55,7 +55,7 @@ func (l *Log) snapshot(h *hotState, offset int64) error {
 	h.snapshots = append(h.snapshots, offset)
 	h.unsyncedSnapshots = append(h.unsyncedSnapshots, offset)
 	h.producers.changed = false
-	h.sinceSnap = 0
+	h.bytesSinceSnapshot = 0
 	return nil
 }
 
@@ -103,13 +103,13 @@ func (l *Log) beginSnapshot(h *hotState, offset int64) error {
 		return err
 	}
 	p.walk = h.producers.walk(p.writer.add)
-	h.pending = p
+	h.pendingSnapshot = p
 	return nil
 }
 
 // continueSnapshot writes the next part of the pending snapshot. After an error it may be called again. mu is held.
 func (l *Log) continueSnapshot(h *hotState) error {
-	p := h.pending
+	p := h.pendingSnapshot
 	f, err := p.file.Acquire()
 	if err != nil {
 		return err
@@ -128,13 +128,13 @@ func (l *Log) continueSnapshot(h *hotState) error {
 		return err
 	}
 	p.file.Close()
-	h.pending = nil
+	h.pendingSnapshot = nil
 	return nil
 }
 
 // completeSnapshot writes the rest of the pending snapshot, if there is one. mu is held.
 func (l *Log) completeSnapshot(h *hotState) error {
-	for h.pending != nil {
+	for h.pendingSnapshot != nil {
 		if err := l.continueSnapshot(h); err != nil {
 			return err
 		}
@@ -145,7 +145,7 @@ func (l *Log) completeSnapshot(h *hotState) error {
 // awaitSnapshot writes the rest of the pending producer snapshot, if there is one. It releases mu between its steps, so that appends
 // can run. The caller holds mu.
 func (l *Log) awaitSnapshot(h *hotState) error {
-	for p := h.pending; p != nil && h.pending == p; l.yield() {
+	for p := h.pendingSnapshot; p != nil && h.pendingSnapshot == p; l.yieldLock() {
 		if err := l.continueSnapshot(h); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 		if isTransient(err) {
 			return nil
 		}
-		if err != nil || h.pending == nil {
+		if err != nil || h.pendingSnapshot == nil {
 			return err
 		}
 	}
@@ -185,21 +185,21 @@ func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 
 // abandonSnapshot gives up the pending snapshot, if there is one. mu is held.
 func (h *hotState) abandonSnapshot() {
-	if p := h.pending; p != nil {
+	if p := h.pendingSnapshot; p != nil {
 		p.walk.end()
 		p.file.Remove()
-		h.pending = nil
+		h.pendingSnapshot = nil
 	}
 }
 
 // dropSnapshots removes the .snapshot files whose offsets shouldDrop selects. A file that cannot be removed stays in h.snapshots, so
 // that a later truncation finds it. A caller may ignore the error only if these snapshots match the log's records.
-func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed error) {
-	if h.pending != nil && which(h.pending.offset) {
+func (l *Log) dropSnapshots(h *hotState, shouldDrop func(offset int64) bool) (failed error) {
+	if h.pendingSnapshot != nil && shouldDrop(h.pendingSnapshot.offset) {
 		h.abandonSnapshot()
 	}
 	h.snapshots = slices.DeleteFunc(h.snapshots, func(o int64) bool {
-		if !which(o) {
+		if !shouldDrop(o) {
 			return false
 		}
 		if err := l.fs().Remove(l.snapshotPath(o)); err != nil && !isMissing(err) {
@@ -208,6 +208,6 @@ func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed 
 		}
 		return true
 	})
-	h.unsyncedSnapshots = slices.DeleteFunc(h.unsyncedSnapshots, func(o int64) bool { return which(o) && !slices.Contains(h.snapshots, o) })
+	h.unsyncedSnapshots = slices.DeleteFunc(h.unsyncedSnapshots, func(o int64) bool { return shouldDrop(o) && !slices.Contains(h.snapshots, o) })
 	return failed
 }

@@ -39,36 +39,36 @@ func (m *batchMetadata) firstSequence() int32 {
 
 // producer is what the log knows of one producer id (KIP-98).
 type producer struct {
-	id               int64
-	epoch            int16
-	n                int8 // the number of valid entries in batches
-	searched         bool // a search for its earlier batches has failed, and is not repeated (producer_history.go)
-	coordinatorEpoch int32
-	timestamp        int64                      // of the last batch or marker, ms
-	txnFirst         int64                      // first offset of the open transaction; -1 if none
-	batches          [keptBatches]batchMetadata // oldest first
+	id                  int64
+	epoch               int16
+	numBatches          int8 // the number of valid entries in batches
+	historySearchFailed bool // a search for its earlier batches has failed, and is not repeated (producer_history.go)
+	coordinatorEpoch    int32
+	timestamp           int64                      // of the last batch or marker, ms
+	txnFirst            int64                      // first offset of the open transaction; -1 if none
+	batches             [keptBatches]batchMetadata // oldest first
 
 	prev, next *producer // links of the LRU list of the producers in memory, most recently used first
 }
 
 func (p *producer) last() *batchMetadata {
-	if p.n == 0 {
+	if p.numBatches == 0 {
 		return nil
 	}
-	return &p.batches[p.n-1]
+	return &p.batches[p.numBatches-1]
 }
 
 func (p *producer) add(m batchMetadata) {
-	if p.n == keptBatches {
+	if p.numBatches == keptBatches {
 		copy(p.batches[:], p.batches[1:])
-		p.n--
+		p.numBatches--
 	}
-	p.batches[p.n] = m
-	p.n++
+	p.batches[p.numBatches] = m
+	p.numBatches++
 }
 
 // expired reports whether the producer has not written after the time cutoffMs. A producer with an open transaction never expires.
-func (p *producer) expired(limit int64) bool { return p.txnFirst < 0 && p.timestamp <= limit }
+func (p *producer) expired(cutoffMs int64) bool { return p.txnFirst < 0 && p.timestamp <= cutoffMs }
 
 func (p *producer) entry() SnapshotEntry {
 	e := SnapshotEntry{
@@ -89,9 +89,9 @@ type txn struct {
 
 func byFirstOffset(a, b txn) int { return cmp.Compare(a.first, b.first) }
 
-// endMarker is the content of a transaction marker, the COMMIT or ABORT control record that ends a transaction (Kafka's
+// txnMarker is the content of a transaction marker, the COMMIT or ABORT control record that ends a transaction (Kafka's
 // EndTransactionMarker).
-type endMarker struct {
+type txnMarker struct {
 	found            bool // false if compaction has emptied the batch, or it has another kind of control record
 	commit           bool
 	coordinatorEpoch int32
@@ -111,9 +111,9 @@ type producerTable struct {
 	newSpill func() *spillTable
 	stats    *producerStats
 
-	ongoing []txn // the open transactions, sorted by first offset
-	changed bool  // the table has changed since the last snapshot
-	cleared bool  // an opened record has emptied the table (forgetAll)
+	ongoing            []txn // the open transactions, sorted by first offset
+	changed            bool  // the table has changed since the last snapshot
+	clearedByPromotion bool  // an opened record has emptied the table (clearAtPromotion)
 
 	verifying verifications
 }
@@ -127,13 +127,13 @@ func newProducers(limit int, newSpill func() *spillTable, stats *producerStats) 
 func (ps *producerTable) count() int {
 	n := len(ps.resident)
 	if ps.spill != nil {
-		n += ps.spill.used
+		n += ps.spill.numProducers
 	}
 	return n
 }
 
 // spilled reports whether some producers are in the spill file instead of in memory.
-func (ps *producerTable) spilled() bool { return ps.spill != nil && ps.spill.used > 0 }
+func (ps *producerTable) spilled() bool { return ps.spill != nil && ps.spill.numProducers > 0 }
 
 // report publishes the size of the table in stats.
 func (ps *producerTable) report() {
@@ -143,19 +143,19 @@ func (ps *producerTable) report() {
 	}
 }
 
-// forgetAll empties the table at an opened record: the control record that is written when a mirror of another cluster's partition is
+// clearAtPromotion empties the table at an opened record: the control record that is written when a mirror of another cluster's partition is
 // promoted to take writes (linked.go). The producer ids before that record were assigned by the source cluster, and this cluster
 // assigns the same ids to other producers.
-func (ps *producerTable) forgetAll() {
+func (ps *producerTable) clearAtPromotion() {
 	ps.close()
-	*ps = producerTable{limit: ps.limit, newSpill: ps.newSpill, stats: ps.stats, changed: true, cleared: true}
+	*ps = producerTable{limit: ps.limit, newSpill: ps.newSpill, stats: ps.stats, changed: true, clearedByPromotion: true}
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
-// used reports whether the producer state may have to be reloaded after a truncation. That is so if the table has producers. It is
+// mayNeedReload reports whether the producer state may have to be reloaded after a truncation. That is so if the table has producers. It is
 // also so if the table was emptied when this partition stopped mirroring a partition of another cluster and began to take writes
-// (forgetAll): a truncation that removes the control record of that event must bring the earlier producers back.
-func (ps *producerTable) used() bool { return ps.cleared || ps.count() > 0 }
+// (clearAtPromotion): a truncation that removes the control record of that event must bring the earlier producers back.
+func (ps *producerTable) mayNeedReload() bool { return ps.clearedByPromotion || ps.count() > 0 }
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }
 
@@ -218,16 +218,16 @@ func (ps *producerTable) toSpill(p *producer) error {
 }
 
 // check validates a batch against its producer's state, before anything is written. For a duplicate it returns the original batch.
-func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, tp kafka.TopicPartition) (duplicate *batchMetadata, err error) {
+func (ps *producerTable) check(h *record.Header, m txnMarker, a *AppendOptions, tp kafka.TopicPartition) (duplicate *batchMetadata, err error) {
 	origin := a.Origin
 	p, err := ps.get(h.ProducerID)
 	if err != nil {
 		return nil, ioError(err)
 	}
-	if a.RefuseGap && leavesGap(h, p) {
-		return nil, ErrOvertakes
+	if a.RefuseSequenceGap && leavesGap(h, p) {
+		return nil, ErrOvertakesEarlierBatch
 	}
-	verify := a.Verified && origin == Client && h.Transactional() && !h.Control()
+	verify := a.VerifyTransaction && origin == Client && h.Transactional() && !h.Control()
 	if p == nil && verify {
 		return nil, ps.checkVerified(h, p, a.Guard, tp)
 	}
@@ -242,7 +242,7 @@ func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, 
 	}
 	first := h.BaseSequence
 	if origin == Client && h.ProducerEpoch == p.epoch {
-		for i := range p.batches[:p.n] {
+		for i := range p.batches[:p.numBatches] {
 			if b := &p.batches[i]; b.firstSequence() == first && b.lastSequence == h.LastSequence() {
 				return b, nil
 			}
@@ -286,10 +286,10 @@ func leavesGap(h *record.Header, p *producer) bool {
 	switch {
 	case p != nil && h.ProducerEpoch < p.epoch:
 		return false
-	case p == nil || h.ProducerEpoch > p.epoch || p.n == 0:
+	case p == nil || h.ProducerEpoch > p.epoch || p.numBatches == 0:
 		return h.BaseSequence > 0
 	}
-	return refused.IsLater(h.BaseSequence-1, p.last().lastSequence)
+	return refused.IsLaterSequence(h.BaseSequence-1, p.last().lastSequence)
 }
 
 func staleEpoch(h *record.Header, p *producer, tp kafka.TopicPartition) error {
@@ -299,13 +299,13 @@ func staleEpoch(h *record.Header, p *producer, tp kafka.TopicPartition) error {
 // txnOutcome is a transaction that a marker has just committed or aborted.
 type txnOutcome struct {
 	txn
-	aborted bool
-	stable  int64 // the last stable offset after it, as far as this log knows
+	aborted          bool
+	lastStableOffset int64 // the last stable offset after it, as far as this log knows
 }
 
 // apply updates the table with a batch that is in the log. It returns the transaction that the batch has ended. The field last of the
 // result is -1 if the batch ended no transaction.
-func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error) {
+func (ps *producerTable) apply(h *record.Header, m txnMarker) (txnOutcome, error) {
 	none := txnOutcome{txn: txn{last: -1}}
 	if h.Control() && !m.found {
 		return none, nil
@@ -325,7 +325,7 @@ func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error
 		ps.clearVerification(h)
 	}
 	if p.epoch != h.ProducerEpoch {
-		p.epoch, p.n = h.ProducerEpoch, 0
+		p.epoch, p.numBatches = h.ProducerEpoch, 0
 	}
 	p.timestamp = h.MaxTimestamp
 	if !h.Control() {
@@ -340,7 +340,7 @@ func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error
 	if p.txnFirst < 0 {
 		return none, nil // a marker of a transaction that wrote nothing here
 	}
-	e := txnOutcome{txn: txn{h.ProducerID, p.txnFirst, h.BaseOffset}, aborted: !m.commit, stable: h.BaseOffset + 1}
+	e := txnOutcome{txn: txn{h.ProducerID, p.txnFirst, h.BaseOffset}, aborted: !m.commit, lastStableOffset: h.BaseOffset + 1}
 	p.txnFirst = -1
 	if i, found := slices.BinarySearchFunc(ps.ongoing, e.txn, byFirstOffset); found && i == 0 {
 		ps.ongoing = ps.ongoing[1:] // the usual case, without moving the others
@@ -348,7 +348,7 @@ func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error
 		ps.ongoing = slices.Delete(ps.ongoing, i, i+1)
 	}
 	if len(ps.ongoing) > 0 {
-		e.stable = ps.ongoing[0].first
+		e.lastStableOffset = ps.ongoing[0].first
 	}
 	return e, nil
 }
@@ -392,17 +392,17 @@ func (ps *producerTable) finishRestore() {
 
 // expire runs one step of a scan that removes the producers which have not written after the time cutoffMs. The parameter from is a
 // producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true.
-func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err error) {
+func (ps *producerTable) expire(from, cutoffMs int64) (next int64, done bool, err error) {
 	before := ps.count()
 	if from == math.MinInt64 {
-		ps.expireVerifications(limit)
+		ps.expireVerifications(cutoffMs)
 	}
 	next, done = 0, true
 	if ps.spill != nil {
-		next, done, err = ps.spill.expire(from, limit)
+		next, done, err = ps.spill.expire(from, cutoffMs)
 	}
 	for p := ps.ring.next; p != &ps.ring; p = p.next { // in every step, since producers move between memory and the file
-		if p.expired(limit) {
+		if p.expired(cutoffMs) {
 			p.unlink()
 			delete(ps.resident, p.id)
 		}
@@ -413,9 +413,9 @@ func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err e
 }
 
 // expireAll runs all steps of expire at once.
-func (ps *producerTable) expireAll(limit int64) (err error) {
+func (ps *producerTable) expireAll(cutoffMs int64) (err error) {
 	for from, done := int64(math.MinInt64), false; !done && err == nil; {
-		from, done, err = ps.expire(from, limit)
+		from, done, err = ps.expire(from, cutoffMs)
 	}
 	return err
 }

@@ -109,7 +109,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if offset == l.end.Load() && offset >= l.start.Load() && l.isColdAndUsable() { // a reader at the end does not load a cold log
 		return Slice{NextOffset: offset}, nil
 	}
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return Slice{}, err
 	}
@@ -128,7 +128,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		l.viewMu.Unlock()
 		return s, nil
 	}
-	segs, generation, truncations := h.segs, l.generation, l.segmentTruncations.Load()
+	segs, generation, truncations := h.segs, l.truncationGeneration, l.segmentTruncations.Load()
 	from, known := h.boundaries.find(offset)
 	upTo, limitKnown := h.boundaries.find(limit)
 	l.viewMu.Unlock()
@@ -178,7 +178,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 			stopAt = position + int64(maxBytes)
 		}
 		var first segment.Batch
-		if stop, next, first, err = seg.Boundary(position, stopAt, size, limit); err != nil {
+		if stop, next, first, err = seg.FindReadEnd(position, stopAt, size, limit); err != nil {
 			return s, err
 		}
 		if next < 0 { // the first batch is larger than maxBytes, or reaches limit
@@ -198,7 +198,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	unverified := seg.Unchecked(position, stop) || l.verifyAt.Load() == offset+1
+	unverified := seg.HasUnverifiedBytes(position, stop) || l.verifyAt.Load() == offset+1
 	if !unverified && unread && i+1 < len(segs) {
 		if unverified, err = hasBadHeader(f, position, stop); err != nil {
 			f.Release()
@@ -216,7 +216,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		}
 	}
 	l.viewMu.Lock()
-	if l.generation == generation && l.hot == h {
+	if l.truncationGeneration == generation && l.hot == h {
 		h.boundaries.add(batchBoundary{offset: next, seg: seg, position: stop})
 	}
 	l.viewMu.Unlock()
@@ -232,7 +232,7 @@ func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 	sc := segment.NewScanner(f, position, stop, segment.HeaderWindow)
 	defer sc.Close()
 	_, err := sc.Next()
-	if segment.IsBad(err) {
+	if segment.IsBadBatch(err) {
 		return true, nil
 	}
 	return false, err

@@ -26,7 +26,7 @@ func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
 // damaged offset. Reads of bad batches are refused from then on, and Log.Damaged reports true.
 func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, truncations uint32,
 	segs []*segment.Segment) (good, next int64, err error) {
-	p := readVerifier{gaps: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}
+	p := readVerifier{gapsAllowed: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}
 	p.compacted = max(l.compactedBelow.Load(), l.copiedGapsBelow.Load())
 	if i := find(segs, seg.Base); i+1 < len(segs) {
 		p.limit = segs[i+1].Base
@@ -47,10 +47,10 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 		if err == nil {
 			continue
 		}
-		if l.removals.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.holds(seg) { // the bytes may be from before and after a change
+		if l.removalsInProgress.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.containsSegment(seg) { // the bytes may be from before and after a change
 			return 0, 0, errTruncated
 		}
-		if !segment.IsBad(err) && !errors.Is(err, syscall.EIO) {
+		if !segment.IsBadBatch(err) && !errors.Is(err, syscall.EIO) {
 			return 0, 0, err
 		}
 		d := Damage{Partition: l.tp, From: p.next, To: -1, File: seg.Log.Path(), Position: at, Cause: err}
@@ -76,13 +76,13 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 
 // readVerifier has the conditions that the next batch of a read must meet.
 type readVerifier struct {
-	gaps       bool       // the topic is compacted, so gaps between offsets are allowed
-	compacted  int64      // gaps below this offset are allowed under any policy
-	next       int64      // the next expected offset; the first batch may begin below it
-	begun      bool       // at least one batch has passed
-	limit      int64      // every batch must end before this offset
-	chain      batchChain // checks the leader epochs
-	wrongEpoch bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
+	gapsAllowed bool       // the topic is compacted, so gaps between offsets are allowed
+	compacted   int64      // gaps below this offset are allowed under any policy
+	next        int64      // the next expected offset; the first batch may begin below it
+	begun       bool       // at least one batch has passed
+	limit       int64      // every batch must end before this offset
+	chain       batchChain // checks the leader epochs
+	wrongEpoch  bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
 }
 
 // epochChain returns a batchChain that only compares the leader epochs of batches with the log's epoch cache. The batches may lie
@@ -90,9 +90,9 @@ type readVerifier struct {
 func (l *Log) epochChain(h *hotState, segs []*segment.Segment) batchChain {
 	flushed := l.flushed.Load() // read before the epochs, so that they cover every batch below it
 	l.viewMu.Lock()
-	generation, known, start := l.generation, h.epochs.entries, l.start.Load()
+	generation, known, start := l.truncationGeneration, h.epochs.entries, l.start.Load()
 	l.viewMu.Unlock()
-	return batchChain{epoch: record.NoLeaderEpoch, epochs: known, epochsValidBelow: math.MaxInt64, vote: l.epochVote(h, generation, segs, known, start, flushed)}
+	return batchChain{epoch: record.NoLeaderEpoch, epochs: known, epochsValidBelow: math.MaxInt64, resolveEpochMismatch: l.epochMismatchResolver(h, generation, segs, known, start, flushed)}
 }
 
 // check checks one batch. The base offset and the leader epoch lie outside of its CRC, so they are compared with the neighbouring
@@ -105,7 +105,7 @@ func (p *readVerifier) check(sc *segment.Scanner, b *segment.Batch) error {
 	if err := segment.CheckCRC(bytes); err != nil {
 		return err
 	}
-	missing := b.BaseOffset > p.next && b.Magic == 2 && !p.gaps && p.next >= p.compacted
+	missing := b.BaseOffset > p.next && b.Magic == 2 && !p.gapsAllowed && p.next >= p.compacted
 	if missing || p.begun && b.BaseOffset < p.next || b.LastOffset() < p.next || b.LastOffset() >= p.limit {
 		return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, p.next)}
 	}

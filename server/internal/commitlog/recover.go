@@ -27,8 +27,8 @@ import (
 type recoveryScope struct {
 	start         int64 // the log start offset from the checkpoint; -1 if it has none
 	startSaved    bool  // no records at or above start were deleted on purpose (Options.StartSaved)
-	trusted       int64 // the recovery point: everything below is durable with its indexes
-	floor         int64 // the durable floor: everything below was fsynced. Invariant: recoveryPoint <= durableFloor
+	recoveryPoint int64 // the recovery point: everything below is durable with its indexes
+	durableFloor  int64 // the durable floor: everything below was fsynced. Invariant: recoveryPoint <= durableFloor
 	clean         bool  // the log was closed cleanly, so everything is durable
 	policyUnknown bool  // it is not known whether the topic is compacted
 	cold          bool  // the log was cold, so its segments can be compared with its Summary
@@ -41,7 +41,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 		return ioError(fmt.Errorf("%s: %w", l.tp, err))
 	}
 	h := &hotState{interimSnapshot: -1, producers: l.newProducers(), dirSeq: 1}
-	s := recoveryScope{start: o.StartOffset, trusted: o.RecoveryPoint, floor: max(o.Floor, o.RecoveryPoint), clean: o.Clean, policyUnknown: o.PolicyUnknown}
+	s := recoveryScope{start: o.StartOffset, recoveryPoint: o.RecoveryPoint, durableFloor: max(o.DurableFloor, o.RecoveryPoint), clean: o.Clean, policyUnknown: o.PolicyUnknown}
 	if o.StartSaved && !o.Clean {
 		s.start, s.startSaved = max(s.start, 0), true
 	}
@@ -63,12 +63,12 @@ func (l *Log) open(o *Options, now time.Time) error {
 	start := max(s.start, h.segs[0].Base)
 	if s.startSaved {
 		if start = s.start; h.segs[0].Base > start {
-			h.holes = append([]error{l.hole(start, h.segs[0])}, h.holes...)
+			h.holes = append([]error{l.missingBeforeSegment(start, h.segs[0])}, h.holes...)
 		}
 	}
 	if start > end {
-		if s.floor > end {
-			return &Damage{Partition: l.tp, From: end, To: s.floor, File: h.active().Log.Path(), Position: h.active().Size(), Cause: errors.New("the log ends below its start offset")}
+		if s.durableFloor > end {
+			return &Damage{Partition: l.tp, From: end, To: s.durableFloor, File: h.active().Log.Path(), Position: h.active().Size(), Cause: errors.New("the log ends below its start offset")}
 		}
 		l.logger.Warn("the log end offset is below the log start offset; truncating the log fully to its start offset",
 			"partition", l.tp, "start", start, "end", end)
@@ -80,15 +80,15 @@ func (l *Log) open(o *Options, now time.Time) error {
 	switch {
 	case s.clean:
 		l.flushed.Store(end)
-		l.recovery.Store(end)
+		l.recoveryPoint.Store(end)
 		h.dirSynced = h.dirSeq
 	case len(dir.logs) == 0:
 		l.flushed.Store(end)
-		l.recovery.Store(end)
+		l.recoveryPoint.Store(end)
 	default:
-		l.flushed.Store(min(end, s.floor))
-		l.recovery.Store(min(end, s.trusted))
-		h.created = s.trusted <= h.segs[0].Base // no checkpoint has made the directory itself durable, as far as is known
+		l.flushed.Store(min(end, s.durableFloor))
+		l.recoveryPoint.Store(min(end, s.recoveryPoint))
+		h.newDirUnsynced = s.recoveryPoint <= h.segs[0].Base // no checkpoint has made the directory itself durable, as far as is known
 	}
 	if err := l.loadEpochs(h, epochFile, s.clean); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 	if err := l.publish(h); err != nil {
 		return err
 	}
-	if l.asCreated(h, &dir) {
+	if l.isUnusedSinceCreation(h, &dir) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.viewMu.Lock()
@@ -112,9 +112,9 @@ func (l *Log) open(o *Options, now time.Time) error {
 	return nil
 }
 
-// asCreated reports whether an opened log is still in the state that Create leaves. It can then be cold (not loaded in memory), like
+// isUnusedSinceCreation reports whether an opened log is still in the state that Create leaves. It can then be cold (not loaded in memory), like
 // a new one: after an unclean shutdown, the many logs that were never used must not take memory or be fsynced.
-func (l *Log) asCreated(h *hotState, dir *dirContents) bool {
+func (l *Log) isUnusedSinceCreation(h *hotState, dir *dirContents) bool {
 	c := l.Config()
 	return l.end.Load() == 0 && !c.Preallocate && len(h.segs) == 1 && h.active().Size() == 0 && len(dir.snapshots) == 0 &&
 		len(h.epochs.entries) == 0 && !h.epochs.changed && len(h.pendingDeletes) == 0
@@ -123,14 +123,14 @@ func (l *Log) asCreated(h *hotState, dir *dirContents) bool {
 // openEmpty creates the first segment in a directory that has none, because a crash came before the log's first flush.
 func (l *Log) openEmpty(h *hotState, s recoveryScope, now time.Time) error {
 	base := max(s.start, 0)
-	if s.floor > base {
-		return &Damage{Partition: l.tp, From: base, To: s.floor, File: l.Dir(), Cause: errors.New("the directory holds no segment")}
+	if s.durableFloor > base {
+		return &Damage{Partition: l.tp, From: base, To: s.durableFloor, File: l.Dir(), Cause: errors.New("the directory holds no segment")}
 	}
 	seg, err := l.createSegment(base, now)
 	if err != nil {
 		return l.fail("begin a segment", err)
 	}
-	h.segs, h.created = []*segment.Segment{seg}, true
+	h.segs, h.newDirUnsynced = []*segment.Segment{seg}, true
 	l.end.Store(base)
 	return nil
 }
@@ -148,7 +148,7 @@ func (l *Log) restoreMetadata(h *hotState) error {
 	if err := vfs.WriteFile(l.fs(), l.path(PartitionMetadataFile), partitionMetadata(l.topicID)); err != nil {
 		return l.fail("write "+PartitionMetadataFile, err)
 	}
-	h.created, h.dirSynced = true, h.dirSeq-1
+	h.newDirUnsynced, h.dirSynced = true, h.dirSeq-1
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (l *Log) loadCold() (*hotState, error) {
 	}
 	h := &hotState{interimSnapshot: -1, producers: l.newProducers(), dirSeq: 1, dirSynced: 1}
 	if end == 0 { // an unused log may never have been fsynced
-		h.created, h.dirSynced = true, 0
+		h.newDirUnsynced, h.dirSynced = true, 0
 	}
 	s := recoveryScope{start: l.start.Load(), clean: true, cold: true} // no durable floor: reopenSegments checks the end
 	now := time.Time{}                                                 // ages count from the files' times; no producer expires
@@ -220,7 +220,7 @@ func (l *Log) detectHoles(h *hotState) error {
 	}
 	size := sizeOf(h.segs)
 	var found []error
-	if hole := l.hole(l.start.Load(), h.segs[0]); hole != nil {
+	if hole := l.missingBeforeSegment(l.start.Load(), h.segs[0]); hole != nil {
 		found = append(found, hole)
 	}
 	compacted := l.Config().Compact
@@ -233,11 +233,11 @@ func (l *Log) detectHoles(h *hotState) error {
 		case err != nil:
 			return err
 		case !compacted && next >= l.compactedBelow.Load():
-			if hole := l.hole(max(next, l.start.Load()), seg); hole != nil {
+			if hole := l.missingBeforeSegment(max(next, l.start.Load()), seg); hole != nil {
 				found = append(found, hole)
 			}
 		case size < l.Size():
-			if errors.As(l.hole(max(next, l.start.Load()), seg), &d) {
+			if errors.As(l.missingBeforeSegment(max(next, l.start.Load()), seg), &d) {
 				d.lostBytes = l.Size() - size
 				found = append(found, d)
 			}
@@ -246,26 +246,26 @@ func (l *Log) detectHoles(h *hotState) error {
 	if h.missingEnd != nil {
 		found = append(found, h.missingEnd)
 	}
-	l.refuseHoles(h, found)
+	l.refuseReadsOfHoles(h, found)
 	return nil
 }
 
-// RefuseHoles makes reads fail for the offsets that were missing between segments when the log was opened, and reports whether there
+// RefuseReadsOfHoles makes reads fail for the offsets that were missing between segments when the log was opened, and reports whether there
 // are any. The caller must have set the topic's real configuration, because in a compacted topic such gaps are normal.
-func (l *Log) RefuseHoles() bool {
+func (l *Log) RefuseReadsOfHoles() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.hot
 	if h == nil || len(h.holes) == 0 || l.Config().Compact {
 		return false
 	}
-	l.refuseHoles(h, h.holes)
+	l.refuseReadsOfHoles(h, h.holes)
 	h.holes = nil
 	return true
 }
 
-// refuseHoles makes reads of the missing offsets in found fail, and logs an error. The caller holds mu.
-func (l *Log) refuseHoles(h *hotState, found []error) {
+// refuseReadsOfHoles makes reads of the missing offsets in found fail, and logs an error. The caller holds mu.
+func (l *Log) refuseReadsOfHoles(h *hotState, found []error) {
 	if len(found) > 0 {
 		l.setDamage(found, h.segs)
 		l.logger.Error("log segments are missing: fetches of their offsets fail with CORRUPT_MESSAGE, and the rest of the partition is "+
@@ -274,8 +274,8 @@ func (l *Log) refuseHoles(h *hotState, found []error) {
 	}
 }
 
-// hole returns a *Damage if seg begins after next, the offset at which the log should continue. Otherwise it returns nil.
-func (l *Log) hole(next int64, seg *segment.Segment) error {
+// missingBeforeSegment returns a *Damage if seg begins after next, the offset at which the log should continue. Otherwise it returns nil.
+func (l *Log) missingBeforeSegment(next int64, seg *segment.Segment) error {
 	if seg.Base <= next {
 		return nil
 	}
@@ -299,9 +299,9 @@ func (l *Log) publish(h *hotState) error {
 	l.viewMu.Lock()
 	l.size, l.maxTime, l.oldestTime = size, newest.max.Timestamp, oldest.largest
 	h.boundaries.add(batchBoundary{offset: l.end.Load(), seg: h.active(), position: h.active().Size()})
-	if l.dropPastOnWake {
-		h.epochs.forgetPast()
-		l.dropPastOnWake = false
+	if l.dropTieredEpochsOnLoad {
+		h.epochs.dropBelowStart()
+		l.dropTieredEpochsOnLoad = false
 	}
 	l.hot = h
 	l.viewMu.Unlock()
@@ -314,11 +314,11 @@ func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progr
 	sc := &recoveryScan{log: l, h: h, recoveryScope: s, config: &c, indexes: dir.indexes, retired: dir.retired, progress: progress}
 	sc.policyUnknown = s.policyUnknown && !c.Compact
 	l.copiedGapsBelow.Store(max(l.copiedGapsBelow.Load(), dir.copiedGapsBelow))
-	sc.chain = batchChain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, epochsValidBelow: s.epochsValidBelow(), vote: sc.vote, copiedGapsBelow: l.copiedGapsBelow.Load()}
+	sc.chain = batchChain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, epochsValidBelow: s.epochsValidBelow(), resolveEpochMismatch: sc.resolveEpochMismatch, copiedGapsBelow: l.copiedGapsBelow.Load()}
 	h.unflushed = dir.unflushed
 	err := sc.open(dir.logs, now)
 	if err == nil {
-		sc.lazy = s.clean && (!s.cold || l.segmentsMatchSummary(sc.segs))
+		sc.skipSealedIndexes = s.clean && (!s.cold || l.segmentsMatchSummary(sc.segs))
 		err = sc.run()
 	}
 	if err == nil {
@@ -338,35 +338,35 @@ func (s recoveryScope) epochsValidBelow() int64 {
 	if s.clean {
 		return math.MaxInt64
 	}
-	return s.floor
+	return s.durableFloor
 }
 
 // recoveryScan reads the segments of a log that is being opened. Those that end below the recovery point are accepted as they are,
 // and the others are validated batch by batch.
 type recoveryScan struct {
 	recoveryScope
-	log            *Log
-	h              *hotState
-	config         *Config
-	indexes        map[int64]bool
-	retired        []int64
-	segs           []*segment.Segment
-	unresolvedGap  *unresolvedGap
-	jump           *offsetJump // the last valid batch that follows a gap
-	first          int         // the index of the first segment that is validated
-	end            int64       // the offset after the segments that were processed so far
-	chain          batchChain
-	scanned, total int64
-	progress       func(scanned, total int64)
-	// lazy says that the indexes of sealed segments are not read. It is true only for a cleanly closed log, and not for a cold one
+	log             *Log
+	h               *hotState
+	config          *Config
+	indexes         map[int64]bool
+	retired         []int64
+	segs            []*segment.Segment
+	unresolvedGap   *unresolvedGap
+	jump            *offsetJump // the last valid batch that follows a gap
+	firstToValidate int         // the index of the first segment that is validated
+	end             int64       // the offset after the segments that were processed so far
+	chain           batchChain
+	scanned, total  int64
+	progress        func(scanned, total int64)
+	// skipSealedIndexes says that the indexes of sealed segments are not read. It is true only for a cleanly closed log, and not for a cold one
 	// whose files have changed, since detectHoles then uses every index.
-	lazy bool
+	skipSealedIndexes bool
 }
 
 // open opens the segments with the sizes that the file system reports, and determines which of them must be validated.
 func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 	l := sc.log
-	sc.first, sc.end = len(bases), bases[0]
+	sc.firstToValidate, sc.end = len(bases), bases[0]
 	for i, base := range bases {
 		seg := segment.New(l.handles, l.Dir(), base)
 		seg.Jitter = l.jitter(base, sc.config)
@@ -377,8 +377,8 @@ func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 		seg.Open(info.Size(), info.ModTime(), now)
 		sc.segs = append(sc.segs, seg)
 		// A segment that ends exactly at the recovery point is validated too, because it may have been sealed after the checkpoint.
-		if !sc.clean && (i == len(bases)-1 || bases[i+1] >= sc.trusted) {
-			sc.first = min(sc.first, i)
+		if !sc.clean && (i == len(bases)-1 || bases[i+1] >= sc.recoveryPoint) {
+			sc.firstToValidate = min(sc.firstToValidate, i)
 			sc.total += info.Size()
 		}
 	}
@@ -392,11 +392,11 @@ func (sc *recoveryScan) run() error {
 	case sc.policyUnknown:
 		gapsBelow = math.MaxInt64 // accept all gaps for now; ResolveGap classifies the first one
 	case sc.config.Compact:
-		gapsBelow = sc.floor // the records above the durable floor were never compacted
+		gapsBelow = sc.durableFloor // the records above the durable floor were never compacted
 	}
 	gapsBelow = max(gapsBelow, sc.log.compactedBelow.Load())
 	for i := 0; i < len(sc.segs); i++ {
-		if i < sc.first {
+		if i < sc.firstToValidate {
 			if err := sc.acceptTrusted(i); err != nil {
 				return err
 			}
@@ -409,7 +409,7 @@ func (sc *recoveryScan) run() error {
 			continue
 		}
 		seg := sc.segs[i]
-		if hole := seg.Base != sc.end; i > sc.first && hole {
+		if hole := seg.Base != sc.end; i > sc.firstToValidate && hole {
 			switch {
 			case seg.Base > sc.end && seg.Base <= sc.start:
 				if err := sc.removeBefore(i); err != nil {
@@ -424,10 +424,10 @@ func (sc *recoveryScan) run() error {
 				return sc.truncateTail(i-1, segment.Recovery{Size: sc.segs[i-1].Size(), Next: sc.end, Bad: cause, FileSize: sc.segs[i-1].Size()})
 			}
 		}
-		if !sc.indexes[seg.Base] && seg.Base < sc.trusted {
+		if !sc.indexes[seg.Base] && seg.Base < sc.recoveryPoint {
 			sc.h.lostIndexes = append(sc.h.lostIndexes, seg)
 		}
-		r, err := sc.read(seg, sc.trusted, gapsBelow)
+		r, err := sc.read(seg, sc.recoveryPoint, gapsBelow)
 		if err != nil {
 			return err
 		}
@@ -438,12 +438,12 @@ func (sc *recoveryScan) run() error {
 		sc.h.noteUnsyncedIndexes(seg)
 		seg.MarkIndexesUnsynced()
 	}
-	return sc.checkReachesFloor()
+	return sc.checkReachesDurableFloor()
 }
 
 // isTornGap reports whether a gap after the segments processed so far was left by a power loss, and not by compaction (unflushed.go).
 func (sc *recoveryScan) isTornGap() bool {
-	return sc.h.markedUnflushed(sc.end) && sc.end >= max(sc.floor, sc.log.compactedBelow.Load())
+	return sc.h.markedUnflushed(sc.end) && sc.end >= max(sc.durableFloor, sc.log.compactedBelow.Load())
 }
 
 // acceptTrusted accepts the segment with index i without validating its batches. If its indexes are missing or invalid, it reads the
@@ -452,7 +452,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	seg, last := sc.segs[i], i == len(sc.segs)-1
 	above := !last && sc.segs[i+1].Base > sc.start
 	usable, err := sc.log.indexFilesUsable(seg, sc.indexes)
-	if err == nil && usable && !(sc.lazy && above) {
+	if err == nil && usable && !(sc.skipSealedIndexes && above) {
 		usable, err = lastEntriesUsable(seg)
 	}
 	if err == nil && usable {
@@ -496,7 +496,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 		// The scrubber or a reader will report the bad batch. The batches after it are indexed as far as their headers can be
 		// followed.
 		seg.Resize(r.FileSize)
-		if err := seg.Reindex(sc.config.IndexIntervalBytes, func(*segment.Batch, func() ([]byte, error)) error { return nil }); err != nil && !segment.IsBad(err) {
+		if err := seg.Reindex(sc.config.IndexIntervalBytes, func(*segment.Batch, func() ([]byte, error)) error { return nil }); err != nil && !segment.IsBadBatch(err) {
 			return ioError(err)
 		}
 		if err := finishIndexRebuild(seg, last); err != nil {
@@ -523,7 +523,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 // log start offset.
 func (sc *recoveryScan) noteHole(i int) {
 	seg := sc.segs[i]
-	hole := sc.log.hole(max(sc.end, sc.start), seg)
+	hole := sc.log.missingBeforeSegment(max(sc.end, sc.start), seg)
 	if sc.end < sc.log.compactedBelow.Load() {
 		hole = nil
 	}
@@ -545,8 +545,8 @@ func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (se
 				sc.chain.next = b.BaseOffset
 			}
 		}
-		sc.chain.gaps = sc.chain.next < gapsBelow
-		if trusted == sc.trusted && b.Magic == 2 && sc.chain.next >= sc.chain.copiedGapsBelow {
+		sc.chain.gapsAllowed = sc.chain.next < gapsBelow
+		if trusted == sc.recoveryPoint && b.Magic == 2 && sc.chain.next >= sc.chain.copiedGapsBelow {
 			switch {
 			case b.BaseOffset > sc.chain.next:
 				sc.noteUnresolvedGap(seg, sc.chain.next, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
@@ -573,15 +573,15 @@ func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (se
 	return r, nil
 }
 
-// vote is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be fsynced to
-// decide which is wrong (epochsByVote), and replaces the log's epochs if the file is wrong.
-func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
-	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
-	if outvoted {
-		sc.h.epochs = epochCache{entries: right, changed: true, saved: -1}
+// resolveEpochMismatch is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be fsynced to
+// decide which is wrong (compareEpochFileWithBatches), and replaces the log's epochs if the file is wrong.
+func (sc *recoveryScan) resolveEpochMismatch() ([]EpochEntry, bool) {
+	batchEpochs, fileIsWrong := compareEpochFileWithBatches(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
+	if fileIsWrong {
+		sc.h.epochs = epochCache{entries: batchEpochs, changed: true, saved: -1}
 		sc.log.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", sc.log.tp, "dir", sc.log.Dir())
 	}
-	return right, outvoted
+	return batchEpochs, fileIsWrong
 }
 
 // check validates that a batch continues the previous one. It also checks the CRC, unless the batch lies below the offset in the
@@ -611,12 +611,12 @@ func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	if sc.clean {
 		return sc.damage(r.Next, -1, seg, r.Size, r.Bad)
 	}
-	if r.Next < sc.floor {
-		return sc.damage(r.Next, sc.floor, seg, r.Size, r.Bad)
+	if r.Next < sc.durableFloor {
+		return sc.damage(r.Next, sc.durableFloor, seg, r.Size, r.Bad)
 	}
 	if j := sc.jump; j != nil && j.seg == seg && j.next == r.Next && sc.isBadJump(j, i, &r) {
-		if j.from < sc.floor {
-			return sc.damage(j.from, sc.floor, seg, j.position, fmt.Errorf("a batch has the base offset %d, but %d was expected",
+		if j.from < sc.durableFloor {
+			return sc.damage(j.from, sc.durableFloor, seg, j.position, fmt.Errorf("a batch has the base offset %d, but %d was expected",
 				j.base, j.from))
 		}
 		if sc.unresolvedGap != nil && sc.unresolvedGap.from >= j.from {
@@ -651,18 +651,18 @@ func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 // which the log is known to have been fsynced). The segments before the truncation point have those offsets too, and either copy may
 // be the one that was acknowledged.
 func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
-	if seg.Base >= sc.floor {
+	if seg.Base >= sc.durableFloor {
 		return nil
 	}
 	found := false
-	err := eachHeaderIn(seg, seg.Base, sc.floor, func(*segment.Batch, func() ([]byte, error)) error {
+	err := eachHeaderIn(seg, seg.Base, sc.durableFloor, func(*segment.Batch, func() ([]byte, error)) error {
 		found = true
 		return io.EOF
 	})
 	switch {
 	case found:
-		return sc.damage(seg.Base, sc.floor, seg, 0, errors.New("an earlier segment has these offsets too"))
-	case segment.IsBad(err):
+		return sc.damage(seg.Base, sc.durableFloor, seg, 0, errors.New("an earlier segment has these offsets too"))
+	case segment.IsBadBatch(err):
 		return nil
 	}
 	return ioError(err)
@@ -679,18 +679,18 @@ func (sc *recoveryScan) removeBefore(i int) error {
 	gone := func(seg *segment.Segment) bool { return slices.Contains(sc.segs[:i], seg) }
 	sc.h.dirty = slices.DeleteFunc(sc.h.dirty, gone)
 	sc.h.unsyncedIndexes = slices.DeleteFunc(sc.h.unsyncedIndexes, gone)
-	sc.segs, sc.first, sc.unresolvedGap = sc.segs[i:], max(sc.first-i, 0), nil
+	sc.segs, sc.firstToValidate, sc.unresolvedGap = sc.segs[i:], max(sc.firstToValidate-i, 0), nil
 	return nil
 }
 
-// checkReachesFloor returns a *Damage if the log ends below its durable floor, the offset up to which it is known to have been
+// checkReachesDurableFloor returns a *Damage if the log ends below its durable floor, the offset up to which it is known to have been
 // fsynced.
-func (sc *recoveryScan) checkReachesFloor() error {
-	if sc.end >= sc.floor {
+func (sc *recoveryScan) checkReachesDurableFloor() error {
+	if sc.end >= sc.durableFloor {
 		return nil
 	}
 	seg := sc.segs[len(sc.segs)-1]
-	return sc.damage(sc.end, sc.floor, seg, seg.Size(), errors.New("the log ends early"))
+	return sc.damage(sc.end, sc.durableFloor, seg, seg.Size(), errors.New("the log ends early"))
 }
 
 func (sc *recoveryScan) damage(from, to int64, seg *segment.Segment, position int64, cause error) error {
@@ -729,14 +729,14 @@ func (sc *recoveryScan) finish() error {
 type unresolvedGap struct {
 	seg            *segment.Segment
 	from, position int64
-	floor          int64
+	durableFloor   int64
 	cause          error
 }
 
 // noteUnresolvedGap records a gap at the offset from, if it is the first one whose meaning depends on the unknown cleanup.policy.
 func (sc *recoveryScan) noteUnresolvedGap(seg *segment.Segment, from, position int64, cause string) {
 	if sc.policyUnknown && sc.unresolvedGap == nil && from >= sc.log.compactedBelow.Load() {
-		sc.unresolvedGap = &unresolvedGap{seg: seg, from: from, position: position, floor: sc.floor, cause: errors.New(cause)}
+		sc.unresolvedGap = &unresolvedGap{seg: seg, from: from, position: position, durableFloor: sc.durableFloor, cause: errors.New(cause)}
 	}
 }
 
@@ -758,7 +758,7 @@ func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) boo
 	} else if bad, ok := errors.AsType[*record.CorruptError](r.Bad); ok {
 		follows = bad.Offset
 	}
-	return j.from < sc.floor && sc.floor < j.next || j.from < follows && follows < j.next
+	return j.from < sc.durableFloor && sc.durableFloor < j.next || j.from < follows && follows < j.next
 }
 
 // HasUnresolvedGap reports whether Open has found a gap between offsets whose meaning depends on the topic's cleanup.policy, which it
@@ -783,10 +783,10 @@ func (l *Log) ResolveGap() error {
 	d := h.unresolvedGap
 	h.unresolvedGap = nil
 	compacted := l.Config().Compact
-	if !compacted && d.from < d.floor {
+	if !compacted && d.from < d.durableFloor {
 		l.abandon(h)
 		l.mu.Unlock()
-		return &Damage{Partition: l.tp, From: d.from, To: d.floor, File: d.seg.Log.Path(), Position: d.position, Cause: d.cause}
+		return &Damage{Partition: l.tp, From: d.from, To: d.durableFloor, File: d.seg.Log.Path(), Position: d.position, Cause: d.cause}
 	}
 	l.mu.Unlock()
 	if compacted {
@@ -847,7 +847,7 @@ func (l *Log) segmentEndOffset(seg *segment.Segment) (next int64, err error) {
 		switch {
 		case err == io.EOF:
 			return next, nil
-		case err != nil && segment.IsBad(err):
+		case err != nil && segment.IsBadBatch(err):
 			return 0, &Damage{Partition: l.tp, From: next, To: -1, File: seg.Log.Path(), Position: sc.Position(), Cause: err}
 		case err != nil:
 			return 0, err

@@ -41,7 +41,7 @@ func (l *Log) readEpochs(h *hotState, s recoveryScope) (file []EpochEntry, err e
 
 // loadEpochs adds the epochs of the batches above the recovery point, or of all batches if there was no usable file.
 func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
-	from, end, usable := l.recovery.Load(), l.end.Load(), file != nil
+	from, end, usable := l.recoveryPoint.Load(), l.end.Load(), file != nil
 	if !usable {
 		from = h.segs[0].Base
 	}
@@ -70,7 +70,7 @@ func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	// The file may be older than the log start offset, and lack the last epochs below it. Its epochs below that offset are complete
 	// only if the file has the epoch of the log's first record.
 	if !clean && (start == end || epochAt(file, start) != epochAt(h.epochs.entries, start)) {
-		h.epochs.forgetPast()
+		h.epochs.dropBelowStart()
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (l *Log) loadFirstEpochs(h *hotState) error {
 			}
 			return nil
 		})
-		if err != nil && err != io.EOF && !segment.IsBad(err) { // the scrubber or a reader reports a bad batch
+		if err != nil && err != io.EOF && !segment.IsBadBatch(err) { // the scrubber or a reader reports a bad batch
 			return ioError(fmt.Errorf("%s: %w", l.tp, err))
 		}
 	}
@@ -168,14 +168,14 @@ func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now
 	if !s.clean {
 		// A snapshot above the recovery point may be from before a truncation. The one at the base of the first segment can be
 		// trusted anyway, because it was made durable before the earlier segments were deleted.
-		validUpTo = min(end, max(s.trusted, h.segs[0].Base))
+		validUpTo = min(end, max(s.recoveryPoint, h.segs[0].Base))
 	}
 	h.snapshots = snapshots
 	if err := l.dropSnapshots(h, func(o int64) bool { return o > validUpTo }); err != nil {
 		return l.fail("remove a producer snapshot", err)
 	}
 	if !s.clean { // a snapshot at the recovery point may have been written after the checkpoint
-		h.unsyncedSnapshots = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.trusted })
+		h.unsyncedSnapshots = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.recoveryPoint })
 	}
 	if err := l.recoverTxnIndexes(h, validUpTo, s.clean); err != nil {
 		return err
@@ -189,7 +189,7 @@ func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now
 		h.interimSnapshot = h.snapshots[n-1]
 	}
 	switch err := l.replay(h, from, end, validUpTo); {
-	case s.clean && !known && segment.IsBad(err): // the rest of the log is served, and a reader or the scrubber reports the batch
+	case s.clean && !known && segment.IsBadBatch(err): // the rest of the log is served, and a reader or the scrubber reports the batch
 		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
 			"retried batches may be duplicated; check the log with `millrace log check`", "partition", l.tp, "err", err)
 	case err != nil:
@@ -241,7 +241,7 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	})
 	h.lostIndexes = nil
 	if len(lost) > 0 {
-		if err := l.rebuildTxns(h, lost, below); err != nil && !segment.IsBad(err) { // a reader or the scrubber reports a bad batch
+		if err := l.rebuildTxns(h, lost, below); err != nil && !segment.IsBadBatch(err) { // a reader or the scrubber reports a bad batch
 			return ioError(fmt.Errorf("%s: transaction index: %w", l.tp, err))
 		}
 	}
@@ -311,14 +311,14 @@ func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error
 
 // replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above firstUnindexed
 // are added to the transaction indexes.
-func (l *Log) replay(h *hotState, from, to, unindexed int64) error {
+func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
 	l.viewMu.Lock()
 	h.completedTxns = slices.DeleteFunc(h.completedTxns, func(t txn) bool { return t.last >= from })
 	l.viewMu.Unlock()
 	for i := find(h.segs, from); i < len(h.segs) && from < to; i++ {
 		seg := h.segs[i]
 		if n := len(h.snapshots); (seg.Base > from || i > 0 && seg.Base == from) && (n == 0 || h.snapshots[n-1] < seg.Base) {
-			err := l.snapshot(h, seg.Base)
+			err := l.snapshotProducers(h, seg.Base)
 			if err == nil {
 				err = l.completeSnapshot(h)
 			}
@@ -332,7 +332,7 @@ func (l *Log) replay(h *hotState, from, to, unindexed int64) error {
 			if err != nil || !affectsProducers(&b.Header) {
 				return err
 			}
-			return l.applyProducerBatch(h, seg, &b.Header, raw, unindexed)
+			return l.applyProducerBatch(h, seg, &b.Header, raw, firstUnindexed)
 		})
 		if err == nil {
 			err = seg.Txns.Store()

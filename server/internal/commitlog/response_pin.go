@@ -51,7 +51,7 @@ func (r *unpinnedRange) ReadAt(p []byte, off int64) (n int, err error) {
 func (r *unpinnedRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false }
 
 func (r *unpinnedRange) Intact() error {
-	if r.log.segmentTruncations.Load() != r.truncations || !r.log.holds(r.seg) {
+	if r.log.segmentTruncations.Load() != r.truncations || !r.log.containsSegment(r.seg) {
 		return kafka.KafkaStorageError.Errorf("the segment %d of %s was removed or closed before it was sent", r.seg.Base, r.log.tp)
 	}
 	return nil

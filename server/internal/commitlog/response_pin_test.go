@@ -28,7 +28,7 @@ func TestResponsesPinOnlyAShareOfTheDescriptors(t *testing.T) {
 			}
 			response = append(response, s)
 		}
-		if open := l.handles.Open(); open > limit || pinned != limit/4 {
+		if open := l.handles.NumOpen(); open > limit || pinned != limit/4 {
 			t.Errorf("%d files are open and %d pinned, with a limit of %d", open, pinned, limit)
 		}
 		for i, s := range response {

@@ -29,7 +29,7 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	if !l.Hot() && !l.retentionDue(&c, now) {
 		return 0, nil
 	}
-	_, err = l.wake()
+	_, err = l.ensureLoaded()
 	if err == nil {
 		err = l.ExpireProducers(now)
 	}
@@ -51,10 +51,10 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	l.viewMu.Lock()
 	h.forgetCompletedTxns(highWatermark)
 	l.viewMu.Unlock()
-	if err := l.unlinkDue(h, now, c.FileDeleteDelay); err != nil {
+	if err := l.unlinkExpiredDeletes(h, now, c.FileDeleteDelay); err != nil {
 		return 0, err
 	}
-	n, err := l.deletable(h, &c, now, highWatermark)
+	n, err := l.countDeletableSegments(h, &c, now, highWatermark)
 	if err != nil || n == 0 {
 		return 0, err
 	}
@@ -72,13 +72,13 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 		l.moveStart(h, base, &c)
 	}
 	l.viewMu.Unlock()
-	return l.retire(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
+	return l.retireSegments(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
 }
 
-// StartSaved tells the log that its owner (package logdir) has durably saved start as its log start offset. The segments wholly below
+// MarkStartOffsetSaved tells the log that its owner (package logdir) has durably saved start as its log start offset. The segments wholly below
 // it are now deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its first
 // segments.
-func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
+func (l *Log) MarkStartOffsetSaved(start int64, now time.Time) (freed int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if start <= l.savedStart.Load() {
@@ -89,11 +89,11 @@ func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	if h == nil || l.isClosed() || l.Err() != nil {
 		return 0, nil
 	}
-	return l.retire(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
+	return l.retireSegments(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
 }
 
-// StartUnsaved reports whether the log start offset has advanced since it was last saved durably (MarkStartOffsetSaved).
-func (l *Log) StartUnsaved() bool { return l.start.Load() > l.savedStart.Load() }
+// HasUnsavedStartOffset reports whether the log start offset has advanced since it was last saved durably (MarkStartOffsetSaved).
+func (l *Log) HasUnsavedStartOffset() bool { return l.start.Load() > l.savedStart.Load() }
 
 // SavedStart returns the log start offset that the log would have after a crash.
 func (l *Log) SavedStart() int64 { return min(l.start.Load(), l.savedStart.Load()) }
@@ -137,8 +137,8 @@ func (l *Log) retainedSince(h *hotState, seg *segment.Segment, tiered bool) (int
 	return times.largest, err
 }
 
-// deletable returns how many of the oldest segments retention may delete.
-func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int64) (int, error) {
+// countDeletableSegments returns how many of the oldest segments retention may delete.
+func (l *Log) countDeletableSegments(h *hotState, c *Config, now time.Time, highWatermark int64) (int, error) {
 	excess := l.Size() - c.RetentionBytes
 	start, end := l.start.Load(), l.end.Load()
 	for i, seg := range h.segs {
@@ -166,9 +166,9 @@ func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int
 	return len(h.segs), nil
 }
 
-// retire removes the first n segments from the log, and renames their files to .deleted. The parameter at is the time in ms from
+// retireSegments removes the first n segments from the log, and renames their files to .deleted. The parameter at is the time in ms from
 // which the files may be unlinked; if it is 0, the next Retain sets that time. The caller holds mu.
-func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
+func (l *Log) retireSegments(h *hotState, n int, at int64) (freed int64, err error) {
 	if n == 0 {
 		return 0, nil
 	}
@@ -198,12 +198,12 @@ func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
 	return freed, l.scheduleDelete(h, old, seq, at)
 }
 
-// scheduleDelete renames the files of segments that have left the log to .deleted, and lists them for unlinkDue. If the disk is too
+// scheduleDelete renames the files of segments that have left the log to .deleted, and lists them for unlinkExpiredDeletes. If the disk is too
 // full for the rename, it unlinks them now. If they kept their names, a later truncation or compaction would miss them, and the next
 // startup would take them for a part of the log. The caller holds mu.
 func (l *Log) scheduleDelete(h *hotState, segs []*segment.Segment, seq uint32, at int64) error {
 	for _, seg := range segs {
-		err := seg.Retire()
+		err := seg.RenameToDeleted()
 		switch {
 		case err == nil:
 			h.pendingDeletes = append(h.pendingDeletes, pendingDelete{seg, seq, at})
@@ -224,7 +224,7 @@ func (l *Log) syncSnapshotsUpTo(h *hotState, base int64) error {
 	if !slices.ContainsFunc(h.unsyncedSnapshots, func(o int64) bool { return o <= base }) {
 		return nil
 	}
-	if h.pending != nil && h.pending.offset <= base {
+	if h.pendingSnapshot != nil && h.pendingSnapshot.offset <= base {
 		if err := l.completeSnapshot(h); err != nil {
 			return err
 		}
@@ -279,12 +279,12 @@ func (l *Log) UnlinkRetired() error {
 	if l.hot == nil || l.isClosed() || l.Err() != nil {
 		return nil
 	}
-	return l.unlinkDue(l.hot, farFuture, 0)
+	return l.unlinkExpiredDeletes(l.hot, farFuture, 0)
 }
 
-// unlinkDue unlinks the files of deleted segments whose delay has passed, and whose rename to .deleted is durable. The caller holds
+// unlinkExpiredDeletes unlinks the files of deleted segments whose delay has passed, and whose rename to .deleted is durable. The caller holds
 // mu.
-func (l *Log) unlinkDue(h *hotState, now time.Time, delay time.Duration) error {
+func (l *Log) unlinkExpiredDeletes(h *hotState, now time.Time, delay time.Duration) error {
 	l.viewMu.Lock()
 	synced := h.dirSynced
 	l.viewMu.Unlock()
@@ -358,7 +358,7 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 // EndOffsetForEpoch returns the largest known epoch that is not above the requested one, and its end offset. For the latest epoch
 // that is the log end offset. It returns -1 and -1 if that is not known.
 func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
-	h, err := l.wakeWithRetry()
+	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
 		return -1, -1
 	}
@@ -370,7 +370,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
 // EpochAt returns the leader epoch of the record at offset; at the log end offset that is the latest epoch. It returns -1 if the
 // offset precedes all known epochs.
 func (l *Log) EpochAt(offset int64) int32 {
-	h, err := l.wakeWithRetry()
+	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
 		return -1
 	}

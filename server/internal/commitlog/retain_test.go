@@ -164,8 +164,8 @@ func listed(t *testing.T, disk vfs.FS, suffix string) (names []string) {
 func TestCoolLogHoldsNothing(t *testing.T) {
 	disk := vfs.NewMem()
 	l := segmented(t, disk, 3)
-	if l.Cool(); l.Hot() || l.handles.Open() != 0 {
-		t.Fatalf("hot: %v, %d files open", l.Hot(), l.handles.Open())
+	if l.Cool(); l.Hot() || l.handles.NumOpen() != 0 {
+		t.Fatalf("hot: %v, %d files open", l.Hot(), l.handles.NumOpen())
 	}
 	if _, err := l.Retain(t0, 3); err != nil || l.Hot() {
 		t.Errorf("retention with nothing due woke it: %v", err)
@@ -178,12 +178,12 @@ func TestCoolLogHoldsNothing(t *testing.T) {
 		t.Errorf("%s, want %s", have, want)
 	}
 	s := mustClose(t, l)
-	if l.handles.Open() != 0 {
-		t.Errorf("%d files open after Close", l.handles.Open())
+	if l.handles.NumOpen() != 0 {
+		t.Errorf("%d files open after Close", l.handles.NumOpen())
 	}
 	o := testOptions(disk, testConfig())
-	if l = OpenCold(o, s); l.Hot() || o.Handles.Open() != 0 || l.EndOffset() != 3 {
-		t.Errorf("opened cold: hot %v, %d files open, end %d", l.Hot(), o.Handles.Open(), l.EndOffset())
+	if l = OpenCold(o, s); l.Hot() || o.Handles.NumOpen() != 0 || l.EndOffset() != 3 {
+		t.Errorf("opened cold: hot %v, %d files open, end %d", l.Hot(), o.Handles.NumOpen(), l.EndOffset())
 	}
 }
 
@@ -199,8 +199,8 @@ func TestUnusedLogIsNeverSynced(t *testing.T) {
 			disk := vfs.NewMem()
 			l := newTestLog(t, disk, testConfig())
 			disk.SetSyncHook(func(name string) { t.Errorf("%s was synced for a log that is not used", name) })
-			if l.Hot() || l.handles.Open() != 0 {
-				t.Errorf("a new log is hot: %v, %d files open", l.Hot(), l.handles.Open())
+			if l.Hot() || l.handles.NumOpen() != 0 {
+				t.Errorf("a new log is hot: %v, %d files open", l.Hot(), l.handles.NumOpen())
 			}
 			mustFlush(t, l)
 			if s, err := l.Read(0, 1<<20, 0, true); err != nil || s.Range != nil || s.NextOffset != 0 || l.LastStable(0) != 0 || l.Hot() {
@@ -239,7 +239,7 @@ func TestUnusedLogIsNeverSynced(t *testing.T) {
 				}
 			}
 			o := testOptions(disk.CrashClone(vfs.CrashOptions{}), testConfig())
-			o.Floor = 1
+			o.DurableFloor = 1
 			l, err := Open(o, t0)
 			if err != nil || l.EndOffset() != 1 {
 				t.Fatalf("after a crash: %v", err)
@@ -337,7 +337,7 @@ func TestStartSavedOfALogThatBeganAnew(t *testing.T) {
 		if n := l.NumSegments(); n != 2 {
 			t.Errorf("%d segments before the start at %d is saved, want 2", n, to)
 		}
-		if _, err := l.StartSaved(to, t0); err != nil {
+		if _, err := l.MarkStartOffsetSaved(to, t0); err != nil {
 			t.Fatal(err)
 		}
 		if n := l.NumSegments(); n != segments {

@@ -25,8 +25,8 @@ import (
 type Salvage struct {
 	// Lost are the offsets that are given up, in order.
 	Lost []Offsets
-	// Interrupted are the producers that had a transaction open where records are lost. Their markers may be among those.
-	Interrupted []int64
+	// InterruptedProducers are the producers that had a transaction open where records are lost. Their markers may be among those.
+	InterruptedProducers []int64
 	// End is the log end offset afterwards.
 	End int64
 
@@ -60,7 +60,7 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 		return nil, err
 	}
 	c := &checker{fs: fsys, dir: dir, o: o, txns: openTxns{}, handles: segment.NewHandles(fsys, 8)}
-	c.chain = batchChain{next: max(start, 0), epoch: record.NoLeaderEpoch, gaps: o.Compacted, compactedBelow: o.CompactedTo, epochsValidBelow: math.MaxInt64}
+	c.chain = batchChain{next: max(start, 0), epoch: record.NoLeaderEpoch, gapsAllowed: o.Compacted, compactedBelow: o.CompactedTo, epochsValidBelow: math.MaxInt64}
 	c.chain.copiedGapsBelow = o.CopiedGaps
 	var logs []int64
 	for _, e := range entries {
@@ -78,7 +78,7 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 		}
 	}
 	slices.Sort(logs)
-	c.chain.vote = func() ([]EpochEntry, bool) { return c.voteOnEpochs(logs) }
+	c.chain.resolveEpochMismatch = func() ([]EpochEntry, bool) { return c.resolveEpochMismatch(logs) }
 	if err := c.checkSmallFiles(); err != nil {
 		return nil, err
 	}
@@ -95,14 +95,14 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 			return nil, err
 		}
 	}
-	s.fillUpTo(o.Floor)
+	s.fillUpTo(o.DurableFloor)
 	if len(s.edits) == 0 {
 		s.edits = []*segmentEdit{{base: c.chain.next, changed: true}}
 	}
 	s.End = c.chain.next
 	s.edits = slices.DeleteFunc(s.edits, func(e *segmentEdit) bool { return !e.changed })
-	slices.Sort(s.Interrupted)
-	s.Interrupted = slices.Compact(s.Interrupted)
+	slices.Sort(s.InterruptedProducers)
+	s.InterruptedProducers = slices.Compact(s.InterruptedProducers)
 	return s, nil
 }
 
@@ -170,7 +170,7 @@ func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, 
 		case err == nil:
 			visit(&b, bytes)
 			intact = b.End()
-		case err != io.EOF && !segment.IsBad(err) && !errors.Is(err, syscall.EIO):
+		case err != io.EOF && !segment.IsBadBatch(err) && !errors.Is(err, syscall.EIO):
 			return err
 		case sc.Position() == position:
 			at, _, ok := nextIndexedBatch(f, seg, intact)
@@ -199,7 +199,7 @@ func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment
 		following, err := sc.Next()
 		sc.Close()
 		overlaps := err == nil && ch.next < following.BaseOffset && following.BaseOffset <= b.LastOffset()
-		if overlaps || !afterLoss && ch.next < s.c.o.Floor && s.c.o.Floor <= b.LastOffset() {
+		if overlaps || !afterLoss && ch.next < s.c.o.DurableFloor && s.c.o.DurableFloor <= b.LastOffset() {
 			return false
 		}
 	}
@@ -233,7 +233,7 @@ func (s *Salvage) fill(e *segmentEdit, to int64) {
 		s.Lost = append(s.Lost, Offsets{max(ch.next, s.start), to})
 	}
 	for producer := range s.c.txns {
-		s.Interrupted = append(s.Interrupted, producer)
+		s.InterruptedProducers = append(s.InterruptedProducers, producer)
 	}
 	ch.next, s.gapsBelow = to, to
 }

@@ -33,7 +33,7 @@ func removeFiles(t *testing.T, disk vfs.FS, suffixes ...string) {
 // salvaged repairs the test log. After any kind of start it must have exactly the records that were not reported as lost.
 func salvaged(t *testing.T, disk *vfs.Mem, c Config, had []got, end int64) []Offsets {
 	t.Helper()
-	options := CheckOptions{Floor: end, TopicID: testTopicID}
+	options := CheckOptions{DurableFloor: end, TopicID: testTopicID}
 	s, err := PlanSalvage(disk, testDir, 0, options)
 	if err == nil {
 		err = s.Rewrite("/data/aside")
@@ -49,7 +49,7 @@ func salvaged(t *testing.T, disk *vfs.Mem, c Config, had []got, end int64) []Off
 	})
 	for _, clean := range []bool{true, false} {
 		o := testOptions(disk.CrashClone(vfs.CrashOptions{}), c)
-		o.Clean, o.Floor = clean, end
+		o.Clean, o.DurableFloor = clean, end
 		l, err := Open(o, t0)
 		if err == nil {
 			err = l.Scrub(context.Background(), unlimited{})

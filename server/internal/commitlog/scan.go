@@ -48,7 +48,7 @@ func ScanFile(fsys vfs.FS, name string, fn func(b segment.Batch, bytes []byte) e
 			bytes, err = sc.Bytes()
 		}
 		if err != nil {
-			if segment.IsBad(err) {
+			if segment.IsBadBatch(err) {
 				return &BadBatch{name, sc.Position(), err}
 			}
 			return err

@@ -35,8 +35,8 @@ const maxFindings = 16
 // magic) lie outside of its CRC, so these checks are their only protection: a length must lead to the next batch, offsets must be
 // consecutive, and epochs must match the epoch file.
 type batchChain struct {
-	next int64 // the expected base offset of the next batch
-	gaps bool  // gaps between offsets are allowed, as in a compacted log
+	next        int64 // the expected base offset of the next batch
+	gapsAllowed bool  // gaps between offsets are allowed, as in a compacted log
 	// compactedBelow is the offset below which gaps are always allowed, since the log was once compacted up to there.
 	compactedBelow int64
 	// copiedGapsBelow is the offset below which gaps inside a segment are allowed, since the batches were copied with gaps (gaps.go).
@@ -44,13 +44,13 @@ type batchChain struct {
 	epoch            int32        // the highest leader epoch of the batches so far
 	epochs           []EpochEntry // the entries of the epoch file
 	epochsValidBelow int64        // epochs can be trusted below this offset
-	// vote, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all batches, and
-	// whether the file is wrong rather than the batch (epochsByVote).
-	vote func() (epochs []EpochEntry, outvoted bool)
+	// resolveEpochMismatch, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all batches, and
+	// whether the file is wrong rather than the batch (compareEpochFileWithBatches).
+	resolveEpochMismatch func() (epochs []EpochEntry, fileIsWrong bool)
 }
 
 // mayGap reports whether compaction may have removed the next expected offset, so that a gap there is allowed.
-func (c *batchChain) mayGap() bool { return c.gaps || c.next < c.compactedBelow }
+func (c *batchChain) mayGap() bool { return c.gapsAllowed || c.next < c.compactedBelow }
 
 // mayGapInside reports whether a gap inside a segment is allowed at the next expected offset: the log was compacted there, or its
 // batches were replicated from a log that was.
@@ -84,10 +84,10 @@ func (c *batchChain) check(b *segment.Batch, bytes []byte, report func(string)) 
 // wrongEpoch describes what is wrong with the leader epoch of a batch. It returns "" if the epoch is right.
 func (c *batchChain) wrongEpoch(b *segment.Batch) string {
 	known := epochAt(c.epochs, b.BaseOffset)
-	if c.vote != nil && known >= 0 && b.LastOffset() < c.epochsValidBelow && (known != b.LeaderEpoch || known != epochAt(c.epochs, b.LastOffset())) {
-		right, outvoted := c.vote()
-		if c.vote = nil; outvoted {
-			c.epochs, known = right, b.LeaderEpoch
+	if c.resolveEpochMismatch != nil && known >= 0 && b.LastOffset() < c.epochsValidBelow && (known != b.LeaderEpoch || known != epochAt(c.epochs, b.LastOffset())) {
+		batchEpochs, fileIsWrong := c.resolveEpochMismatch()
+		if c.resolveEpochMismatch = nil; fileIsWrong {
+			c.epochs, known = batchEpochs, b.LeaderEpoch
 		}
 	}
 	if known != b.LeaderEpoch && known >= 0 {
@@ -117,7 +117,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	}
 	l.activeScans.Add(1)
 	defer l.activeScans.Add(-1)
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return err
 	}
@@ -127,9 +127,9 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		return nil
 	}
 	segs, start, flushed := view.segs, view.start, view.flushed
-	ch := batchChain{next: segs[0].Base, gaps: l.Config().Compact, epoch: record.NoLeaderEpoch, epochsValidBelow: math.MaxInt64, vote: view.vote}
+	ch := batchChain{next: segs[0].Base, gapsAllowed: l.Config().Compact, epoch: record.NoLeaderEpoch, epochsValidBelow: math.MaxInt64, resolveEpochMismatch: view.resolveEpochMismatch}
 	var found []error
-	if hole := l.hole(start, segs[0]); hole != nil {
+	if hole := l.missingBeforeSegment(start, segs[0]); hole != nil {
 		found = append(found, hole)
 	}
 	var audit *txnAudit
@@ -149,8 +149,8 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
 		ch.next, ch.epochs, ch.compactedBelow, ch.copiedGapsBelow = seg.Base, view.epochs, l.compactedBelow.Load(), l.copiedGapsBelow.Load()
-		if ch.vote != nil { // a scrub compares the epoch file with all batches at most once
-			ch.vote = view.vote
+		if ch.resolveEpochMismatch != nil { // a scrub compares the epoch file with all batches at most once
+			ch.resolveEpochMismatch = view.resolveEpochMismatch
 		}
 		// The audit of the transaction indexes must begin at the first segment to know which transactions are open. If compaction or
 		// a rebuild changes the log after that, the audit is stale, and rebuilds no index.
@@ -164,7 +164,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			}
 		})
 		switch {
-		case errors.Is(err, fs.ErrNotExist) && !l.holds(seg):
+		case errors.Is(err, fs.ErrNotExist) && !l.containsSegment(seg):
 			continue
 		case errors.Is(err, fs.ErrNotExist):
 			more = []error{&Damage{Partition: l.tp, From: ch.next, To: next, File: seg.Log.Path(), Cause: err}}
@@ -176,7 +176,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if len(found) > 0 { // damaged batches prove nothing about an index
 			continue
 		}
-		if err := audit.endSegment(); err != nil && !errors.Is(err, ErrReplaced) {
+		if err := audit.endSegment(); err != nil && !errors.Is(err, ErrSegmentsChanged) {
 			if l.Err() != nil {
 				return err
 			}
@@ -199,11 +199,11 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 
 // scrubView is a consistent snapshot of the log's state for one step of a scrub.
 type scrubView struct {
-	segs           []*segment.Segment
-	epochs         []EpochEntry
-	vote           func() ([]EpochEntry, bool)
-	start, flushed int64
-	version        logVersion
+	segs                 []*segment.Segment
+	epochs               []EpochEntry
+	resolveEpochMismatch func() ([]EpochEntry, bool)
+	start, flushed       int64
+	version              logVersion
 }
 
 // scrubView returns the current segments, epochs and offsets of a log that is loaded in memory. ok is false if the log was closed, or
@@ -215,28 +215,28 @@ func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	h := l.hot
-	if h == nil || l.closed || l.generation != generation {
+	if h == nil || l.closed || l.truncationGeneration != generation {
 		return v, false
 	}
 	v.segs, v.epochs, v.start, v.flushed = h.segs, h.epochs.entries, l.start.Load(), l.flushed.Load()
-	v.vote = l.epochVote(h, generation, v.segs, v.epochs, v.start, v.flushed)
+	v.resolveEpochMismatch = l.epochMismatchResolver(h, generation, v.segs, v.epochs, v.start, v.flushed)
 	return v, true
 }
 
-// checkName returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the segment has left the log. Its
+// checkSegmentFileExists returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the segment has left the log. Its
 // name may then belong to another file.
-func (l *Log) checkName(seg *segment.Segment) error {
+func (l *Log) checkSegmentFileExists(seg *segment.Segment) error {
 	l.mu.Lock() // compaction may be renaming it
 	defer l.mu.Unlock()
-	if !l.holds(seg) {
+	if !l.containsSegment(seg) {
 		return fs.ErrNotExist
 	}
 	_, err := l.fs().Stat(seg.Log.Path())
 	return err
 }
 
-// holds reports whether a segment is currently in the log's segment list.
-func (l *Log) holds(seg *segment.Segment) bool {
+// containsSegment reports whether a segment is currently in the log's segment list.
+func (l *Log) containsSegment(seg *segment.Segment) bool {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	return l.hot != nil && slices.Contains(l.hot.segs, seg)
@@ -311,7 +311,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 		return nil, err
 	}
 	defer seg.Log.Release()
-	if err := l.checkName(seg); err != nil {
+	if err := l.checkSegmentFileExists(seg); err != nil {
 		return nil, err
 	}
 	damage := func(from, to, position int64, cause string, endUnknown bool) {
@@ -354,7 +354,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 			bytes, err = sc.Bytes()
 		}
 		// A bad sector counts as damage too, not as a failed disk: most disks have a few, and the records may never be read.
-		if err != nil && (segment.IsBad(err) || errors.Is(err, syscall.EIO)) {
+		if err != nil && (segment.IsBadBatch(err) || errors.Is(err, syscall.EIO)) {
 			at, next, ok := nextIndexedBatch(f, seg, position)
 			if !ok {
 				damage(ch.next, -1, position, err.Error(), true)

@@ -34,7 +34,7 @@ func TestGapsBeyondTheSpanOfASegment(t *testing.T) {
 			}
 			mustDo(t, vfs.WriteFile(disk, path.Join(testDir, EpochFile), []byte("0\n2\n0 0\n1 100\n")))
 			o := testOptions(disk, c)
-			o.Floor = far + 2
+			o.DurableFloor = far + 2
 			l, err := Open(o, t0)
 			mustDo(t, err)
 			return l
@@ -54,7 +54,7 @@ func TestGapsBeyondTheSpanOfASegment(t *testing.T) {
 				}
 				mustClose(t, l)
 				o := testOptions(disk, c)
-				o.Floor = far + 2
+				o.DurableFloor = far + 2
 				l, err = Open(o, t0)
 				mustDo(t, err)
 				for _, from := range []int64{0, 5, far - 1, far + 1} {
@@ -73,7 +73,7 @@ func TestOffsetsThatNoSegmentCanHoldAreRefused(t *testing.T) {
 		t.Errorf("the log ends at %d: %v", l.EndOffset(), err)
 	}
 	seg := l.hot.active()
-	if err := seg.Append(batchAtOffset(segment.MaxSpan, 0), 1, false, t0); !segment.IsBad(err) || seg.Size() != 0 {
+	if err := seg.Append(batchAtOffset(segment.MaxRelativeOffset, 0), 1, false, t0); !segment.IsBadBatch(err) || seg.Size() != 0 {
 		t.Errorf("the segment has %d bytes: %v", seg.Size(), err)
 	}
 }

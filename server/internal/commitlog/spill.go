@@ -38,39 +38,39 @@ const (
 // spillTable is the table of producers in the spill file. Its in-memory state changes only after a write has succeeded, and no write
 // changes a slot that is in use. So a full disk loses no producer.
 type spillTable struct {
-	h     *segment.Handle
-	pages []spillPage     // in the order of the file
-	order []int32         // indexes into pages, sorted by lowestID; the first page begins at math.MinInt64
-	holes []int32         // indexes of unused pages; they outlast a step of expiry only if the disk is full
-	used  int             // the number of producers
-	walks []*producerWalk // the running iterations, which are told of every insertion and removal
-	buf   [2][spillPageBytes]byte
+	h            *segment.Handle
+	pages        []spillPage     // in the order of the file
+	order        []int32         // indexes into pages, sorted by lowestID; the first page begins at math.MinInt64
+	freePages    []int32         // indexes of unused pages; they outlast a step of expiry only if the disk is full
+	numProducers int             // the number of producers
+	walks        []*producerWalk // the running iterations, which are told of every insertion and removal
+	buf          [2][spillPageBytes]byte
 }
 
 // spillPage describes one page of the file. It has the producers whose ids lie from lowestID up to the lowestID of the next page.
 type spillPage struct {
-	low    int64
-	oldest int64  // a lower bound for the timestamps of the page's producers that can expire
-	used   uint64 // a bit for each slot
+	lowestID        int64
+	oldestTimestamp int64  // a lower bound for the timestamps of the page's producers that can expire
+	usedSlots       uint64 // a bit for each slot
 }
 
-func (g *spillPage) count() int { return bits.OnesCount64(g.used) }
+func (g *spillPage) count() int { return bits.OnesCount64(g.usedSlots) }
 
 // freeSlot returns the index of the first free slot, or spillPageSlots if the page is full.
-func (g *spillPage) freeSlot() int { return bits.TrailingZeros64(^g.used) }
+func (g *spillPage) freeSlot() int { return bits.TrailingZeros64(^g.usedSlots) }
 
 // note records that a slot now has producer p.
 func (g *spillPage) note(slot int, p *producer) {
-	g.used |= 1 << slot
+	g.usedSlots |= 1 << slot
 	if p.txnFirst < 0 {
-		g.oldest = min(g.oldest, p.timestamp)
+		g.oldestTimestamp = min(g.oldestTimestamp, p.timestamp)
 	}
 }
 
 // slots yields the index and the bytes of each used slot, given the bytes of the page.
 func (g *spillPage) slots(page []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
-		for rest := g.used; rest != 0; rest &= rest - 1 {
+		for rest := g.usedSlots; rest != 0; rest &= rest - 1 {
 			i := bits.TrailingZeros64(rest)
 			if !yield(i, page[i*spillSlotBytes:][:spillSlotBytes]) {
 				return
@@ -85,7 +85,7 @@ func newSpill(handles *segment.Handles, path string) *spillTable {
 
 func putSlot(b []byte, p *producer) {
 	be := binary.BigEndian
-	be.PutUint16(b, uint16(p.n))
+	be.PutUint16(b, uint16(p.numBatches))
 	be.PutUint16(b[2:], uint16(p.epoch))
 	be.PutUint32(b[4:], uint32(p.coordinatorEpoch))
 	be.PutUint64(b[8:], uint64(p.id))
@@ -105,7 +105,7 @@ func slotID(b []byte) int64 { return int64(binary.BigEndian.Uint64(b[8:])) }
 func getSlot(b []byte) producer {
 	be := binary.BigEndian
 	p := producer{
-		n: int8(be.Uint16(b)), epoch: int16(be.Uint16(b[2:])), coordinatorEpoch: int32(be.Uint32(b[4:])), id: slotID(b),
+		numBatches: int8(be.Uint16(b)), epoch: int16(be.Uint16(b[2:])), coordinatorEpoch: int32(be.Uint32(b[4:])), id: slotID(b),
 		timestamp: int64(be.Uint64(b[16:])), txnFirst: int64(be.Uint64(b[24:])),
 	}
 	for i := range p.batches {
@@ -117,12 +117,12 @@ func getSlot(b []byte) producer {
 
 // rank returns the position in s.order of the page that covers a producer id. The table must have at least one page.
 func (s *spillTable) rank(id int64) int {
-	return sort.Search(len(s.order), func(i int) bool { return s.pages[s.order[i]].low > id }) - 1
+	return sort.Search(len(s.order), func(i int) bool { return s.pages[s.order[i]].lowestID > id }) - 1
 }
 
 // read reads a page up to its last slot in use.
 func (s *spillTable) read(f vfs.File, at int32, into *[spillPageBytes]byte) ([]byte, error) {
-	page := into[:bits.Len64(s.pages[at].used)*spillSlotBytes]
+	page := into[:bits.Len64(s.pages[at].usedSlots)*spillSlotBytes]
 	if len(page) == 0 {
 		return page, nil
 	}
@@ -141,7 +141,7 @@ func (s *spillTable) write(f vfs.File, at int32, slot int, b []byte) error {
 
 // take removes a producer from the table and returns it. It returns nil if the producer is not there.
 func (s *spillTable) take(id int64) (*producer, error) {
-	if s.used == 0 {
+	if s.numProducers == 0 {
 		return nil, nil
 	}
 	f, err := s.h.Acquire()
@@ -169,8 +169,8 @@ func (s *spillTable) forget(at int32, slot int, p *producer) {
 	for _, w := range s.walks {
 		w.onRemove(p)
 	}
-	s.pages[at].used &^= 1 << slot
-	s.used--
+	s.pages[at].usedSlots &^= 1 << slot
+	s.numProducers--
 }
 
 // put stores a producer, which must not be in the table yet.
@@ -181,7 +181,7 @@ func (s *spillTable) put(p *producer) error {
 	}
 	defer s.h.Release()
 	if len(s.pages) == 0 {
-		s.insertPage(0, spillPage{low: math.MinInt64, oldest: math.MaxInt64})
+		s.insertPage(0, spillPage{lowestID: math.MinInt64, oldestTimestamp: math.MaxInt64})
 	}
 	rank := s.rank(p.id)
 	if s.pages[s.order[rank]].count() == spillPageSlots {
@@ -197,7 +197,7 @@ func (s *spillTable) put(p *producer) error {
 		return err
 	}
 	s.pages[at].note(slot, p)
-	s.used++
+	s.numProducers++
 	for _, w := range s.walks {
 		w.onInsert(p.id)
 	}
@@ -223,26 +223,26 @@ func (s *spillTable) split(f vfs.File, rank int, id int64) error {
 		ids[i] = slotID(slot)
 	}
 	slices.Sort(ids[:])
-	upper := spillPage{low: ids[spillPageSlots/2], oldest: s.pages[at].oldest}
+	upper := spillPage{lowestID: ids[spillPageSlots/2], oldestTimestamp: s.pages[at].oldestTimestamp}
 	if highest := ids[spillPageSlots-1]; id > highest {
-		s.insertPage(rank+1, spillPage{low: highest + 1, oldest: math.MaxInt64})
+		s.insertPage(rank+1, spillPage{lowestID: highest + 1, oldestTimestamp: math.MaxInt64})
 		return nil
 	}
-	if upper.low == ids[0] {
-		return fmt.Errorf("%w: it has producer %d more than once", ErrSnapshotCorrupt, upper.low)
+	if upper.lowestID == ids[0] {
+		return fmt.Errorf("%w: it has producer %d more than once", ErrSnapshotCorrupt, upper.lowestID)
 	}
-	moved, left := s.buf[1][:0], s.pages[at].used
+	moved, left := s.buf[1][:0], s.pages[at].usedSlots
 	for i, slot := range s.pages[at].slots(page) {
-		if slotID(slot) >= upper.low {
+		if slotID(slot) >= upper.lowestID {
 			moved = append(moved, slot...)
-			upper.used = upper.used<<1 | 1
+			upper.usedSlots = upper.usedSlots<<1 | 1
 			left &^= 1 << i
 		}
 	}
 	if err := s.write(f, int32(len(s.pages)), 0, moved); err != nil {
 		return err
 	}
-	s.pages[at].used = left
+	s.pages[at].usedSlots = left
 	s.insertPage(rank+1, upper)
 	return nil
 }

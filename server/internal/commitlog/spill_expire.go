@@ -18,15 +18,15 @@ const spillMergeSlots = spillPageSlots * 3 / 4
 // expire runs one step of a scan that removes the producers whose last write is not after the time cutoffMs, and shrinks the file.
 // The parameter from is a producer id: pass math.MinInt64 in the first call, and then the returned next, until done is true. It reads
 // only pages that change.
-func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error) {
+func (s *spillTable) expire(from, cutoffMs int64) (next int64, done bool, err error) {
 	if len(s.pages) == 0 {
 		return 0, true, nil
 	}
 	rank := s.rank(from)
-	for rank < len(s.order) && s.pages[s.order[rank]].oldest > limit && !s.mergeable(rank) {
+	for rank < len(s.order) && s.pages[s.order[rank]].oldestTimestamp > cutoffMs && !s.mergeable(rank) {
 		rank++
 	}
-	if rank == len(s.order) && len(s.holes) == 0 {
+	if rank == len(s.order) && len(s.freePages) == 0 {
 		return 0, true, nil
 	}
 	f, err := s.h.Acquire()
@@ -35,7 +35,7 @@ func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error
 	}
 	defer s.h.Release()
 	for n := 0; n < spillStepPages && rank < len(s.order); n++ {
-		if err := s.expirePage(f, s.order[rank], limit); err != nil {
+		if err := s.expirePage(f, s.order[rank], cutoffMs); err != nil {
 			return 0, false, err
 		}
 		if !s.mergeable(rank) {
@@ -49,8 +49,8 @@ func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error
 			return 0, false, err
 		}
 	}
-	if s.used == 0 {
-		s.pages, s.order, s.holes = nil, nil, nil
+	if s.numProducers == 0 {
+		s.pages, s.order, s.freePages = nil, nil, nil
 		return 0, true, s.h.Remove()
 	}
 	if err := s.shrink(f); err != nil && !IsFull(err) {
@@ -59,22 +59,22 @@ func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error
 	if rank == len(s.order) {
 		return 0, true, nil
 	}
-	return s.pages[s.order[rank]].low, false, nil
+	return s.pages[s.order[rank]].lowestID, false, nil
 }
 
-func (s *spillTable) expirePage(f vfs.File, at int32, limit int64) error {
+func (s *spillTable) expirePage(f vfs.File, at int32, cutoffMs int64) error {
 	g := &s.pages[at]
-	if g.oldest > limit {
+	if g.oldestTimestamp > cutoffMs {
 		return nil
 	}
 	page, err := s.read(f, at, &s.buf[0])
 	if err != nil {
 		return err
 	}
-	g.oldest = math.MaxInt64
+	g.oldestTimestamp = math.MaxInt64
 	for i, slot := range g.slots(page) {
 		p := getSlot(slot)
-		if p.expired(limit) {
+		if p.expired(cutoffMs) {
 			s.forget(at, i, &p)
 		} else {
 			g.note(i, &p)
@@ -95,7 +95,7 @@ func (s *spillTable) mergeable(rank int) bool {
 // merge moves the producers of the page at position rank into the previous one, and adds the emptied page to s.freePages.
 func (s *spillTable) merge(f vfs.File, rank int) error {
 	to, from := s.order[rank-1], s.order[rank]
-	if s.pages[from].used != 0 {
+	if s.pages[from].usedSlots != 0 {
 		lower, err := s.read(f, to, &s.buf[0])
 		if err != nil {
 			return err
@@ -105,10 +105,10 @@ func (s *spillTable) merge(f vfs.File, rank int) error {
 			return err
 		}
 		merged := s.pages[to]
-		merged.oldest = min(merged.oldest, s.pages[from].oldest)
+		merged.oldestTimestamp = min(merged.oldestTimestamp, s.pages[from].oldestTimestamp)
 		for _, slot := range s.pages[from].slots(upper) {
 			i := merged.freeSlot()
-			merged.used |= 1 << i
+			merged.usedSlots |= 1 << i
 			lower = lower[:max(len(lower), (i+1)*spillSlotBytes)]
 			copy(lower[i*spillSlotBytes:], slot)
 		}
@@ -118,23 +118,23 @@ func (s *spillTable) merge(f vfs.File, rank int) error {
 		s.pages[to] = merged
 	}
 	s.order = slices.Delete(s.order, rank, rank+1)
-	s.holes = append(s.holes, from)
+	s.freePages = append(s.freePages, from)
 	return nil
 }
 
 // shrink moves the last pages of the file into the unused ones (s.freePages), and truncates the file.
 func (s *spillTable) shrink(f vfs.File) error {
-	if len(s.holes) == 0 {
+	if len(s.freePages) == 0 {
 		return nil
 	}
-	slices.Sort(s.holes)
-	for n := 0; n < spillStepPages && len(s.holes) > 0; n++ {
+	slices.Sort(s.freePages)
+	for n := 0; n < spillStepPages && len(s.freePages) > 0; n++ {
 		last := int32(len(s.pages) - 1)
-		if s.holes[len(s.holes)-1] == last {
-			s.holes, s.pages = s.holes[:len(s.holes)-1], s.pages[:last]
+		if s.freePages[len(s.freePages)-1] == last {
+			s.freePages, s.pages = s.freePages[:len(s.freePages)-1], s.pages[:last]
 			continue
 		}
-		hole := s.holes[0]
+		hole := s.freePages[0]
 		page, err := s.read(f, last, &s.buf[0])
 		if err == nil {
 			err = s.write(f, hole, 0, page)
@@ -143,8 +143,8 @@ func (s *spillTable) shrink(f vfs.File) error {
 			return err
 		}
 		s.pages[hole] = s.pages[last]
-		s.order[s.rank(s.pages[hole].low)] = hole
-		s.holes, s.pages = s.holes[1:], s.pages[:last]
+		s.order[s.rank(s.pages[hole].lowestID)] = hole
+		s.freePages, s.pages = s.freePages[1:], s.pages[:last]
 	}
 	if err := f.Truncate(s.size()); err != nil {
 		return fmt.Errorf("shrink %s: %w", s.h.Path(), err)

@@ -70,8 +70,8 @@ func TestSpillAgreesWithAMap(t *testing.T) {
 			if expireFrom = next; done {
 				expireFrom = math.MinInt64
 			}
-			if s.used != len(twin) {
-				t.Fatalf("seed %d: %d producers, want %d", seed, s.used, len(twin))
+			if s.numProducers != len(twin) {
+				t.Fatalf("seed %d: %d producers, want %d", seed, s.numProducers, len(twin))
 			}
 		}
 		if walks < 10 {

@@ -56,7 +56,7 @@ func (w *producerWalk) onInsert(id int64) {
 // step visits the producers of the next pages. After an error it may be called again.
 func (w *producerWalk) step() error {
 	s := w.spill
-	if w.done() || s.used == 0 {
+	if w.done() || s.numProducers == 0 {
 		w.end()
 		return nil
 	}
@@ -82,7 +82,7 @@ func (w *producerWalk) step() error {
 			w.end()
 			break
 		}
-		w.next = s.pages[s.order[rank+1]].low
+		w.next = s.pages[s.order[rank+1]].lowestID
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (l *Log) OffsetForTimestamp(ts, limit int64) (at TimestampOffset, found boo
 }
 
 func (l *Log) offsetForTimestamp(ts, limit int64) (at TimestampOffset, found bool, err error) {
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return at, false, err
 	}
@@ -155,7 +155,7 @@ func (l *Log) MaxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 }
 
 func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, err error) {
-	h, err := l.wake()
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return at, false, err
 	}

@@ -19,7 +19,7 @@ func compacting(c *Config) { c.Compact = true }
 // reopen opens a log as a start does, which learns the topic's policy afterwards.
 func reopen(disk vfs.FS, floor int64, c Config) (*Log, error) {
 	o := testOptions(disk, testConfig())
-	o.PolicyUnknown, o.Floor = true, floor
+	o.PolicyUnknown, o.DurableFloor = true, floor
 	l, err := Open(o, t0)
 	if err != nil {
 		return nil, err

@@ -113,7 +113,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 		l.segmentTruncations.Add(1) // again, since a reader may have found positions meanwhile that no longer exist
 		h.noteDirty(seg)
 	}
-	h.producersStale = h.producers.used() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
+	h.producersStale = h.producers.mayNeedReload() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
 	l.viewMu.Unlock()
 	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(removed, s) })
 	h.noteUnsyncedIndexes(seg)
@@ -166,24 +166,24 @@ func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int6
 // setTruncatedEnd updates the in-memory state that every kind of truncation changes, for the new log end offset end. The caller holds
 // mu and viewMu.
 func (l *Log) setTruncatedEnd(h *hotState, end int64) {
-	l.generation++
+	l.truncationGeneration++
 	l.end.Store(end)
-	l.heldEnd.Store(min(l.heldEnd.Load(), end))
+	l.bufferedEnd.Store(min(l.bufferedEnd.Load(), end))
 	l.flushed.Store(min(l.flushed.Load(), end))
-	l.recovery.Store(min(l.recovery.Load(), end))
+	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), end))
 	if l.savedStart.Load() != math.MaxInt64 { // a saved start above the new end must not allow the deletion of new segments
 		l.savedStart.Store(min(l.savedStart.Load(), end))
 	}
 	l.lastEpoch.Store(h.epochs.latest())
 	h.boundaries.clear()
 	h.dirSeq++
-	decided := h.completedTxns[:0]
+	kept := h.completedTxns[:0]
 	for _, t := range h.completedTxns {
 		if t.last < end {
-			decided = append(decided, t)
+			kept = append(kept, t)
 		}
 	}
-	h.completedTxns = decided
+	h.completedTxns = kept
 }
 
 // reloadStaleProducers reloads the producer state if a truncation has made it stale. After an error it may be called again. The
@@ -217,7 +217,7 @@ func (l *Log) reloadProducers(h *hotState, end int64) error {
 	h.producers = l.newProducers()
 	// Trust the transaction indexes up to end instead of rebuilding them from the snapshot on. That snapshot may lie below the
 	// recovery point, and the index entries there must stay durable.
-	if err := l.loadProducers(h, h.snapshots, recoveryScope{trusted: end, clean: len(h.snapshots) > 0}, time.Time{}); err != nil {
+	if err := l.loadProducers(h, h.snapshots, recoveryScope{recoveryPoint: end, clean: len(h.snapshots) > 0}, time.Time{}); err != nil {
 		return err
 	}
 	l.firstOpenTxn.Store(h.producers.firstOngoing())
@@ -246,16 +246,16 @@ func (l *Log) truncateFully(offset int64, w writerRole) error {
 // restartAt empties the log, and makes it begin at offset. It creates the new segment's file before it removes the old ones, since no
 // file descriptor may be free afterwards. The caller holds mu.
 func (l *Log) restartAt(h *hotState, offset int64) error {
-	c, made := l.Config(), l.path(restartFile)
+	c, emptyFile := l.Config(), l.path(restartFile)
 	if err := l.markUnflushed(h, 0); err != nil {
 		return l.fail("truncate", err)
 	}
-	if err := l.makeFile(made, &c); err != nil {
+	if err := l.makeFile(emptyFile, &c); err != nil {
 		return l.fail("truncate", err)
 	}
 	l.assertNotJournaled(h.segs)
 	defer l.beginRemoval()()
-	if err := l.replaceAll(h, made, offset); err != nil {
+	if err := l.replaceAll(h, emptyFile, offset); err != nil {
 		return l.failPermanently("truncate", err)
 	}
 	seg := segment.New(l.handles, l.Dir(), offset)
@@ -271,9 +271,9 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 	if len(h.epochs.entries) > 0 {
 		h.epochs.entries, h.epochs.changed = nil, true
 	}
-	h.epochs.forgetPast()
+	h.epochs.dropBelowStart()
 	l.setTruncatedEnd(h, offset)
-	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recovery} {
+	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recoveryPoint} {
 		o.Store(offset)
 	}
 	h.completedTxns = nil
@@ -287,7 +287,7 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 // that kept only later segments would seem to begin there, as if retention had deleted the rest. The producer snapshots are also
 // removed before the first segment, or a transaction in one of them would stay open in the new log forever. The change cannot be
 // abandoned halfway, so both fsyncs wait for a free file descriptor. The caller holds mu.
-func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
+func (l *Log) replaceAll(h *hotState, emptyFile string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {
 		if j == 0 && (len(h.segs) > 1 || len(h.snapshots) > 0) {
@@ -302,7 +302,7 @@ func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
 			return err
 		}
 	}
-	if err := l.handles.NewHandle(made).Rename(l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
+	if err := l.handles.NewHandle(emptyFile).Rename(l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
 		return err
 	}
 	return l.handles.RetryOnFDLimit(syncDir)
@@ -344,6 +344,6 @@ func (l *Log) AdvanceStart(offset int64) error {
 	l.viewMu.Lock()
 	l.moveStart(h, offset, &c)
 	l.viewMu.Unlock()
-	_, err = l.retire(h, l.segmentsBelowSavedStart(h), 0)
+	_, err = l.retireSegments(h, l.segmentsBelowSavedStart(h), 0)
 	return err
 }

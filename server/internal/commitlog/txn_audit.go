@@ -56,16 +56,16 @@ type auditedSegment struct {
 
 // logVersion changes whenever batches or transaction indexes are replaced: by a truncation, by compaction or by the rebuild of a
 // transaction index. The results of a scan that began at another version are stale.
-type logVersion struct{ generation, swaps, rebuilds uint32 }
+type logVersion struct{ truncationGeneration, compactionSwaps, txnIndexRebuilds uint32 }
 
 func (l *Log) version() logVersion {
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
-	return logVersion{l.generation, l.swaps, l.rebuilds}
+	return logVersion{l.truncationGeneration, l.compactionSwaps, l.txnIndexRebuilds}
 }
 
 // TxnIndexRebuilds counts the transaction indexes that the log has begun to rebuild while it was in use.
-func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
+func (l *Log) TxnIndexRebuilds() uint32 { return l.version().txnIndexRebuilds }
 
 // newTxnAudit begins a comparison of the transaction indexes with the batches in [from, to). The caller must have read version before
 // it listed segs.
@@ -82,7 +82,7 @@ func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to 
 
 // beginSegment begins the audit of segs[i], and loads its transaction index.
 func (a *txnAudit) beginSegment(segs []*segment.Segment, i int) {
-	entries, err := segs[i].Txns.Checked()
+	entries, err := segs[i].Txns.ValidatedEntries()
 	a.auditedSegment = auditedSegment{seg: segs[i], end: nextBase(segs, i, math.MaxInt64), pending: map[int64]AbortedTxn{}, problem: err}
 	for _, e := range entries {
 		if e.LastOffset >= a.from {
@@ -183,7 +183,7 @@ func (a *txnAudit) checkPending(walked int64) {
 	}
 }
 
-// endSegment completes the audit of the current segment, and rebuilds its index if that is wrong. It returns ErrReplaced if the log
+// endSegment completes the audit of the current segment, and rebuilds its index if that is wrong. It returns ErrSegmentsChanged if the log
 // has changed meanwhile, so that the result is not reliable.
 func (a *txnAudit) endSegment() error {
 	if a.invalid == nil && a.problem == nil && a.undecidable == nil && len(a.pending) == 0 {
@@ -194,8 +194,8 @@ func (a *txnAudit) endSegment() error {
 	defer l.mu.Unlock()
 	a.checkPending(a.to)
 	switch {
-	case l.version() != a.version, !l.holds(a.seg), a.end <= l.start.Load():
-		return ErrReplaced
+	case l.version() != a.version, !l.containsSegment(a.seg), a.end <= l.start.Load():
+		return ErrSegmentsChanged
 	case a.invalid != nil:
 		return a.invalid
 	case a.problem != nil && !errors.Is(a.problem, segment.ErrIndexCorrupt) && !isMissing(a.problem):
@@ -227,9 +227,9 @@ func (a *txnAudit) rebuild() error {
 	h.noteUnsyncedIndexes(a.seg)
 	err = a.seg.Txns.Replace(a.expected)
 	l.viewMu.Lock()
-	l.rebuilds++
+	l.txnIndexRebuilds++
 	l.viewMu.Unlock()
-	a.version.rebuilds++
+	a.version.txnIndexRebuilds++
 	if err != nil {
 		return l.fail("rebuild a transaction index", err)
 	}

@@ -80,7 +80,7 @@ func (h *history) follow(leader *history) {
 func (h *history) compactAll(admit func(int64) error) error {
 	o := CleanOptions{Limit: h.log.LastStable(h.log.EndOffset()), Now: h.now, CheckSpace: admit}
 	_, err := h.log.Clean(h.Context(), o)
-	if errors.Is(err, ErrReplaced) {
+	if errors.Is(err, ErrSegmentsChanged) {
 		_, err = h.log.Clean(h.Context(), o)
 	}
 	return err

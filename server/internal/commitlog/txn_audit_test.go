@@ -181,7 +181,7 @@ func TestAnInterruptedRebuildLeavesTheOldOrTheNewTransactionIndex(t *testing.T) 
 			return all
 		}
 		h.transact()
-		right := listed(h.log)
+		batchEpochs := listed(h.log)
 		h.harmIndex(indexHarms["producer"])
 		wrong := listed(h.log)
 		var disks []*vfs.Mem
@@ -198,8 +198,8 @@ func TestAnInterruptedRebuildLeavesTheOldOrTheNewTransactionIndex(t *testing.T) 
 		}
 		crash(0, "")
 		for _, disk := range disks {
-			if got := listed(h.openClean(disk)); !slices.Equal(got, right) && !slices.Equal(got, wrong) {
-				t.Fatalf("call %d fails: a start has %v, want %v or %v", failing, got, right, wrong)
+			if got := listed(h.openClean(disk)); !slices.Equal(got, batchEpochs) && !slices.Equal(got, wrong) {
+				t.Fatalf("call %d fails: a start has %v, want %v or %v", failing, got, batchEpochs, wrong)
 			}
 		}
 	}

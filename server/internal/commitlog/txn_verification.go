@@ -10,15 +10,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Guard identifies one verification of a producer (KIP-890). The first batch that a transaction writes to a partition is appended only
+// VerificationGuard identifies one verification of a producer (KIP-890). The first batch that a transaction writes to a partition is appended only
 // after the transaction coordinator has confirmed that the transaction is open and contains the partition. The verification takes
 // time, and the transaction may end meanwhile. The marker then removes the guard, so the late batch is refused and does not open a
 // transaction that would never end. NoGuard means that no verification is needed, or that none was begun.
-type Guard uint64
+type VerificationGuard uint64
 
 // NoGuard is the guard of a producer that needs no transaction verification, because its transaction is already open in the
 // partition.
-const NoGuard Guard = 0
+const NoGuard VerificationGuard = 0
 
 // lastGuard is the last guard that was issued, and is shared by all logs. With a counter for each log, a log that was reopened or
 // moved after a marker had removed a guard could issue the same guard for the producer's next transaction, and accept the late batch.
@@ -26,15 +26,15 @@ var lastGuard atomic.Uint64
 
 // verification is the state of a producer whose transaction is being verified, or was verified and has not written to the log yet.
 type verification struct {
-	guard Guard
+	guard VerificationGuard
 	epoch int16
-	// lowest is the lowest sequence of the batches that wait for the verification. A batch with a higher one must not be appended
+	// lowestSequence is the lowest sequence of the batches that wait for the verification. A batch with a higher one must not be appended
 	// first.
-	lowest int32
-	// implicit says that the producer adds partitions to its transaction by writing to them (transaction.version 2). If the log does
+	lowestSequence int32
+	// addsPartitionsOnWrite says that the producer adds partitions to its transaction by writing to them (transaction.version 2). If the log does
 	// not know such a producer, its first sequence must be 0.
-	implicit bool
-	began    int64 // ms
+	addsPartitionsOnWrite bool
+	began                 int64 // ms
 }
 
 // verifications has the verifications of one log, by producer id. They are guarded by Log.mu, and are not saved across restarts.
@@ -50,7 +50,7 @@ func (v *verifications) pending() bool { return len(v.open) > 0 }
 // transaction is already open in this partition. Otherwise it returns the guard that the append must present after the coordinator
 // has confirmed the transaction. The parameter implicit says that the producer adds partitions to its transactions by writing to
 // them.
-func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) (Guard, error) {
+func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) (VerificationGuard, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	hot, err := l.writable()
@@ -77,15 +77,15 @@ func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) 
 		if v.open == nil {
 			v.open = make(map[int64]*verification)
 		}
-		one = &verification{guard: Guard(lastGuard.Add(1)), epoch: h.ProducerEpoch, lowest: h.BaseSequence, implicit: implicit}
+		one = &verification{guard: VerificationGuard(lastGuard.Add(1)), epoch: h.ProducerEpoch, lowestSequence: h.BaseSequence, addsPartitionsOnWrite: implicit}
 		v.open[h.ProducerID] = one
 	}
 	one.began = now.UnixMilli()
 	switch {
 	case h.ProducerEpoch > one.epoch:
-		one.epoch, one.lowest = h.ProducerEpoch, h.BaseSequence
+		one.epoch, one.lowestSequence = h.ProducerEpoch, h.BaseSequence
 	case h.ProducerEpoch == one.epoch:
-		one.lowest = min(one.lowest, h.BaseSequence)
+		one.lowestSequence = min(one.lowestSequence, h.BaseSequence)
 	}
 	return one.guard, nil
 }
@@ -104,14 +104,14 @@ func (l *Log) InheritVerifications(original *Log) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if h, err := l.wakeLocked(); err == nil { // otherwise the appends fail, and their transactions abort
+	if h, err := l.ensureLoadedLocked(); err == nil { // otherwise the appends fail, and their transactions abort
 		h.producers.verifying = inherited
 	}
 }
 
 // checkVerified refuses a client's batch that would open a transaction which was not verified. p is nil for a producer that
 // is not known.
-func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard Guard, tp kafka.TopicPartition) error {
+func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard VerificationGuard, tp kafka.TopicPartition) error {
 	if p != nil && p.txnFirst >= 0 && p.epoch == h.ProducerEpoch {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard Guar
 		return kafka.InvalidTxnState.Errorf("Record was not part of an ongoing transaction")
 	}
 	first := h.BaseSequence
-	if v.implicit && p == nil && first != 0 || first > v.lowest && h.ProducerEpoch == v.epoch {
+	if v.addsPartitionsOnWrite && p == nil && first != 0 || first > v.lowestSequence && h.ProducerEpoch == v.epoch {
 		return kafka.OutOfOrderSequenceNumber.Errorf("producer %d begins a transaction in %s with sequence %d, which is not its first", h.ProducerID, tp, first)
 	}
 	return nil
@@ -133,7 +133,7 @@ func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard Guar
 // next transaction stays. With transaction.version 2, that is one which has the marker's epoch, since a marker carries the epoch of
 // the next transaction.
 func (ps *producerTable) clearVerification(h *record.Header) {
-	if v := ps.verifying.open[h.ProducerID]; v != nil && !(v.implicit && h.Control() && v.epoch == h.ProducerEpoch) {
+	if v := ps.verifying.open[h.ProducerID]; v != nil && !(v.addsPartitionsOnWrite && h.Control() && v.epoch == h.ProducerEpoch) {
 		delete(ps.verifying.open, h.ProducerID)
 	}
 }
@@ -150,7 +150,7 @@ func (ps *producerTable) expireVerifications(limitMs int64) {
 // checkMarker validates a transaction marker. version is the producer's transaction.version. From version 2 on, a marker has a higher
 // epoch than the transaction that it ends. A marker with the same epoch is then a late one, and would split the transaction that has
 // begun since (KIP-1228).
-func (p *producer) checkMarker(h *record.Header, m endMarker, version int8, tp kafka.TopicPartition) error {
+func (p *producer) checkMarker(h *record.Header, m txnMarker, version int8, tp kafka.TopicPartition) error {
 	late := version >= 2 && h.ProducerEpoch == p.epoch && p.txnFirst >= 0 && h.ProducerEpoch != math.MaxInt16
 	switch {
 	case h.ProducerEpoch < p.epoch || late:
@@ -185,7 +185,7 @@ func (l *Log) LateTransactions(before time.Time) (late []LateTransaction) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h, err := l.wakeLocked()
+	h, err := l.ensureLoadedLocked()
 	if err != nil {
 		return nil
 	}

@@ -23,7 +23,7 @@ func inTxn(pid int64, epoch int16, sequence int32, values ...string) sent {
 }
 
 // verify begins a verification.
-func (l txnLog) verify(s sent, implicit bool) (Guard, kafka.ErrorCode) {
+func (l txnLog) verify(s sent, implicit bool) (VerificationGuard, kafka.ErrorCode) {
 	h, err := record.ParseHeader(s.batch())
 	if err != nil {
 		l.t.Fatal(err)
@@ -33,8 +33,8 @@ func (l txnLog) verify(s sent, implicit bool) (Guard, kafka.ErrorCode) {
 }
 
 // produce appends what a client sent, with a guard.
-func (l txnLog) produce(s sent, guard Guard) kafka.ErrorCode {
-	_, err := l.Append(s.batch(), AppendOptions{ProduceVersion: 12, Verified: true, Guard: guard}, t0)
+func (l txnLog) produce(s sent, guard VerificationGuard) kafka.ErrorCode {
+	_, err := l.Append(s.batch(), AppendOptions{ProduceVersion: 12, VerifyTransaction: true, Guard: guard}, t0)
 	return kafka.CodeOf(err)
 }
 

@@ -19,7 +19,7 @@ type validatedAppend struct {
 	maxTimestamp int64
 	records      int
 	producer     bool             // a batch has a producer id
-	rebuilt      *[]byte          // the pooled buffer of a re-encoded batch, or nil
+	reencoded    *[]byte          // the pooled buffer of a re-encoded batch, or nil
 	handles      *segment.Handles // limits the number of re-encoded batches of the log directory
 	memory       *budget.Budget   // may be nil
 	charged      int64            // the bytes of reencoded that are charged to memory
@@ -27,21 +27,21 @@ type validatedAppend struct {
 
 // release frees the buffer of a re-encoded batch.
 func (v *validatedAppend) release() {
-	if v.rebuilt == nil {
+	if v.reencoded == nil {
 		return
 	}
-	invariants.Poison(*v.rebuilt)
-	if cap(*v.rebuilt) <= 4<<20 {
-		rebuilds.Put(v.rebuilt)
+	invariants.Poison(*v.reencoded)
+	if cap(*v.reencoded) <= 4<<20 {
+		reencodeBuffers.Put(v.reencoded)
 	}
-	v.rebuilt = nil
+	v.reencoded = nil
 	if v.charged > 0 {
 		v.memory.Release(v.charged)
 	}
-	v.handles.EndRebuild()
+	v.handles.EndReencode()
 }
 
-var rebuilds = sync.Pool{New: func() any { return new([]byte) }}
+var reencodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // validate validates the records of an append into v, without holding a lock. Clients send one batch; other callers may send several.
 // The caller must release v, also after an error.
@@ -61,7 +61,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 		}
 		v.add(&valid)
 		v.batches = valid.Batch
-		return v.rebuild(&valid, c)
+		return v.reencode(&valid, c)
 	}
 	o.Compacted = false
 	o.MaxBatchBytes = 0
@@ -100,8 +100,8 @@ func (v *validatedAppend) add(valid *record.Valid) {
 	v.producer = v.producer || valid.Batch.ProducerID() >= 0
 }
 
-// rebuild re-encodes the batch if compression.type demands another codec, or if the client numbered the records wrongly.
-func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
+// reencode re-encodes the batch if compression.type demands another codec, or if the client numbered the records wrongly.
+func (v *validatedAppend) reencode(valid *record.Valid, c *Config) error {
 	b := valid.Batch
 	codec, level := b.Codec(), record.LevelDefault
 	if c.Recompress {
@@ -117,21 +117,21 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 	if valid.BeforeTime {
 		return fmt.Errorf("cannot rewrite a batch with a negative timestamp")
 	}
-	v.handles.BeginRebuild()
-	v.rebuilt = rebuilds.Get().(*[]byte)
+	v.handles.BeginReencode()
+	v.reencoded = reencodeBuffers.Get().(*[]byte)
 	encode := record.Recompress
 	if valid.Renumber {
 		encode = record.Renumbered
 	}
 	return codecs.WithinOrAlone(v.memory, int(valid.Bytes), func(lease codecs.Lease) error {
-		rebuilt, err := encode((*v.rebuilt)[:0], b, codec, level, lease.Decompressor, lease.Compressor)
+		rebuilt, err := encode((*v.reencoded)[:0], b, codec, level, lease.Decompressor, lease.Compressor)
 		if err != nil {
 			return err
 		}
 		if c.MaxMessageBytes > 0 && len(rebuilt) > int(c.MaxMessageBytes) {
 			return tooLarge(len(rebuilt), c.MaxMessageBytes)
 		}
-		*v.rebuilt, v.batches = rebuilt, rebuilt
+		*v.reencoded, v.batches = rebuilt, rebuilt
 		if v.memory != nil { // the buffer is needed until the batch is written
 			v.charged = int64(cap(rebuilt))
 			v.memory.Charge(v.charged)
@@ -149,16 +149,16 @@ func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 //
 // Type 0 is an abort and 1 a commit; the other types are the control records of the Raft quorum and the record that marks the
 // promotion of a mirror partition (linked.go). All fields are big-endian.
-func markerOf(batch []byte, h *record.Header) endMarker {
+func markerOf(batch []byte, h *record.Header) txnMarker {
 	if !h.Control() || h.Count == 0 {
-		return endMarker{}
+		return txnMarker{}
 	}
 	for r, err := range record.Batch(batch).Records(nil) {
 		if err != nil || len(r.Key) < 4 || len(r.Value) < 6 {
-			return endMarker{}
+			return txnMarker{}
 		}
 		kind := binary.BigEndian.Uint16(r.Key[2:])
-		return endMarker{found: kind <= 1, commit: kind == 1, coordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}
+		return txnMarker{found: kind <= 1, commit: kind == 1, coordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}
 	}
-	return endMarker{}
+	return txnMarker{}
 }

@@ -52,7 +52,7 @@ func TestALargeBatchIsRecompressed(t *testing.T) {
 func TestRecompressionIsWithinTheBudget(t *testing.T) {
 	c := testConfig(func(c *Config) { c.Recompress, c.Codec, c.Level = true, record.CodecZstd, 1 })
 	l, memory := newTestLog(t, vfs.NewMem(), c), budget.New(16<<20)
-	l.handles.SetHolding(segment.Holding{Budget: memory})
+	l.handles.EnableAppendBuffering(segment.AppendBufferConfig{Budget: memory})
 	for _, size := range []int{1 << 20, 33 << 20} {
 		s := plain(t0.UnixMilli(), strings.Repeat("x", size))
 		s.codec = record.CodecLz4

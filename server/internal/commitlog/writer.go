@@ -12,8 +12,8 @@ import (
 // that number with its own after it has locked Log.mu. So once a writer of a newer epoch has held mu, no writer of an older epoch can
 // change the log.
 
-// ErrWriter says that the caller is no longer the log's leader or follower in its epoch. Nothing was changed.
-var ErrWriter = kafka.NotLeaderOrFollower.Errorf("the log has another writer")
+// ErrWriterFenced says that the caller is no longer the log's leader or follower in its epoch. Nothing was changed.
+var ErrWriterFenced = kafka.NotLeaderOrFollower.Errorf("the log has another writer")
 
 // writerRole encodes a role in a leader epoch: twice the epoch for a follower, and one more for the leader.
 type writerRole int64
@@ -34,10 +34,10 @@ func (l *Log) SetWriter(epoch int32, leads bool) {
 	l.writer.Store(int64(w))
 }
 
-// mayWrite returns ErrWriter unless w is the log's current writer. The caller holds mu.
+// mayWrite returns ErrWriterFenced unless w is the log's current writer. The caller holds mu.
 func (l *Log) mayWrite(w writerRole) error {
 	if now := writerRole(l.writer.Load()); now != w && now != anyWriter && w != anyWriter {
-		return ErrWriter
+		return ErrWriterFenced
 	}
 	return nil
 }
@@ -68,26 +68,26 @@ func (l *Log) BeginEpoch(epoch int32) (start int64, err error) {
 	return h.epochs.entries[len(h.epochs.entries)-1].Start, nil
 }
 
-// Follower is the handle through which the fetcher of one leader epoch changes a log. Its methods return ErrWriter once SetWriter has
+// Follower is the handle through which the fetcher of one leader epoch changes a log. Its methods return ErrWriterFenced once SetWriter has
 // selected another epoch or role.
 type Follower struct {
-	log    *Log
-	writer writerRole
-	hold   bool
+	log       *Log
+	writer    writerRole
+	mayBuffer bool
 }
 
 // Follow returns the Follower for the fetcher of a leader epoch.
 func (l *Log) Follow(epoch int32) Follower { return Follower{log: l, writer: followerIn(epoch)} }
 
-// Holding returns a copy of f whose appends may be buffered in memory if mayBuffer is true (see AppendOptions.Hold).
-func (f Follower) Holding(hold bool) Follower {
-	f.hold = hold
+// WithBuffering returns a copy of f whose appends may be buffered in memory if mayBuffer is true (see AppendOptions.MayBuffer).
+func (f Follower) WithBuffering(mayBuffer bool) Follower {
+	f.mayBuffer = mayBuffer
 	return f
 }
 
 // Append appends batches that were fetched from the leader, as Log.AppendFollower does, if f is still the log's writer.
 func (f Follower) Append(records []byte, now time.Time) (AppendInfo, error) {
-	return f.log.appendFollower(records, f.writer, f.hold, now)
+	return f.log.appendFollower(records, f.writer, f.mayBuffer, now)
 }
 
 // TruncateTo truncates the log at offset, as Log.TruncateTo does, if f is still the log's writer.

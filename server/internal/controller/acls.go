@@ -12,7 +12,7 @@ import (
 func (v *view) createACLs(r *wire.CreateAclsRequest) (decision, error) {
 	if r.Link != nil {
 		// The request comes from a cluster link, which replicates the ACLs and quotas of another cluster (link_rules.go).
-		return v.copyRules(r.Link), nil
+		return v.syncLinkACLsAndQuotas(r.Link), nil
 	}
 	existing := make(map[metadata.ACL]bool)
 	names := make(map[string]bool)

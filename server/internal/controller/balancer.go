@@ -22,11 +22,11 @@ import (
 // balancerState is the balancer's state in one epoch of the quorum. Controller.mu guards all fields except decider and probedEpochs,
 // which only RunBalancer uses.
 type balancerState struct {
-	decider     balance.Decider
-	reached     map[int32]int64 // the broker epoch in which each new broker responded to a probe
-	reports     loadReports
-	handovers   handoverRequests
-	activeSince time.Time
+	decider      balance.Decider
+	probedEpochs map[int32]int64 // the broker epoch in which each new broker responded to a probe
+	reports      loadReports
+	handovers    handoverRequests
+	activeSince  time.Time
 	// fencedSince holds when each broker was last fenced or registered under this controller.
 	fencedSince map[int32]time.Time
 	// cancelled and manual are the partitions whose reassignments clients have cancelled or started since the last round.
@@ -35,17 +35,17 @@ type balancerState struct {
 	// inputVersion counts the events that outdate the balancer's input: changes of brokers and of broker configs, and manual
 	// reassignments. requestedInputVersion is the value of that counter when the load reports were last requested. roundDue is true
 	// if a round should run as soon as the reports have arrived.
-	changes, seen int
-	due           bool
+	inputVersion, requestedInputVersion int
+	roundDue                            bool
 	// pausedUntil is the time before which no round begins. reportInterval is the time between two requests for load reports.
-	restUntil time.Time
-	interval  time.Duration
+	pausedUntil    time.Time
+	reportInterval time.Duration
 
 	// lastOutcome is the outcome of the last round, or nil while the balancer has nothing to do. missingReportsNote names the
 	// brokers whose load reports are missing, and unreachableNote describes a new broker that cannot be reached. Both texts appear
 	// in the balancer's status.
-	last            *roundOutcome
-	note, unreached string
+	lastOutcome                         *roundOutcome
+	missingReportsNote, unreachableNote string
 }
 
 // The intervals at which the controller requests load reports from the brokers.
@@ -63,13 +63,13 @@ type balancerRound struct {
 	*clusterSnapshot
 	active            *activeState
 	startedAt         time.Time
-	changes           int
+	inputVersion      int
 	cancelled, manual []kafka.TopicIDPartition
 	previous          *roundOutcome
 
-	unreached string // says which new broker is skipped because it cannot be reached, or ""
-	decision  balance.Decision
-	outcome   *roundOutcome
+	unreachableNote string // says which new broker is skipped because it cannot be reached, or ""
+	decision        balance.Decision
+	outcome         *roundOutcome
 }
 
 // RunBalancer runs a round of the balancer if one is due. It returns when it should be called again, or the zero time if only an
@@ -79,7 +79,7 @@ func (c *Controller) RunBalancer(now time.Time) time.Time {
 	if r == nil {
 		return next
 	}
-	r.holdUnreached(c.probeBroker, c.nodeID)
+	r.excludeUnreachableBrokers(c.probeBroker, c.nodeID)
 	r.decide()
 	now = c.clock()
 	made := c.endRound(r, now)
@@ -92,16 +92,16 @@ func (c *Controller) RunBalancer(now time.Time) time.Time {
 
 // scheduleRound marks a round of the balancer as due, and wakes its loop. The caller holds c.mu.
 func (c *Controller) scheduleRound(s *balancerState) {
-	s.due = true
+	s.roundDue = true
 	signal(c.wakeBalancer)
 }
 
-// hasWork reports whether the balancer could have anything to do. If not, it requests no load reports and runs no rounds.
-func (v *view) hasWork() bool {
+// balancerHasWork reports whether the balancer could have anything to do. If not, it requests no load reports and runs no rounds.
+func (v *view) balancerHasWork() bool {
 	if v.balanceMode() == balance.Off {
-		return anyBroker(v.image, balance.Drain)
+		return anyBrokerInState(v.image, balance.Drain)
 	}
-	return v.image.NumBrokers() > 1 && v.image.NumPartitions() > 0 || anyBroker(v.image, balance.Drain) || anyBroker(v.image, balance.Fill)
+	return v.image.NumBrokers() > 1 && v.image.NumPartitions() > 0 || anyBrokerInState(v.image, balance.Drain) || anyBrokerInState(v.image, balance.Fill)
 }
 
 // beginRound returns the input of the next round if one is due. Otherwise it returns nil and the time at which to check again.
@@ -110,25 +110,25 @@ func (c *Controller) beginRound(now time.Time) (*balancerRound, time.Time) {
 	defer c.mu.Unlock()
 	l := c.active
 	if l == nil || l.proposalFailed {
-		return nil, time.Time{} // activateIfDue wakes the loop
+		return nil, time.Time{} // activateIfPending wakes the loop
 	}
 	v, s := c.view(now), &l.balancer
-	if !v.hasWork() {
-		s.decider, s.reports, s.last, s.note, s.unreached = balance.Decider{}, loadReports{}, nil, "", ""
+	if !v.balancerHasWork() {
+		s.decider, s.reports, s.lastOutcome, s.missingReportsNote, s.unreachableNote = balance.Decider{}, loadReports{}, nil, "", ""
 		return nil, time.Time{}
 	}
 	s.requestReports(now)
 	missing, waits := s.reports.missing(v.image, now)
-	s.note = missingNote(missing, waits)
+	s.missingReportsNote = missingNote(missing, waits)
 	switch {
 	case waits:
 		return nil, now.Add(reportIntervalBusy)
-	case !s.due:
-		return nil, s.reports.requestedAt.Add(s.interval)
-	case now.Before(s.restUntil):
-		return nil, s.restUntil
+	case !s.roundDue:
+		return nil, s.reports.requestedAt.Add(s.reportInterval)
+	case now.Before(s.pausedUntil):
+		return nil, s.pausedUntil
 	}
-	r := &balancerRound{clusterSnapshot: v.snapshot(), active: l, startedAt: now, changes: s.changes, cancelled: s.cancelled, manual: s.manual, previous: s.last}
+	r := &balancerRound{clusterSnapshot: v.balancerSnapshot(), active: l, startedAt: now, inputVersion: s.inputVersion, cancelled: s.cancelled, manual: s.manual, previous: s.lastOutcome}
 	for i := range r.brokers {
 		// A broker that its followers cannot reach is treated as demoted in this round, so that nothing is moved to it.
 		if b := &r.brokers[i]; b.State <= balance.Fill && l.sessions.unreachable(b.ID) {
@@ -138,23 +138,23 @@ func (c *Controller) beginRound(now time.Time) (*balancerRound, time.Time) {
 	if len(missing) > 0 {
 		r.mode = balance.Off // without all reports, the round only drains brokers
 	}
-	s.due, s.cancelled, s.manual = false, nil, nil
+	s.roundDue, s.cancelled, s.manual = false, nil, nil
 	return r, time.Time{}
 }
 
 // requestReports starts a new request for load reports if the interval has passed or the cluster has changed. While replicas are
 // moving, rounds keep using the previous reports, so that the next move can start as soon as one has finished.
 func (s *balancerState) requestReports(now time.Time) {
-	r, changed := &s.reports, s.changes != s.seen || s.reports.requestedAt.IsZero()
-	if !changed && now.Before(r.requestedAt.Add(s.interval)) {
+	r, changed := &s.reports, s.inputVersion != s.requestedInputVersion || s.reports.requestedAt.IsZero()
+	if !changed && now.Before(r.requestedAt.Add(s.reportInterval)) {
 		return
 	}
-	if r.neededSince = now; !changed && s.last.busy() {
+	if r.neededSince = now; !changed && s.lastOutcome.busy() {
 		r.neededSince = r.requestedAt
 	}
-	r.requestedAt, s.seen, s.due = now, s.changes, true
-	if s.last == nil {
-		s.interval = reportIntervalIdle
+	r.requestedAt, s.requestedInputVersion, s.roundDue = now, s.inputVersion, true
+	if s.lastOutcome == nil {
+		s.reportInterval = reportIntervalIdle
 	}
 }
 
@@ -167,8 +167,8 @@ func (r *balancerRound) decide() {
 	r.outcome = newOutcome(r, &model)
 }
 
-// restFactor limits the CPU time of the balancer: after a round, it pauses for this multiple of the round's duration.
-const restFactor = 3
+// pauseFactor limits the CPU time of the balancer: after a round, it pauses for this multiple of the round's duration.
+const pauseFactor = 3
 
 // endRound stores the outcome of a round and proposes its moves. It returns the moves that it proposed, or nil if the round was
 // discarded or the proposal failed.
@@ -179,19 +179,19 @@ func (c *Controller) endRound(r *balancerRound, now time.Time) (made *balance.De
 	if c.active != l || l.proposalFailed {
 		return nil
 	}
-	s.last, s.restUntil = r.outcome, now.Add(restFactor*now.Sub(r.startedAt))
-	if s.unreached == "" && r.unreached != "" {
-		c.log.Warn(r.unreached)
+	s.lastOutcome, s.pausedUntil = r.outcome, now.Add(pauseFactor*now.Sub(r.startedAt))
+	if s.unreachableNote == "" && r.unreachableNote != "" {
+		c.log.Warn(r.unreachableNote)
 	}
-	s.unreached = r.unreached
-	switch s.interval = reportIntervalIdle; {
-	case s.last.busy() || s.unreached != "":
-		s.interval = reportIntervalBusy
-	case r.anyDiskTight() || s.last.blocked > 0:
-		s.interval = reportIntervalUrgent
+	s.unreachableNote = r.unreachableNote
+	switch s.reportInterval = reportIntervalIdle; {
+	case s.lastOutcome.busy() || s.unreachableNote != "":
+		s.reportInterval = reportIntervalBusy
+	case r.anyDiskNearlyFull() || s.lastOutcome.blocked > 0:
+		s.reportInterval = reportIntervalUrgent
 	}
-	s.interval = max(s.interval, time.Duration(r.image.NumPartitions())*reportIntervalPerPartition)
-	if s.changes != r.changes { // the input is outdated, and the change has already triggered another round
+	s.reportInterval = max(s.reportInterval, time.Duration(r.image.NumPartitions())*reportIntervalPerPartition)
+	if s.inputVersion != r.inputVersion { // the input is outdated, and the change has already triggered another round
 		return nil
 	}
 	return c.proposeMoves(r, now)

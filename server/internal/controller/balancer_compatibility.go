@@ -150,7 +150,7 @@ func (v *view) compatChecker() *compatChecker {
 	return newCompatChecker(v.image, reports)
 }
 
-// heldAsIncompatible reports whether the last round of the balancer withheld replicas from a new broker because of its settings.
-func (v *view) heldAsIncompatible(id int32) bool {
-	return v.balancer != nil && v.balancer.last != nil && slices.Contains(v.balancer.last.held, id)
+// excludedAsIncompatible reports whether the last round of the balancer withheld replicas from a new broker because of its settings.
+func (v *view) excludedAsIncompatible(id int32) bool {
+	return v.balancer != nil && v.balancer.lastOutcome != nil && slices.Contains(v.balancer.lastOutcome.incompatibleBrokers, id)
 }

@@ -21,7 +21,7 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	switch r := m.(type) {
 	case *wire.PartitionChangeRecord:
 		// A finished reassignment lets the next move start, and an ISR change may unblock a move that waits for a replica.
-		if s.last != nil && (r.AddingReplicas != nil && len(r.AddingReplicas) == 0 || r.Isr != nil && s.last.blocked > 0) {
+		if s.lastOutcome != nil && (r.AddingReplicas != nil && len(r.AddingReplicas) == 0 || r.Isr != nil && s.lastOutcome.blocked > 0) {
 			c.scheduleRound(s)
 		}
 		return
@@ -50,7 +50,7 @@ func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	default:
 		return
 	}
-	s.changes++
+	s.inputVersion++
 	signal(c.wakeBalancer)
 }
 
@@ -63,13 +63,13 @@ func (c *Controller) newBalancerState(now time.Time) balancerState {
 	signal(c.wakeBalancer)
 	c.forgetCancelled(now)
 	return balancerState{
-		activeSince: now, fencedSince: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelled)),
+		activeSince: now, fencedSince: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelledReassignments)),
 		handovers: handoverRequests{unsupported: make(map[int32]bool), pending: make(map[int32]map[kafka.TopicIDPartition]handover)},
 	}
 }
 
 func (c *Controller) forgetCancelled(now time.Time) {
-	maps.DeleteFunc(c.cancelled, func(_ kafka.TopicIDPartition, at time.Time) bool { return now.Sub(at) >= cancellationTTL })
+	maps.DeleteFunc(c.cancelledReassignments, func(_ kafka.TopicIDPartition, at time.Time) bool { return now.Sub(at) >= cancellationTTL })
 }
 
 // noteManualReassignments tells the balancer which reassignments a client has started or cancelled with
@@ -91,13 +91,13 @@ func (c *Controller) noteManualReassignments(request *wire.AlterPartitionReassig
 			switch at := (kafka.TopicIDPartition{TopicID: t.ID, Partition: p.PartitionIndex}); {
 			case !changed[at] || s.reports.requestedAt.IsZero():
 			case p.Replicas == nil:
-				s.cancelled, c.cancelled[at] = append(s.cancelled, at), now
+				s.cancelled, c.cancelledReassignments[at] = append(s.cancelled, at), now
 			default:
 				s.manual = append(s.manual, at)
 			}
 		}
 	}
-	s.changes++
+	s.inputVersion++
 	signal(c.wakeBalancer)
 }
 
@@ -126,12 +126,12 @@ func (c *Controller) ObserveCancellations(image *metadata.Image, delta *metadata
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if drains {
-		clear(c.cancelled)
+		clear(c.cancelledReassignments)
 	}
 	if now := c.clock(); c.leader != c.nodeID {
 		c.forgetCancelled(now)
 		for _, at := range found {
-			c.cancelled[at] = now
+			c.cancelledReassignments[at] = now
 		}
 	}
 }

@@ -26,8 +26,8 @@ type clusterSnapshot struct {
 	reports []*loadReport
 }
 
-// snapshot returns the balancer's input. It includes every broker that is registered or has replicas.
-func (v *view) snapshot() *clusterSnapshot {
+// balancerSnapshot returns the balancer's input. It includes every broker that is registered or has replicas.
+func (v *view) balancerSnapshot() *clusterSnapshot {
 	s := &clusterSnapshot{image: v.image, mode: v.balanceMode(), keepLeaders: !v.autoLeaderRebalance}
 	ids := slices.Collect(maps.Keys(v.index.brokers))
 	ids = slices.DeleteFunc(ids, func(id int32) bool { return v.image.Broker(id) != nil || !v.index.hasReplicas(id) })
@@ -35,7 +35,7 @@ func (v *view) snapshot() *clusterSnapshot {
 		ids = append(ids, b.ID)
 	}
 	slices.Sort(ids)
-	rate := balanceRate(v.broker, v.brokerLayers())
+	rate := balanceRate(v.brokerKeys, v.brokerLayers())
 	for _, id := range ids {
 		one := balance.Broker{ID: id, State: balanceStateOf(v.image, id), Presence: v.presence(id), Rate: rate}
 		var reported *loadReport
@@ -63,7 +63,7 @@ func (v *view) presence(id int32) balance.Presence {
 		since = v.balancer.activeSince
 	}
 	switch b := v.image.Broker(id); {
-	case v.active(id):
+	case v.isActiveBroker(id):
 		return balance.Up
 	case b == nil, b.Fenced && v.now.Sub(since) >= balance.GoneAfter:
 		return balance.Gone
@@ -105,7 +105,7 @@ func (s *clusterSnapshot) partitions(c *balance.Cluster) map[kafka.TopicID]parti
 		topics[t.ID] = partitionSpan{len(c.Partitions), len(t.Partitions)}
 		internal, factor := kafka.IsInternalTopic(t.Name), 0
 		if internal {
-			factor = s.factorOf(t.Name)
+			factor = s.internalReplicationFactor(t.Name)
 		}
 		for i, p := range t.Partitions {
 			first := len(replicas)
@@ -142,9 +142,9 @@ func (s *clusterSnapshot) directories() map[kafka.DirectoryID]int16 {
 	return places
 }
 
-// factorOf returns the lowest replication factor that any broker is configured with for an internal topic, or 0 if none reports
+// internalReplicationFactor returns the lowest replication factor that any broker is configured with for an internal topic, or 0 if none reports
 // one. The value comes from the load reports, because the controller's own configuration file may lack the setting.
-func (s *clusterSnapshot) factorOf(topic string) (factor int) {
+func (s *clusterSnapshot) internalReplicationFactor(topic string) (factor int) {
 	for _, r := range s.reports {
 		if r == nil {
 			continue
@@ -195,8 +195,8 @@ func takesReplicas(b *metadata.Broker, dir kafka.DirectoryID) bool {
 	return (len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir)) && !slices.Contains(b.CordonedDirs, dir)
 }
 
-// anyDiskTight reports whether any log directory is more than 75 % full. Load reports are then requested more often.
-func (s *clusterSnapshot) anyDiskTight() bool {
+// anyDiskNearlyFull reports whether any log directory is more than 75 % full. Load reports are then requested more often.
+func (s *clusterSnapshot) anyDiskNearlyFull() bool {
 	return slices.ContainsFunc(s.reports, func(r *loadReport) bool {
 		return r != nil && slices.ContainsFunc(r.Directories, func(d wire.ReportLoadRequestDirectories) bool { return d.FreeBytes < d.TotalBytes/4 })
 	})

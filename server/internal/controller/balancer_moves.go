@@ -26,11 +26,11 @@ func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Deci
 			records, made.Moves = append(records, changes...), append(made.Moves, *move)
 		} else {
 			c.scheduleRound(v.balancer)
-			v.balancer.restUntil = later(v.balancer.restUntil, now.Add(retryMove))
+			v.balancer.pausedUntil = laterOf(v.balancer.pausedUntil, now.Add(moveRetryDelay))
 		}
 	}
 	for _, id := range r.decision.Filled {
-		records = append(records, stateRecord(id, balance.Open))
+		records = append(records, balanceStateRecord(id, balance.Open))
 	}
 	if len(records) == 0 {
 		return made
@@ -42,10 +42,10 @@ func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Deci
 	return made
 }
 
-// retryMove is the pause before the next round if a move could not start, for example because its partition changed during the round.
-const retryMove = 100 * time.Millisecond
+// moveRetryDelay is the pause before the next round if a move could not start, for example because its partition changed during the round.
+const moveRetryDelay = 100 * time.Millisecond
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
@@ -61,8 +61,8 @@ func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafk
 		return nil, false
 	}
 	current, mayLead := assignmentOf(p), v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode)
-	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.rules(t.Name).minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResort}
+	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.electionRules(t.Name).minISR, elrEnabled: v.elrEnabled(),
+		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResortRank}
 	requested := false
 	switch move.Kind {
 	case balance.Reassign:
@@ -91,7 +91,7 @@ func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafk
 		if slices.Contains(p.Adding, p.Leader) && len(inSync) > 0 && v.requestHandover(move.At, p, inSync[0]) {
 			return nil, false
 		}
-		if v.cancelReassignment(&c, current, topicRules{unclean: false}) != nil {
+		if v.cancelReassignment(&c, current, electionConfig{unclean: false}) != nil {
 			return nil, false
 		}
 	}
@@ -116,7 +116,7 @@ func (r *balancerRound) incomingBytes() map[kafka.DirectoryID]int64 {
 // dirWithMaxFree returns the log directory of a registered broker that will have the most free space once the incoming bytes have
 // arrived. Package balance has assumed that the new replica goes there.
 func (v *view) dirWithMaxFree(id int32, incoming map[kafka.DirectoryID]int64) kafka.DirectoryID {
-	b, best, maxFree := v.image.Broker(id), v.directory(id), int64(math.MinInt64)
+	b, best, maxFree := v.image.Broker(id), v.dirForNewReplica(id), int64(math.MinInt64)
 	if r := v.balancer.reports.of(b); r != nil && best == kafka.UnassignedDirectory {
 		for _, d := range r.Directories {
 			if free := d.FreeBytes - incoming[d.ID]; takesReplicas(b, d.ID) && free > maxFree {

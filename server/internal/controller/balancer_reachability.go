@@ -15,9 +15,9 @@ import (
 // own address does not work, because the name is not in DNS yet or advertised.listeners is wrong. Its partitions would then accept
 // no writes once it leads them. To prevent that, the controller probes a new broker's advertised address first.
 
-// holdUnreached probes the new brokers, and excludes those that the controller cannot reach from this round (run) of the balancer,
+// excludeUnreachableBrokers probes the new brokers, and excludes those that the controller cannot reach from this round (run) of the balancer,
 // so that they get no replicas. It runs without the controller's lock.
-func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32) {
+func (r *balancerRound) excludeUnreachableBrokers(reach func(broker int32) error, self int32) {
 	s := &r.active.balancer
 	if reach == nil || r.mode == balance.Off {
 		return
@@ -29,12 +29,12 @@ func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32
 			continue
 		}
 		reached[b.ID] = r.image.Broker(b.ID).Epoch
-		if epoch, known := s.reached[b.ID]; !known || epoch != reached[b.ID] {
+		if epoch, known := s.probedEpochs[b.ID]; !known || epoch != reached[b.ID] {
 			probes.Go(func() { failures[i] = reach(b.ID) })
 		}
 	}
 	probes.Wait()
-	s.reached = reached
+	s.probedEpochs = reached
 	if !slices.ContainsFunc(failures, func(err error) bool { return err != nil }) || !r.reachesOthers(reach, self) {
 		return
 	}
@@ -42,7 +42,7 @@ func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32
 		if b := &r.brokers[i]; err != nil {
 			delete(reached, b.ID)
 			b.State = balance.Hold
-			r.unreached = fmt.Sprintf("broker %d is not filled, because the controller cannot reach it: the balancer moves no replicas "+
+			r.unreachableNote = fmt.Sprintf("broker %d is not filled, because the controller cannot reach it: the balancer moves no replicas "+
 				"to it until its advertised.listeners can be reached: %v", b.ID, err)
 		}
 	}

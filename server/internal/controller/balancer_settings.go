@@ -52,7 +52,7 @@ func balanceMode(keys *config.Table, layers []config.Layer) balance.Mode {
 	return balance.Off
 }
 
-func (v *view) balanceMode() balance.Mode { return balanceMode(v.broker, v.brokerLayers()) }
+func (v *view) balanceMode() balance.Mode { return balanceMode(v.brokerKeys, v.brokerLayers()) }
 
 // balanceRate returns the effective balance.bytes.per.second for the given layers of broker configs.
 func balanceRate(keys *config.Table, layers []config.Layer) int64 {
@@ -65,10 +65,10 @@ func balanceRate(keys *config.Table, layers []config.Layer) int64 {
 	return quota.NoLimit
 }
 
-// ArrivalRate returns a broker's replication throttle, in bytes per second, for replicas that reassignments are adding. layers are
+// AddingReplicasThrottle returns a broker's replication throttle, in bytes per second, for replicas that reassignments are adding. layers are
 // the broker's configs. There is no limit while the balancer is off and no broker is being drained.
-func ArrivalRate(image *metadata.Image, keys *config.Table, layers []config.Layer) int64 {
-	if balanceMode(keys, layers) == balance.Off && !anyBroker(image, balance.Drain) {
+func AddingReplicasThrottle(image *metadata.Image, keys *config.Table, layers []config.Layer) int64 {
+	if balanceMode(keys, layers) == balance.Off && !anyBrokerInState(image, balance.Drain) {
 		return quota.NoLimit
 	}
 	return balanceRate(keys, layers)
@@ -86,8 +86,8 @@ func balanceStateIn(configs map[string]string) balance.State {
 	return balance.Open
 }
 
-// anyBroker reports whether any broker, registered or not, has the given value of balance.broker.
-func anyBroker(image *metadata.Image, state balance.State) bool {
+// anyBrokerInState reports whether any broker, registered or not, has the given value of balance.broker.
+func anyBrokerInState(image *metadata.Image, state balance.State) bool {
 	for name := range image.ConfigResources(kafka.ResourceBroker) {
 		if name != "" && balanceStateIn(image.Config(kafka.ResourceBroker, name)) == state {
 			return true
@@ -96,26 +96,28 @@ func anyBroker(image *metadata.Image, state balance.State) bool {
 	return false
 }
 
-// Drains reports whether a broker has balance.broker=drain. Its replicas are then moved away, and it accepts no new ones.
-func Drains(image *metadata.Image, id int32) bool { return balanceStateOf(image, id) == balance.Drain }
+// IsDraining reports whether a broker has balance.broker=drain. Its replicas are then moved away, and it accepts no new ones.
+func IsDraining(image *metadata.Image, id int32) bool {
+	return balanceStateOf(image, id) == balance.Drain
+}
 
-// Demoted reports whether an operator has demoted a broker.
-func Demoted(image *metadata.Image, id int32) bool {
+// IsDemoted reports whether an operator has demoted a broker.
+func IsDemoted(image *metadata.Image, id int32) bool {
 	return balanceStateOf(image, id) == balance.Demote
 }
 
-// stateRecord returns the record that sets balance.broker for a broker. The state balance.Open deletes the config.
-func stateRecord(id int32, state balance.State) record {
+// balanceStateRecord returns the record that sets balance.broker for a broker. The state balance.Open deletes the config.
+func balanceStateRecord(id int32, state balance.State) record {
 	if state == balance.Open {
 		return configRecord(kafka.ResourceBroker, nodeName(id), BalanceBrokerKey, nil)
 	}
 	return configRecord(kafka.ResourceBroker, nodeName(id), BalanceBrokerKey, config.Value(state.String()))
 }
 
-// initialMode returns the record that stores balance.mode as a cluster-wide config, if none is stored yet. It enables the balancer
+// initialBalanceModeRecords returns the record that stores balance.mode as a cluster-wide config, if none is stored yet. It enables the balancer
 // in a cluster that has neither brokers nor topics, and it publishes a mode from the controller's configuration file, which the
 // brokers cannot read. In any other cluster the balancer stays off, because an upgrade must not start moving terabytes.
-func (v *view) initialMode() []record {
+func (v *view) initialBalanceModeRecords() []record {
 	mode := v.balanceMode()
 	file, inFile := v.static[BalanceModeKey]
 	if _, stored := v.image.Config(kafka.ResourceBroker, "")[BalanceModeKey]; stored {
@@ -148,7 +150,7 @@ func (v *view) newBrokerRecords(id int32) []record {
 	if balanceStateOf(v.image, id) == state {
 		return nil
 	}
-	return []record{stateRecord(id, state)}
+	return []record{balanceStateRecord(id, state)}
 }
 
 // removedBrokerRecords returns the record that deletes balance.broker when a broker is unregistered. A draining broker that still has
@@ -157,18 +159,18 @@ func (v *view) removedBrokerRecords(id int32) []record {
 	if state := balanceStateOf(v.image, id); state == balance.Open || state == balance.Drain && v.index.hasReplicas(id) {
 		return nil
 	}
-	return []record{stateRecord(id, balance.Open)}
+	return []record{balanceStateRecord(id, balance.Open)}
 }
 
 // changesOnlyBrokerState reports whether a config change affects only balance.broker. Any broker may forward such a change, because
 // the broker that it concerns may be down.
-func changesOnlyBrokerState(old, wanted map[string]string, named []string) bool {
+func changesOnlyBrokerState(old, wanted map[string]string, requestKeys []string) bool {
 	others := func(m map[string]string) map[string]string {
 		m = maps.Clone(m)
 		delete(m, BalanceBrokerKey)
 		return m
 	}
-	return len(named) == 1 && named[0] == BalanceBrokerKey && maps.Equal(others(old), others(wanted))
+	return len(requestKeys) == 1 && requestKeys[0] == BalanceBrokerKey && maps.Equal(others(old), others(wanted))
 }
 
 // checkBalance validates the changed balancer configs of one broker, or the cluster-wide ones if id is NoNode. The controller
@@ -176,7 +178,7 @@ func changesOnlyBrokerState(old, wanted map[string]string, named []string) bool 
 func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 	for _, key := range []string{BalanceModeKey, BalanceBrokerKey, balanceRateKey} {
 		value, set := wanted[key]
-		k, known := v.broker.Lookup(key)
+		k, known := v.brokerKeys.Lookup(key)
 		if before, was := old[key]; !known || !set || was && before == value {
 			continue
 		}
@@ -199,7 +201,7 @@ func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 // account.
 func (v *view) checkDrain(id int32) error {
 	if v.drainModel == nil {
-		model := v.snapshot().cluster()
+		model := v.balancerSnapshot().cluster()
 		v.drainModel = &model
 	}
 	if err := balance.CheckDrain(*v.drainModel, id); err != nil {

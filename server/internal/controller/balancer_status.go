@@ -43,13 +43,13 @@ type roundOutcome struct {
 	blockedFor       balance.Why
 	planned, blocked int
 	// firstNeedingOperator is the first blocked move that stays blocked until an operator acts, or nil.
-	stuck     *moveRow
-	bytesLeft int64
-	timeLeft  time.Duration
+	firstNeedingOperator *moveRow
+	bytesLeft            int64
+	timeLeft             time.Duration
 	// bytes is the disk space that the logs of each broker use.
 	bytes map[int32]int64
 	// incompatibleBrokers are the new brokers that get no replicas because their settings are incompatible.
-	held []int32
+	incompatibleBrokers []int32
 }
 
 // leaderTransfer is a leader move of the balancer, together with the leader that it replaces (from). It is tracked across rounds,
@@ -79,7 +79,7 @@ func newOutcome(r *balancerRound, model *balance.Cluster) *roundOutcome {
 		o.waiting, o.blockedFor = append(o.waiting, blockedRow(r.image, w)), cmp.Or(o.blockedFor, w.Why)
 	}
 	if i := slices.IndexFunc(d.Waits, needsOperator); i >= 0 {
-		o.stuck = new(blockedRow(r.image, d.Waits[i]))
+		o.firstNeedingOperator = new(blockedRow(r.image, d.Waits[i]))
 	}
 	for _, move := range d.Queued {
 		o.waiting = appendMoveRows(o.waiting, r.topicOf(move.At), wire.MovePlanned, &move)
@@ -87,13 +87,13 @@ func newOutcome(r *balancerRound, model *balance.Cluster) *roundOutcome {
 	o.waiting = o.waiting[:min(len(o.waiting), maxWaitingRows)]
 	for _, b := range model.Brokers {
 		if b.Unfit != "" {
-			o.held = append(o.held, b.ID)
+			o.incompatibleBrokers = append(o.incompatibleBrokers, b.ID)
 		}
 		for _, dir := range b.Dirs {
 			o.bytes[b.ID] += dir.Logs
 		}
 	}
-	o.completed, o.timeLeft = r.completedMoves(), r.estimate(o.bytesLeft)
+	o.completed, o.timeLeft = r.completedMoves(), r.estimateTimeLeft(o.bytesLeft)
 	o.transfers, o.transferred = r.leaderTransfers()
 	return o
 }
@@ -146,9 +146,9 @@ func (r *balancerRound) leaderTransfers() (pending map[kafka.TopicIDPartition]le
 	return pending, done
 }
 
-// estimate returns how long the target brokers of the running and planned moves need to receive the given bytes at their throttled
+// estimateTimeLeft returns how long the target brokers of the running and planned moves need to receive the given bytes at their throttled
 // rates. It returns 0 if they have no throttle.
-func (r *balancerRound) estimate(bytes int64) time.Duration {
+func (r *balancerRound) estimateTimeLeft(bytes int64) time.Duration {
 	targets := make(map[int32]bool)
 	for _, move := range slices.Concat(r.decision.Underway, r.decision.Moves, r.decision.Queued) {
 		for _, id := range move.Adding {
@@ -215,14 +215,14 @@ func (c *Controller) balancerStatus() (*wire.ListPartitionReassignmentsResponseB
 		return nil, c.notController()
 	}
 	v := &view{settings: &c.settings, image: c.committed}
-	last, note := cmp.Or(c.active.balancer.last, new(roundOutcome)), cmp.Or(c.active.balancer.note, c.active.balancer.unreached)
+	last, note := cmp.Or(c.active.balancer.lastOutcome, new(roundOutcome)), cmp.Or(c.active.balancer.missingReportsNote, c.active.balancer.unreachableNote)
 	c.mu.Unlock()
 
 	status := &wire.ListPartitionReassignmentsResponseBalance{
-		Mode: v.balanceMode().String(), BytesPerSecond: balanceRate(v.broker, v.brokerLayers()), Note: note,
+		Mode: v.balanceMode().String(), BytesPerSecond: balanceRate(v.brokerKeys, v.brokerLayers()), Note: note,
 		Planned: int32(last.planned), Blocked: int32(last.blocked), BytesLeft: last.bytesLeft, LeftMs: last.timeLeft.Milliseconds(),
 	}
-	if note == "" && v.balanceMode() == balance.Off && anyBroker(v.image, balance.Fill) {
+	if note == "" && v.balanceMode() == balance.Off && anyBrokerInState(v.image, balance.Fill) {
 		status.Note = "no broker is filled, because " + BalanceModeKey + " is off"
 	}
 	status.Moves, status.Brokers = append(last.reassignmentRows(v.image), last.waiting...), last.brokerRows(v.image)
@@ -338,8 +338,8 @@ func (c *Controller) BalanceStats() BalanceStats {
 	s := BalanceStats{MovedReplicas: c.moved.replicas.Load(), MovedBytes: c.moved.bytes.Load(), MovedLeaders: c.moved.leaders.Load()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.active != nil && c.active.balancer.last != nil {
-		o := c.active.balancer.last
+	if c.active != nil && c.active.balancer.lastOutcome != nil {
+		o := c.active.balancer.lastOutcome
 		s.Moving, s.Planned, s.Blocked, s.BytesLeft = len(o.moving), o.planned, o.blocked, o.bytesLeft
 	}
 	return s

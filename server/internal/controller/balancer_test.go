@@ -504,7 +504,7 @@ func TestArrivalRate(t *testing.T) {
 	f := newFarm(t, 3, 6, 2)
 	rate := func() int64 {
 		image := f.log.committed
-		return ArrivalRate(image, f.c.broker, []config.Layer{
+		return AddingReplicasThrottle(image, f.c.brokerKeys, []config.Layer{
 			{Source: config.SourceDynamicBroker, Values: image.Config(kafka.ResourceBroker, "1")},
 			{Source: config.SourceDynamicDefaultBroker, Values: image.Config(kafka.ResourceBroker, "")}})
 	}
@@ -532,7 +532,7 @@ func BenchmarkRound(b *testing.B) {
 	f.beats()
 	var locked time.Duration
 	for b.Loop() {
-		f.c.active.balancer.due = true
+		f.c.active.balancer.roundDue = true
 		begun := time.Now()
 		r, _ := f.c.beginRound(f.now)
 		deciding := time.Now()

@@ -24,8 +24,8 @@ import (
 const (
 	defaultSessionTimeoutMs    = 2000
 	defaultHeartbeatIntervalMs = 250
-	// defaultSuspectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
-	defaultSuspectTimeout = 500 * time.Millisecond
+	// defaultDisconnectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
+	defaultDisconnectTimeout = 500 * time.Millisecond
 	// minLeaderSilence is the minimum time for which the active controller must be silent before the quorum elects another one. A
 	// broker's lease, the time for which it is promised not to be fenced (lease.go), depends on this value. So it is a constant and
 	// not this node's controller.quorum.fetch.timeout.ms, because another voter may be configured with a lower timeout.
@@ -56,16 +56,16 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	if old != nil && old.Incarnation != r.IncarnationID && v.sessions.valid(r.BrokerID, v.now, v.sessionTimeout) &&
 		// The broker of the controller's own node shares the controller's process. If this controller has never heard its previous
 		// incarnation, that incarnation cannot still be running.
-		(r.BrokerID != v.nodeID || v.sessions[r.BrokerID].heard) &&
+		(r.BrokerID != v.nodeID || v.sessions[r.BrokerID].hadHeartbeat) &&
 		// A running broker sends a new controller a heartbeat soon, so a session that was inherited from the previous controller
-		// blocks the registration only for suspectTimeout. A longer wait would delay the restart after a power failure of the whole
+		// blocks the registration only for disconnectTimeout. A longer wait would delay the restart after a power failure of the whole
 		// cluster, when no previous incarnation is left to send one.
-		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].lastContact) < v.suspectTimeout) {
-		if s := v.sessions[r.BrokerID]; !s.heard { // normal after a restart of the whole cluster, so no warning is logged
+		(v.sessions[r.BrokerID].hadHeartbeat || v.now.Sub(v.sessions[r.BrokerID].lastContact) < v.disconnectTimeout) {
+		if s := v.sessions[r.BrokerID]; !s.hadHeartbeat { // normal after a restart of the whole cluster, so no warning is logged
 			v.log.Info("delaying a broker's registration, because its previous process may still be running", "broker", r.BrokerID)
 			return decision{
 				response:       &wire.BrokerRegistrationResponse{ErrorCode: kafka.DuplicateBrokerRegistration, BrokerEpoch: -1},
-				updateSessions: func() { s.replaced = true },
+				updateSessions: func() { s.newProcessWaiting = true },
 			}, nil
 		}
 		return fail(kafka.DuplicateBrokerRegistration.Errorf("another process serves as broker %d", r.BrokerID))
@@ -159,7 +159,7 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 			return kafka.UnsupportedVersion.Errorf("it does not support level %d of %s", level, name)
 		}
 	}
-	return v.checkSyncingBroker(ranges[metadata.LinkFeature])
+	return v.checkSupportsLinkSync(ranges[metadata.MillraceFeature])
 }
 
 // endIncarnation returns the records that remove a restarted broker's previous incarnation from its leaderships, and from the ISR
@@ -174,16 +174,16 @@ func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRe
 		}
 	}
 	restored := v.restoredDirs(old, r)
-	return v.changePartitionsOf(id, func(c *partitionChange, rules topicRules) bool {
+	return v.changePartitionsOf(id, func(c *partitionChange, rules electionConfig) bool {
 		dir, known := c.Directory(id)
 		placed := known && !kafka.IsReservedDirectory(dir)
 		switch {
 		case placed && !slices.Contains(r.LogDirs, dir):
-			c.markLost(id, lostLog)
+			c.markLost(id, lostWholeLog)
 		case len(c.Replicas) > 1 && len(restored) > 0 && (!placed || slices.Contains(restored, dir)):
-			c.markLost(id, lostRecent)
-		case !clean && (rules.cache || mayLackTail[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
-			c.markLost(id, lostTail)
+			c.markLost(id, lostSinceBackup)
+		case !clean && (rules.acksBeforeFsync || mayLackTail[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
+			c.markLost(id, lostUnsyncedTail)
 		}
 		c.mayLead = v.mayLeadAssuming(c.Partition, id, kafka.NoNode)
 		return c.Leader == id || c.loss != lostNothing && electable(c.Partition, id) || c.losesLastKnown(id) && slices.Contains(c.LastKnownELR, id)
@@ -261,7 +261,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
 	// These three steps repair partitions after a disk was restored from an older copy (restored_dirs.go, restored_metadata.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image
-		records = slices.Concat(v.deposeLeaders(r), v.raiseEpochs(r), v.electLongest(r, response))
+		records = slices.Concat(v.replaceIncompleteLeaders(r), v.raiseLeaderEpochs(r), v.electLongestLogs(r, response))
 	}
 	entered := leaving && !b.InControlledShutdown
 	return decision{
@@ -272,7 +272,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 				v.sessions.forget(b.ID)
 				return
 			}
-			s := v.sessions.touch(b.ID, v.now)
+			s := v.sessions.recordHeartbeat(b.ID, v.now)
 			s.metadataOffset = r.CurrentMetadataOffset
 			s.colocated = b.ID == v.nodeID
 			s.unreachable = r.Unreachable
@@ -298,13 +298,13 @@ func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (decision, erro
 
 // fence returns the records that fence a broker, after those that remove it from its leaderships and from the ISRs.
 func (v *view) fence(id int32) decision {
-	records := append(v.removeFromISRs(id), v.saveStamps(id)...)
+	records := append(v.removeFromISRs(id), v.dirStampRecords(id)...)
 	return decision{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
 }
 
 // removeFromISRs returns the records that remove a broker from every ISR, and elect new leaders for the partitions that it leads.
 func (v *view) removeFromISRs(id int32) []record {
-	return v.changePartitionsOf(id, func(c *partitionChange, _ topicRules) bool {
+	return v.changePartitionsOf(id, func(c *partitionChange, _ electionConfig) bool {
 		if !slices.Contains(c.ISR, id) && c.Leader != id {
 			return false
 		}
@@ -318,7 +318,7 @@ func (v *view) removeFromISRs(id int32) []record {
 // already name the broker as its leader, if a controller failed in the middle of a change. Such a partition gets a new leader epoch,
 // so that two incarnations never append in the same epoch. Replicas in offline directories are not elected.
 func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record {
-	records := v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	records := v.changePartitionsOf(b.ID, func(c *partitionChange, _ electionConfig) bool {
 		if dir, known := c.Directory(b.ID); known && slices.Contains(offline, dir) {
 			return false
 		}
@@ -332,24 +332,24 @@ func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record
 
 // changePartitionsOf returns the records that change the partitions with a replica on a broker. For each partition, the callback
 // prepare fills in the partitionChange and reports whether to apply the change.
-func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, rules topicRules) bool) []record {
+func (v *view) changePartitionsOf(broker int32, prepare func(c *partitionChange, rules electionConfig) bool) []record {
 	var records []record
 	var topic *metadata.Topic
-	var rules topicRules
-	elr, version := v.elr(), v.partitionVersion()
+	var rules electionConfig
+	elr, version := v.elrEnabled(), v.partitionVersion()
 	for tp := range v.index.partitions(broker) {
 		if topic == nil || topic.ID != tp.TopicID {
 			topic = v.image.TopicByID(tp.TopicID)
-			rules = v.rules(topic.Name)
+			rules = v.electionRules(topic.Name)
 		}
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
-			minISR: rules.minISR, elr: elr, version: version, recovery: -1, lastResort: v.lastResort}
+			minISR: rules.minISR, elrEnabled: elr, version: version, recovery: -1, lastResort: v.lastResortRank}
 		if rules.unclean {
 			// electsAddingReplicas is a deliberate bug that only builds with the tag "planted" have, to test that the simulator
 			// finds it.
 			c.election, c.mayElectAdding = electUnclean, planted.Enabled && v.electsAddingReplicas
 		}
-		if !want(&c, rules) {
+		if !prepare(&c, rules) {
 			continue
 		}
 		if r, changed := c.record(); changed {
@@ -362,19 +362,19 @@ func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, ru
 // mayLeadAssuming returns a predicate that reports whether a replica of p may lead: its broker is active (unfenced and not shutting
 // down) and its directory is online. The predicate treats the broker assumedDown as inactive and the broker assumedUp as active,
 // whatever the image says. Pass NoNode to assume nothing.
-func (v *view) mayLeadAssuming(p *metadata.Partition, down, up int32) func(int32) bool {
+func (v *view) mayLeadAssuming(p *metadata.Partition, assumedDown, assumedUp int32) func(int32) bool {
 	return func(id int32) bool {
-		if id == down || id != up && !v.active(id) {
+		if id == assumedDown || id != assumedUp && !v.isActiveBroker(id) {
 			return false
 		}
 		dir, ok := p.Directory(id)
-		return !ok || v.online(id, dir)
+		return !ok || v.isDirOnline(id, dir)
 	}
 }
 
-// online reports whether a broker can serve a replica in the given log directory. A replica without an assigned directory counts as
+// isDirOnline reports whether a broker can serve a replica in the given log directory. A replica without an assigned directory counts as
 // online.
-func (v *view) online(id int32, dir kafka.DirectoryID) bool {
+func (v *view) isDirOnline(id int32, dir kafka.DirectoryID) bool {
 	b := v.image.Broker(id)
 	if b == nil || dir == kafka.LostDirectory {
 		return false
@@ -410,12 +410,12 @@ func (v *view) activationRecords() []record {
 			continue
 		}
 		// A controller that died in the middle of a long change may have left a fenced broker as a leader.
-		records = append(records, v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+		records = append(records, v.changePartitionsOf(b.ID, func(c *partitionChange, _ electionConfig) bool {
 			c.mayLead = v.mayLeadAssuming(c.Partition, b.ID, kafka.NoNode)
 			return c.Leader == b.ID
 		})...)
 	}
-	return slices.Concat(records, v.minISRForELR(), v.initialMode())
+	return slices.Concat(records, v.minISRForELR(), v.initialBalanceModeRecords())
 }
 
 // sessions holds the heartbeat session of each broker, by broker id. It exists only in memory and is guarded by Controller.mu. A
@@ -424,9 +424,9 @@ type sessions map[int32]*session
 
 // session is what the active controller knows from the heartbeats of one broker.
 type session struct {
-	heard bool // false while a session that was inherited from the previous controller has had no heartbeat
+	hadHeartbeat bool // false while a session that was inherited from the previous controller has had no heartbeat
 	// newProcessWaiting is true if a new process of the broker is waiting to register until this session expires.
-	replaced bool
+	newProcessWaiting bool
 	// colocated is true if the broker runs in the controller's own process and has sent the controller a heartbeat. Such a session
 	// never expires: the broker cannot be dead while the controller runs, so missing heartbeats only mean that the process is
 	// overloaded.
@@ -462,17 +462,17 @@ func newSessions(image *metadata.Image, now time.Time) sessions {
 	return s
 }
 
-// touch records a heartbeat, and creates the broker's session if it has none.
-func (s sessions) touch(id int32, now time.Time) *session {
+// recordHeartbeat records a heartbeat, and creates the broker's session if it has none.
+func (s sessions) recordHeartbeat(id int32, now time.Time) *session {
 	e := s[id]
 	if e == nil {
 		e = &session{metadataOffset: -1}
 		s[id] = e
 	}
-	if e.heard {
+	if e.hadHeartbeat {
 		e.heartbeatInterval = max(now.Sub(e.lastContact), e.heartbeatInterval/2)
 	}
-	e.heard, e.replaced, e.lastContact, e.earlyDeadline = true, false, now, time.Time{}
+	e.hadHeartbeat, e.newProcessWaiting, e.lastContact, e.earlyDeadline = true, false, now, time.Time{}
 	e.extension = 0
 	return e
 }

@@ -42,40 +42,40 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (decisio
 		count[configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
 	}
 	var records []record
-	settings, policies := 0, v.newAdmission()
+	settings, policies := 0, v.newPolicyAdmission()
 	for _, a := range r.Resources {
-		who := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
+		resource := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
 		keys := make([]string, len(a.Configs))
-		null := ""
+		nullKey := ""
 		wanted := make(map[string]string, len(a.Configs))
 		for i, c := range a.Configs {
 			keys[i] = c.Name
 			if c.Value == nil {
-				null = c.Name
+				nullKey = c.Name
 				delete(wanted, c.Name)
 			} else {
 				wanted[c.Name] = *c.Value
 			}
 		}
-		if hasResult(caller, count, who) {
+		if hasResult(caller, count, resource) {
 			continue
 		}
 		changed, err := func() ([]record, error) {
-			if err := checkAlteration(caller, who, count[who], keys, null); err != nil {
+			if err := checkAlteration(caller, resource, count[resource], keys, nullKey); err != nil {
 				return nil, err
 			}
-			switch who.kind {
+			switch resource.kind {
 			case kafka.ResourceBrokerLogger, kafka.ResourceLink:
 				return nil, kafka.InvalidRequest.Errorf("resources of type %d are not altered by AlterConfigs", a.ResourceType)
 			case kafka.ResourceTopic:
-				keepLink(v.image.Config(who.kind, who.name), wanted)
+				keepLinkConfigs(v.image.Config(resource.kind, resource.name), wanted)
 			}
-			return v.alterResource(caller, who, wanted, keys)
+			return v.alterResource(caller, resource, wanted, keys)
 		}()
-		if err == nil && who.kind == kafka.ResourceTopic {
-			changed, err = policies.admit(who.name, changed)
+		if err == nil && resource.kind == kafka.ResourceTopic {
+			changed, err = policies.admit(resource.name, changed)
 		}
-		markHasResult(caller, count, who)
+		markHasResult(caller, count, resource)
 		if settings += countConfigRecords(changed); settings > maxRecordsPerRequest {
 			return decision{}, tooManyRecords
 		}
@@ -102,14 +102,14 @@ func countConfigRecords(records []record) (n int) {
 
 // hasResult reports whether the response already has a result for a resource that the request names more than once. A broker
 // returns one result for each occurrence, and a controller that receives the request directly returns only one.
-func hasResult(caller Caller, count map[configResource]int, who configResource) bool {
-	return !caller.ViaBroker && count[who] == 0
+func hasResult(caller Caller, count map[configResource]int, resource configResource) bool {
+	return !caller.ViaBroker && count[resource] == 0
 }
 
 // markHasResult records that the response has a result for a resource; see hasResult.
-func markHasResult(caller Caller, count map[configResource]int, who configResource) {
+func markHasResult(caller Caller, count map[configResource]int, resource configResource) {
 	if !caller.ViaBroker {
-		count[who] = 0
+		count[resource] = 0
 	}
 }
 
@@ -121,19 +121,19 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 		count[configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
 	}
 	var records []record
-	settings, policies := 0, v.newAdmission()
+	settings, policies := 0, v.newPolicyAdmission()
 	for _, a := range r.Resources {
-		who := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
-		if hasResult(caller, count, who) {
+		resource := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
+		if hasResult(caller, count, resource) {
 			continue
 		}
-		changed, err := v.alterIncrementally(caller, who, count[who], a.Configs)
-		if err == nil && who.kind == kafka.ResourceTopic {
-			changed, err = policies.admit(who.name, changed)
+		changed, err := v.alterIncrementally(caller, resource, count[resource], a.Configs)
+		if err == nil && resource.kind == kafka.ResourceTopic {
+			changed, err = policies.admit(resource.name, changed)
 		}
-		markHasResult(caller, count, who)
+		markHasResult(caller, count, resource)
 		n := countConfigRecords(changed)
-		if who.kind == kafka.ResourceLink { // one key can delete or pause a link, which writes a record for each of its topics
+		if resource.kind == kafka.ResourceLink { // one key can delete or pause a link, which writes a record for each of its topics
 			n = min(n, len(a.Configs))
 		}
 		if settings += n; settings > maxRecordsPerRequest {
@@ -151,23 +151,23 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 
 // alterIncrementally returns the records that apply a request's operations to one resource. occurrences is how often the request
 // names the resource.
-func (v *view) alterIncrementally(caller Caller, who configResource, times int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
+func (v *view) alterIncrementally(caller Caller, resource configResource, occurrences int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
 	keys := make([]string, len(operations))
-	null := ""
+	nullKey := ""
 	for i, o := range operations {
 		keys[i] = o.Name
 		if o.Value == nil && o.ConfigOperation != opDelete {
-			null = o.Name
+			nullKey = o.Name
 		}
 	}
-	if err := checkAlteration(caller, who, times, keys, null); err != nil {
+	if err := checkAlteration(caller, resource, occurrences, keys, nullKey); err != nil {
 		return nil, err
 	}
-	if who.kind == kafka.ResourceBrokerLogger {
+	if resource.kind == kafka.ResourceBrokerLogger {
 		return nil, kafka.InvalidRequest.Errorf("levels of loggers belong to one node and are not altered through the controller")
 	}
 	wanted := make(map[string]string)
-	for key, value := range v.image.Config(who.kind, who.name) {
+	for key, value := range v.image.Config(resource.kind, resource.name) {
 		wanted[key] = value
 	}
 	last := make(map[string]int, len(operations))
@@ -188,7 +188,7 @@ func (v *view) alterIncrementally(caller Caller, who configResource, times int, 
 		case opDelete:
 			delete(wanted, o.Name)
 		case opAppend, opSubtract:
-			value, err := v.alteredValue(who.kind, wanted, o)
+			value, err := v.alteredValue(resource.kind, wanted, o)
 			if err != nil {
 				return nil, err
 			}
@@ -197,7 +197,7 @@ func (v *view) alterIncrementally(caller Caller, who configResource, times int, 
 			return nil, kafka.UnknownServerError // Kafka returns this error for an unknown operation
 		}
 	}
-	return v.alterResource(caller, who, wanted, keys)
+	return v.alterResource(caller, resource, wanted, keys)
 }
 
 // alteredValue returns the value of a list config after an APPEND or SUBTRACT operation.
@@ -260,23 +260,23 @@ func alteredList(list, elements string, subtract bool) string {
 // checkAlteration validates the structure of a config change for one resource. occurrences is how often the request names the
 // resource, and nullKey is a key whose value is null, or "". Brokers check much of this before they forward a request, but a client
 // may also send the request directly to a controller (KIP-919).
-func checkAlteration(caller Caller, who configResource, times int, keys []string, null string) error {
+func checkAlteration(caller Caller, resource configResource, occurrences int, keys []string, nullKey string) error {
 	known := false
-	switch who.kind {
+	switch resource.kind {
 	case kafka.ResourceTopic, kafka.ResourceBroker, kafka.ResourceBrokerLogger, kafka.ResourceClientMetrics, kafka.ResourceGroup, kafka.ResourceLink:
 		known = true
 	}
 	switch {
 	case !known && !caller.ViaBroker:
-		return kafka.UnsupportedVersion.Errorf("unknown resource type %d", int8(who.kind))
-	case times > 1:
+		return kafka.UnsupportedVersion.Errorf("unknown resource type %d", int8(resource.kind))
+	case occurrences > 1:
 		return kafka.InvalidRequest.Errorf("the request names the resource more than once")
 	case caller.ViaBroker && hasDuplicates(keys):
 		return kafka.InvalidRequest.Errorf("the request names a key more than once")
-	case caller.ViaBroker && null != "":
-		return kafka.InvalidRequest.Errorf("the value of %s must not be null", null)
+	case caller.ViaBroker && nullKey != "":
+		return kafka.InvalidRequest.Errorf("the value of %s must not be null", nullKey)
 	case !known:
-		return kafka.InvalidRequest.Errorf("resources of type %d have no configs", int8(who.kind))
+		return kafka.InvalidRequest.Errorf("resources of type %d have no configs", int8(resource.kind))
 	}
 	return nil
 }
@@ -295,34 +295,34 @@ func hasDuplicates(keys []string) bool {
 func (v *view) tableOf(kind kafka.ResourceType) *config.Table {
 	switch kind {
 	case kafka.ResourceTopic:
-		return v.topic
+		return v.topicKeys
 	case kafka.ResourceGroup:
-		return v.group
+		return v.groupKeys
 	case kafka.ResourceClientMetrics:
-		return v.telemetry
+		return v.clientMetricsKeys
 	case kafka.ResourceLink:
-		return v.link
+		return v.linkKeys
 	}
-	return v.broker
+	return v.brokerKeys
 }
 
 // alterResource validates the wanted configs of a resource, and returns the records that replace its current configs with them.
 // requestKeys are the keys that appear in the request.
-func (v *view) alterResource(caller Caller, who configResource, wanted map[string]string, named []string) ([]record, error) {
-	if who.kind == kafka.ResourceLink {
-		return v.alterLink(who.name, wanted, named)
+func (v *view) alterResource(caller Caller, resource configResource, wanted map[string]string, requestKeys []string) ([]record, error) {
+	if resource.kind == kafka.ResourceLink {
+		return v.alterLink(resource.name, wanted, requestKeys)
 	}
-	old := v.image.Config(who.kind, who.name)
-	err := v.checkConfigs(caller, who, old, wanted, named)
+	old := v.image.Config(resource.kind, resource.name)
+	err := v.checkConfigs(caller, resource, old, wanted, requestKeys)
 	var records, after []record
-	if err == nil && who.kind == kafka.ResourceTopic {
-		records, after, err = v.alterTopic(v.image.Topic(who.name), old, wanted)
+	if err == nil && resource.kind == kafka.ResourceTopic {
+		records, after, err = v.alterTopic(v.image.Topic(resource.name), old, wanted)
 	}
 	if err != nil {
 		return nil, err
 	}
-	isNamed := make(map[string]bool, len(named))
-	for _, key := range named {
+	isNamed := make(map[string]bool, len(requestKeys))
+	for _, key := range requestKeys {
 		isNamed[key] = true
 	}
 	minISR := false
@@ -330,30 +330,30 @@ func (v *view) alterResource(caller Caller, who configResource, wanted map[strin
 		before, was := old[key]
 		// A broker reloads the file that a config names, such as a key store, even if the value is unchanged. So the
 		// record is rewritten.
-		again := who.kind == kafka.ResourceBroker && isNamed[key]
+		again := resource.kind == kafka.ResourceBroker && isNamed[key]
 		if was && before == value && !again {
 			continue
 		}
-		records = append(records, configRecord(who.kind, who.name, key, &value))
+		records = append(records, configRecord(resource.kind, resource.name, key, &value))
 		minISR = minISR || key == "min.insync.replicas"
 	}
 	for key := range sorted(old) {
 		if _, stays := wanted[key]; !stays {
-			records = append(records, configRecord(who.kind, who.name, key, nil))
+			records = append(records, configRecord(resource.kind, resource.name, key, nil))
 			minISR = minISR || key == "min.insync.replicas"
 		}
 	}
 	records = append(records, after...)
-	if minISR && v.elr() {
+	if minISR && v.elrEnabled() {
 		// The eligible leader replicas (ELR) were determined under the old min.insync.replicas, so they must be cleared.
 		switch {
-		case who.kind == kafka.ResourceTopic && v.hasELR(who.name):
-			records = append(records, record{&wire.ClearElrRecord{TopicName: who.name}, 0})
-			records = append(records, v.keepEligible(v.image.Topic(who.name))...)
-		case who.kind == kafka.ResourceBroker && who.name == "":
+		case resource.kind == kafka.ResourceTopic && v.hasELR(resource.name):
+			records = append(records, record{&wire.ClearElrRecord{TopicName: resource.name}, 0})
+			records = append(records, v.restoreLeaderlessELR(v.image.Topic(resource.name))...)
+		case resource.kind == kafka.ResourceBroker && resource.name == "":
 			records = append(records, record{&wire.ClearElrRecord{}, 0})
 			for t := range v.image.Topics() {
-				records = append(records, v.keepEligible(t)...)
+				records = append(records, v.restoreLeaderlessELR(t)...)
 			}
 		}
 	}
@@ -371,14 +371,14 @@ func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (bef
 	if len(levelRecords) > 0 { // applyLinkConfigChange must see the raised feature level, or it could finalize a lower one
 		raised.image = v.imageWith(levelRecords)
 	}
-	before, after, err = raised.relink(t, old, wanted)
+	before, after, err = raised.applyLinkConfigChange(t, old, wanted)
 	return append(levelRecords, before...), after, err
 }
 
-// keepEligible returns the records that undo a ClearElrRecord for the leaderless partitions of a topic. Such a partition commits
+// restoreLeaderlessELR returns the records that undo a ClearElrRecord for the leaderless partitions of a topic. Such a partition commits
 // nothing, so its eligible leader replicas lack no committed record under any min.insync.replicas. Without them, only an unclean
 // election could give the partition a leader again.
-func (v *view) keepEligible(t *metadata.Topic) (records []record) {
+func (v *view) restoreLeaderlessELR(t *metadata.Topic) (records []record) {
 	for i, p := range t.Partitions {
 		if p.Leader != kafka.NoNode || len(p.ELR)+len(p.LastKnownELR) == 0 {
 			continue
@@ -398,31 +398,31 @@ func (v *view) hasELR(topic string) bool {
 }
 
 // checkConfigs validates the complete set of configs that a resource will have.
-func (v *view) checkConfigs(caller Caller, who configResource, old, wanted map[string]string, named []string) error {
-	switch who.kind {
+func (v *view) checkConfigs(caller Caller, resource configResource, old, wanted map[string]string, requestKeys []string) error {
+	switch resource.kind {
 	case kafka.ResourceTopic:
-		if who.name == "" {
+		if resource.name == "" {
 			return kafka.InvalidRequest.Errorf("topics have no default resource; name a topic")
 		}
-		if err := kafka.CheckTopicName(who.name); err != nil {
+		if err := kafka.CheckTopicName(resource.name); err != nil {
 			return kafka.InvalidTopicException.Errorf("%v", err)
 		}
 		if err := v.checkTopicConfigs(wanted, old); err != nil {
 			return err
 		}
-		if v.image.Topic(who.name) == nil {
-			return kafka.UnknownTopicOrPartition.Errorf("there is no topic %q", who.name)
+		if v.image.Topic(resource.name) == nil {
+			return kafka.UnknownTopicOrPartition.Errorf("there is no topic %q", resource.name)
 		}
 		return nil
 	case kafka.ResourceBroker:
-		if err := v.checkPolicies(who.name, wanted, named); err != nil {
+		if err := v.checkPolicies(resource.name, wanted, requestKeys); err != nil {
 			return err
 		}
-		return v.checkBrokerConfigs(caller, who.name, old, wanted, named)
+		return v.checkBrokerConfigs(caller, resource.name, old, wanted, requestKeys)
 	case kafka.ResourceClientMetrics:
-		return v.checkClientMetrics(who.name, wanted)
+		return v.checkClientMetrics(resource.name, wanted)
 	}
-	return v.checkGroupConfigs(who.name, wanted)
+	return v.checkGroupConfigs(resource.name, wanted)
 }
 
 // checkTopicConfigs validates the complete set of configs that a topic will have. old are its current configs, or nil
@@ -432,9 +432,9 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 		if before, counted := old[key]; key == metadata.TierPeriodKey && counted && value == before {
 			continue
 		}
-		k, ok := v.topic.Lookup(key)
+		k, ok := v.topicKeys.Lookup(key)
 		if !ok {
-			return unknownTopicKey(v.topic, key)
+			return unknownTopicKey(v.topicKeys, key)
 		}
 		if err := k.Check(value); err != nil {
 			return kafka.InvalidConfig.Errorf("%v", err)
@@ -442,27 +442,27 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 	}
 	layers := append([]config.Layer{{Source: config.SourceTopic, Values: wanted}}, v.brokerLayers()...)
 	number := func(key string) int64 {
-		value, _ := v.topic.Effective(key, layers...)
+		value, _ := v.topicKeys.Effective(key, layers...)
 		n, _ := config.ParseInt64(value)
 		return n
 	}
-	_, hasMin := v.topic.Lookup("min.compaction.lag.ms")
-	_, hasMax := v.topic.Lookup("max.compaction.lag.ms")
+	_, hasMin := v.topicKeys.Lookup("min.compaction.lag.ms")
+	_, hasMax := v.topicKeys.Lookup("max.compaction.lag.ms")
 	if low, high := number("min.compaction.lag.ms"), number("max.compaction.lag.ms"); hasMin && hasMax && low > high {
 		return kafka.InvalidConfig.Errorf("min.compaction.lag.ms is %d, which is more than max.compaction.lag.ms, %d", low, high)
 	}
 	return v.checkTiering(old, func(key string) string {
-		value, _ := v.topic.Effective(key, layers...)
+		value, _ := v.topicKeys.Effective(key, layers...)
 		return value
 	})
 }
 
 // checkTiering validates the tiered storage configs in combination (KIP-405, KIP-950, KIP-1241), with Kafka's error messages. The
 // callback effectiveValue returns the value that a key will have, including defaults.
-func (v *view) checkTiering(old map[string]string, text func(key string) string) error {
+func (v *view) checkTiering(old map[string]string, effectiveValue func(key string) string) error {
 	invalid := kafka.InvalidConfig.Errorf
 	flag := func(key string) bool {
-		b, _ := config.ParseBool(text(key))
+		b, _ := config.ParseBool(effectiveValue(key))
 		return b
 	}
 	if !flag("remote.storage.enable") {
@@ -476,12 +476,12 @@ func (v *view) checkTiering(old map[string]string, text func(key string) string)
 	if !v.staticBool("remote.log.storage.system.enable", false) {
 		return invalid("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
 	}
-	if policy := config.ParseList(text("cleanup.policy")); len(policy) > 1 || len(policy) == 1 && policy[0] != "delete" {
+	if policy := config.ParseList(effectiveValue("cleanup.policy")); len(policy) > 1 || len(policy) == 1 && policy[0] != "delete" {
 		return invalid("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
 	}
 	for _, unit := range []string{"bytes", "ms"} {
 		number := func(key string) (string, int64) {
-			n, err := config.ParseInt64(text(key + unit))
+			n, err := config.ParseInt64(effectiveValue(key + unit))
 			if err != nil {
 				return key + unit, -1
 			}
@@ -514,7 +514,7 @@ func (v *view) checkTiering(old map[string]string, text func(key string) string)
 
 // checkBrokerConfigs validates the dynamic configs of one broker, or the cluster-wide defaults if name is empty. As in Kafka, an
 // unknown key is accepted, because it may be meant for a plug-in.
-func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[string]string, named []string) error {
+func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[string]string, requestKeys []string) error {
 	node := kafka.NoNode
 	if name != "" {
 		id, err := strconv.ParseInt(name, 10, 32)
@@ -526,14 +526,14 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 			return kafka.InvalidRequest.Errorf("a broker is named by its number, which is not %d", id)
 		case name != nodeName(node) && balanceStateIn(wanted) != balanceStateIn(old):
 			return kafka.InvalidRequest.Errorf("broker %d is named %q; write its number without a sign or leading zeros", id, name)
-		case changesOnlyBrokerState(old, wanted, named) && (v.image.Broker(node) != nil || v.index.hasReplicas(node)):
+		case changesOnlyBrokerState(old, wanted, requestKeys) && (v.image.Broker(node) != nil || v.index.hasReplicas(node)):
 		case caller.ViaBroker && int32(id) != caller.Broker:
 			return kafka.InvalidRequest.Errorf("this is broker %d; send the configs of broker %d to that broker", caller.Broker, id)
 		case v.image.Broker(int32(id)) == nil && v.image.Controller(int32(id)) == nil && int32(id) != v.nodeID:
 			return kafka.BrokerIDNotRegistered.Errorf("there is no node %d", id)
 		}
 	}
-	for _, key := range named {
+	for _, key := range requestKeys {
 		value, set := wanted[key]
 		k, known := v.brokerKey(key)
 		if name == "" && set && caller.ViaBroker && isPerBrokerListenerKey(key) {
@@ -562,11 +562,11 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 		if name == "" {
 			layers = slices.Delete(layers, 1, 2) // drop the current cluster-wide defaults, which wanted replaces
 		}
-		if err := cmp.Or(v.checkAddresses(wanted, layers), CheckTopicDefaults(v.topic, layers...)); err != nil {
+		if err := cmp.Or(v.checkAddresses(wanted, layers), CheckTopicDefaults(v.topicKeys, layers...)); err != nil {
 			return kafka.InvalidRequest.Errorf("%v", err)
 		}
 	}
-	if v.elr() {
+	if v.elrEnabled() {
 		const key = "min.insync.replicas"
 		_, before := old[key]
 		after, set := wanted[key]
@@ -584,9 +584,9 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 func (v *view) brokerKey(name string) (*config.Key, bool) {
 	switch base, is := listenerBaseKey(name); {
 	case !is:
-		return v.broker.Lookup(name)
+		return v.brokerKeys.Lookup(name)
 	case base == "max.connections" || base == "max.connection.creation.rate":
-		return v.broker.Lookup(base)
+		return v.brokerKeys.Lookup(base)
 	default:
 		return login.ListenerKey(base)
 	}
@@ -622,7 +622,7 @@ func (v *view) checkAddresses(wanted map[string]string, layers []config.Layer) e
 		if n, err := config.ParseInt32(value); err != nil || n > 0 {
 			return nil
 		}
-		if who, _ := v.broker.Effective(exceptions, layers...); strings.TrimSpace(who) == "" {
+		if overrides, _ := v.brokerKeys.Effective(exceptions, layers...); strings.TrimSpace(overrides) == "" {
 			return fmt.Errorf("%s can be 0 only if %s lists the addresses that may still connect", key, exceptions)
 		}
 	}
@@ -667,9 +667,9 @@ func (v *view) checkClientMetrics(name string, wanted map[string]string) error {
 		return kafka.InvalidRequest.Errorf("a client-metrics subscription needs a name")
 	}
 	for key, value := range sorted(wanted) {
-		k, ok := v.telemetry.Lookup(key)
+		k, ok := v.clientMetricsKeys.Lookup(key)
 		if !ok {
-			return kafka.InvalidRequest.Errorf("client metrics have no such setting: %v", v.telemetry.Unknown(key))
+			return kafka.InvalidRequest.Errorf("client metrics have no such setting: %v", v.clientMetricsKeys.Unknown(key))
 		}
 		if err := k.Check(value); err != nil {
 			return kafka.InvalidConfig.Errorf("%v", err)
@@ -698,9 +698,9 @@ func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 		return kafka.InvalidRequest.Errorf("groups have no default resource; name a group")
 	}
 	for key, value := range sorted(wanted) {
-		k, ok := v.group.Lookup(key)
+		k, ok := v.groupKeys.Lookup(key)
 		if !ok {
-			return kafka.InvalidConfig.Errorf("a group has no such setting: %v", v.group.Unknown(key))
+			return kafka.InvalidConfig.Errorf("a group has no such setting: %v", v.groupKeys.Unknown(key))
 		}
 		if err := k.Check(value); err != nil {
 			return kafka.InvalidConfig.Errorf("%v", err)
@@ -726,7 +726,7 @@ func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 		}
 		number := func(key, value string, set bool) int64 {
 			if !set {
-				k, _ := v.group.Lookup(key)
+				k, _ := v.groupKeys.Lookup(key)
 				value = *k.Default
 			}
 			n, _ := config.ParseInt64(value)
@@ -746,7 +746,7 @@ func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 // (KIP-966). They set a cluster-wide default if there is none, and delete the values of individual brokers.
 func (v *view) minISRForELR() []record {
 	const key = "min.insync.replicas"
-	if !v.elr() {
+	if !v.elrEnabled() {
 		return nil
 	}
 	var records []record

@@ -94,15 +94,15 @@ var tooManyRecords = kafka.PolicyViolation.Errorf("the request needs more than %
 
 // settings are the static inputs of the request handlers, in addition to the metadata image. They do not change after New.
 type settings struct {
-	nodeID                                int32
-	clusterID                             string
-	topic, broker, group, telemetry, link *config.Table
-	static                                map[string]string
-	features                              map[string]metadata.FeatureRange
+	nodeID                                                        int32
+	clusterID                                                     string
+	topicKeys, brokerKeys, groupKeys, clientMetricsKeys, linkKeys *config.Table
+	static                                                        map[string]string
+	features                                                      map[string]metadata.FeatureRange
 
 	sessionTimeout time.Duration
 	// disconnectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
-	suspectTimeout time.Duration
+	disconnectTimeout time.Duration
 	// autoLeaderRebalance is auto.leader.rebalance.enable.
 	autoLeaderRebalance     bool
 	leaderRebalanceInterval time.Duration
@@ -118,7 +118,7 @@ type settings struct {
 
 // staticValue returns the value of a broker config in this node's configuration file, or else its default. It returns "" for null.
 func (s *settings) staticValue(key string) string {
-	v, _ := s.broker.Effective(key, config.Layer{Source: config.SourceStaticBroker, Values: s.static})
+	v, _ := s.brokerKeys.Effective(key, config.Layer{Source: config.SourceStaticBroker, Values: s.static})
 	return v
 }
 

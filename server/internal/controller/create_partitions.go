@@ -27,7 +27,7 @@ func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, erro
 	}
 	tooMany := additional > maxPartitionsPerRequest
 	var records []record
-	policies := v.newAdmission()
+	policies := v.newPolicyAdmission()
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		switch {

@@ -45,7 +45,7 @@ func (a *policyAdmission) checkProtection(topic string, records []record) error 
 		return kafka.PolicyViolation.Errorf("%s deletes all records, and %s", kafka.TopicLinkRestart, topicpolicy.ProtectedText(topic))
 	}
 	if setsConfig(records, key) && (protected || !had) {
-		if err := a.v.checkBrokersSupport(key, metadata.ProtectionLevel); err != nil {
+		if err := a.v.checkBrokersSupport(key, metadata.DeletionProtectionLevel); err != nil {
 			return kafka.InvalidConfig.Errorf("%s", *kafka.MessageOf(err))
 		}
 	}
@@ -68,8 +68,8 @@ func (v *view) keepingProtection(request *wire.AlterConfigsRequest) *wire.AlterC
 	kept.Resources = slices.Clone(request.Resources)
 	for i, r := range kept.Resources {
 		value := v.image.Config(kafka.ResourceTopic, r.ResourceName)[key]
-		named := slices.ContainsFunc(r.Configs, func(c wire.AlterConfigsRequestConfigs) bool { return c.Name == key })
-		if kafka.ResourceType(r.ResourceType) == kafka.ResourceTopic && config.IsTrue(value) && !named {
+		inRequest := slices.ContainsFunc(r.Configs, func(c wire.AlterConfigsRequestConfigs) bool { return c.Name == key })
+		if kafka.ResourceType(r.ResourceType) == kafka.ResourceTopic && config.IsTrue(value) && !inRequest {
 			kept.Resources[i].Configs = append(slices.Clip(r.Configs), wire.AlterConfigsRequestConfigs{Name: key, Value: &value})
 		}
 	}

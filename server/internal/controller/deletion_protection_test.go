@@ -12,7 +12,7 @@ import (
 func TestDeletionProtection(t *testing.T) {
 	const key, refusal = topicpolicy.DeletionProtection, "orders has deletion.protection.enable=true"
 	k := tierCluster{newCluster(t, 1, nil)}
-	k.joinAt(1, metadata.ProtectionLevel)
+	k.joinAt(1, metadata.DeletionProtectionLevel)
 	create := func(name string, configs ...wire.CreateTopicsRequestConfigs) string {
 		return k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{
 			{Name: name, NumPartitions: 1, ReplicationFactor: 1, Configs: configs}}})
@@ -43,7 +43,7 @@ func TestDeletionProtection(t *testing.T) {
 
 func TestAProtectedCopyIsNotRestarted(t *testing.T) {
 	k := tierCluster{newCluster(t, 1, nil)}
-	k.joinAt(1, metadata.ProtectionLevel)
+	k.joinAt(1, metadata.DeletionProtectionLevel)
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	k.report("orders", 7, 1, "delete")
 	k.set(topicpolicy.DeletionProtection, "true")

@@ -26,12 +26,12 @@ const (
 	impairedResort
 )
 
-// lastResort reports whether, and why, a broker is elected only if no other in-sync replica can lead.
-func (v *view) lastResort(id int32) resortRank {
+// lastResortRank reports whether, and why, a broker is elected only if no other in-sync replica can lead.
+func (v *view) lastResortRank(id int32) resortRank {
 	switch {
-	case v.sessions.unreachable(id) || Demoted(v.image, id):
+	case v.sessions.unreachable(id) || IsDemoted(v.image, id):
 		return impairedResort
-	case Drains(v.image, id):
+	case IsDraining(v.image, id):
 		return drainingResort
 	}
 	return notLastResort
@@ -75,7 +75,7 @@ func (c *Controller) demote(l *activeState, now time.Time) {
 	var records []record
 	moving := 0
 	for b := range v.image.Brokers() {
-		switch is, was := Demoted(v.image, b.ID), slices.Contains(before, b.ID); {
+		switch is, was := IsDemoted(v.image, b.ID), slices.Contains(before, b.ID); {
 		case is:
 			if !was {
 				c.log.Info("moving the partition leaderships off a broker that an operator has demoted", "broker", b.ID)
@@ -108,7 +108,7 @@ func (v *view) moveLeadersOff(leader int32) (records []record, requested int) {
 		}
 		c := v.newPartitionChange(at, p)
 		i := slices.IndexFunc(p.Replicas, func(id int32) bool {
-			suits := v.lastResort(id) == notLastResort && compat.incompatibility(at.TopicID, leader, id) == ""
+			suits := v.lastResortRank(id) == notLastResort && compat.incompatibility(at.TopicID, leader, id) == ""
 			return suits && slices.Contains(p.ISR, id) && c.mayLead(id)
 		})
 		if i < 0 {

@@ -80,7 +80,7 @@ func TestADelayedResignationIsRefused(t *testing.T) {
 	late := wire.AlterPartitionRequestPartitions{HandedOver: true, Unreachable: true, Successor: 2, NewIsr: []int32{2, 3}}
 	f.propose(wire.AlterPartitionRequestPartitions{}, 1, 2)
 	v := f.c.view(f.now)
-	_, err := v.alterISR(&wire.AlterPartitionRequest{BrokerID: 1}, v.image.Topic("t"), v.rules("t"), &late, 2, nil)
+	_, err := v.alterISR(&wire.AlterPartitionRequest{BrokerID: 1}, v.image.Topic("t"), v.electionRules("t"), &late, 2, nil)
 	if kafka.CodeOf(err) != kafka.InvalidUpdateVersion {
 		t.Errorf("got %v", err)
 	}
@@ -136,8 +136,8 @@ func TestADrainDoesNotReturnLeaderships(t *testing.T) {
 	f.heartbeats()
 	leader := func() int32 { return f.log.committed.Topic("t").Partition(0).Leader }
 	v := f.c.view(f.now)
-	if leader() == 1 || v.lastResort(1) != drainingResort {
-		t.Errorf("broker %d leads, and the draining broker has the rank %d", leader(), v.lastResort(1))
+	if leader() == 1 || v.lastResortRank(1) != drainingResort {
+		t.Errorf("broker %d leads, and the draining broker has the rank %d", leader(), v.lastResortRank(1))
 	}
 	f.beat(2, true, false)
 	if leader() != 3 {

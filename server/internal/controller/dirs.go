@@ -21,9 +21,9 @@ func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (decision, er
 		for _, t := range d.Topics {
 			topic := v.image.TopicByID(t.TopicID)
 			list := wire.AssignReplicasToDirsResponseTopics{TopicID: t.TopicID}
-			var rules topicRules
+			var rules electionConfig
 			if topic != nil {
-				rules = v.rules(topic.Name)
+				rules = v.electionRules(topic.Name)
 			}
 			for _, requested := range t.Partitions {
 				result := wire.AssignReplicasToDirsResponsePartitions{PartitionIndex: requested.PartitionIndex}
@@ -51,20 +51,20 @@ func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (decision, er
 
 // assignReplica returns the record that sets the log directory of one replica, and false if nothing changes. If the directory is
 // offline, the replica also loses its leadership and leaves the ISR.
-func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadata.Topic, p *metadata.Partition, partition int32, rules topicRules) (record, bool) {
+func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadata.Topic, p *metadata.Partition, partition int32, rules electionConfig) (record, bool) {
 	directories := slices.Clone(p.Directories)
 	for len(directories) < len(p.Replicas) {
 		directories = append(directories, kafka.MigratingDirectory)
 	}
 	directories[slices.Index(p.Replicas, broker)] = dir
-	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: rules.minISR, elr: v.elr(), version: max(1, v.partitionVersion()),
-		directories: directories, recovery: -1, lastResort: v.lastResort}
-	here, mayLead := v.active(broker) && v.online(broker, dir), v.mayLeadAssuming(p, broker, kafka.NoNode)
+	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: rules.minISR, elrEnabled: v.elrEnabled(), version: max(1, v.partitionVersion()),
+		directories: directories, recovery: -1, lastResort: v.lastResortRank}
+	here, mayLead := v.isActiveBroker(broker) && v.isDirOnline(broker, dir), v.mayLeadAssuming(p, broker, kafka.NoNode)
 	c.mayLead = func(id int32) bool { return id == broker && here || mayLead(id) }
 	if dir == kafka.LostDirectory && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(other int32) bool { return other != broker }) {
-		c.markLost(broker, lostLog) // the log is damaged, and another replica is electable; the last electable replica is kept
+		c.markLost(broker, lostWholeLog) // the log is damaged, and another replica is electable; the last electable replica is kept
 	}
-	if !v.online(broker, dir) {
+	if !v.isDirOnline(broker, dir) {
 		c.isr = notNil(without(slices.Clone(p.ISR), broker))
 		if rules.unclean {
 			c.election = electUnclean
@@ -80,7 +80,7 @@ func (v *view) newlyOffline(b *metadata.Broker, offline []kafka.DirectoryID) []k
 
 // directoriesFailed returns the records that remove the replicas in failed directories from their leaderships and ISRs.
 func (v *view) directoriesFailed(b *metadata.Broker, offline []kafka.DirectoryID) []record {
-	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ electionConfig) bool {
 		dir, ok := c.Directory(b.ID)
 		if !ok || !slices.Contains(offline, dir) || c.Leader != b.ID && !slices.Contains(c.ISR, b.ID) {
 			return false
@@ -97,11 +97,11 @@ func (v *view) directoriesReturned(b *metadata.Broker, online []kafka.DirectoryI
 	if b.Fenced || !slices.ContainsFunc(online, func(d kafka.DirectoryID) bool { return !slices.Contains(b.LogDirs, d) }) {
 		return nil
 	}
-	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ electionConfig) bool {
 		dir, _ := c.Directory(b.ID)
 		others := v.mayLeadAssuming(c.Partition, b.ID, kafka.NoNode)
 		c.mayLead = func(id int32) bool {
-			return id == b.ID && v.active(id) && slices.Contains(online, dir) || others(id)
+			return id == b.ID && v.isActiveBroker(id) && slices.Contains(online, dir) || others(id)
 		}
 		return c.Leader == kafka.NoNode
 	})

@@ -75,18 +75,18 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 		return nil, kafka.ElectionNotNeeded.Errorf("%s-%d has its leader", name, partition)
 	}
 	// A demoted, draining or unreachable broker leads only as a last resort (demote.go).
-	if kind == electionPreferred && p.Leader != kafka.NoNode && v.lastResort(preferred(p)) != notLastResort {
+	if kind == electionPreferred && p.Leader != kafka.NoNode && v.lastResortRank(preferred(p)) != notLastResort {
 		return nil, kafka.PreferredLeaderNotAvailable.Errorf("the preferred leader of %s-%d is demoted, or other brokers cannot reach it, "+
 			"or it is being drained", name, partition)
 	}
-	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.rules(name).minISR, elr: v.elr(),
+	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.electionRules(name).minISR, elrEnabled: v.elrEnabled(),
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResort}
+		lastResort: v.lastResortRank}
 	if kind == electionUnclean {
 		c.election, c.mayElectAdding = electUnclean, true // the operator has given up on the replicas that are down
-		logs, silent := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
-		if len(logs) > 0 && !slices.ContainsFunc(silent, c.mayLead) { // a live replica that has not reported may have a longer log
-			c.longest = []int32{longestLog(logs).broker}
+		logs, unreported := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
+		if len(logs) > 0 && !slices.ContainsFunc(unreported, c.mayLead) { // a live replica that has not reported may have a longer log
+			c.longestLogReplica = []int32{longestLog(logs).broker}
 		}
 	}
 	changed, ok := c.record()

@@ -32,8 +32,8 @@ func (c *Controller) awaitHandovers(ctx context.Context, caller Caller, response
 	timeout := time.NewTimer(handoverTimeout)
 	defer timeout.Stop()
 	for pause := electionPauseMin; ; pause = min(2*pause, electionPauseMax) {
-		again, open := pendingElections(response)
-		if len(open) == 0 {
+		again, pending := pendingElections(response)
+		if len(pending) == 0 {
 			return offset, nil
 		}
 		select {
@@ -53,7 +53,7 @@ func (c *Controller) awaitHandovers(ctx context.Context, caller Caller, response
 				if result.ErrorCode == kafka.ElectionNotNeeded {
 					result.ErrorCode, result.ErrorMessage = kafka.None, nil
 				}
-				*open[0], open = result, open[1:]
+				*pending[0], pending = result, pending[1:]
 			}
 		}
 	}
@@ -62,17 +62,17 @@ func (c *Controller) awaitHandovers(ctx context.Context, caller Caller, response
 // pendingElections returns a request for the partitions whose handover is pending, and pointers to their results in the same order.
 func pendingElections(response *wire.ElectLeadersResponse) (*wire.ElectLeadersRequest, []*wire.ElectLeadersResponsePartitionResult) {
 	again := &wire.ElectLeadersRequest{ElectionType: electionPreferred}
-	var open []*wire.ElectLeadersResponsePartitionResult
+	var pending []*wire.ElectLeadersResponsePartitionResult
 	for _, t := range response.ReplicaElectionResults {
 		topic := wire.ElectLeadersRequestTopicPartitions{Topic: t.Topic}
 		for i := range t.PartitionResult {
 			if result := &t.PartitionResult[i]; result.ErrorCode == errHandoverPending {
-				topic.Partitions, open = append(topic.Partitions, result.PartitionID), append(open, result)
+				topic.Partitions, pending = append(topic.Partitions, result.PartitionID), append(pending, result)
 			}
 		}
 		if len(topic.Partitions) > 0 {
 			again.TopicPartitions = append(again.TopicPartitions, topic)
 		}
 	}
-	return again, open
+	return again, pending
 }

@@ -23,8 +23,8 @@ func (c *Controller) Disconnected(broker int32) {
 	if c.active == nil || c.active.sessions[broker] == nil {
 		return
 	}
-	leased := c.active.sessions[broker].inheritedAt.Add(c.sessionTimeout).Sub(c.clock())
-	c.shortenSession(broker, max(c.suspectTimeout, leased))
+	leaseRemaining := c.active.sessions[broker].inheritedAt.Add(c.sessionTimeout).Sub(c.clock())
+	c.shortenSession(broker, max(c.disconnectTimeout, leaseRemaining))
 }
 
 // Refused tells the controller that a broker's host refuses connections. The broker's process has then exited, so the broker is
@@ -33,7 +33,7 @@ func (c *Controller) Disconnected(broker int32) {
 func (c *Controller) Refused(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.refused[broker] = true
+	c.refusedConnections[broker] = true
 	c.shortenSession(broker, 0)
 }
 
@@ -41,24 +41,24 @@ func (c *Controller) Refused(broker int32) {
 func (c *Controller) Connected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.refused, broker)
+	delete(c.refusedConnections, broker)
 }
 
 // forgetRefusals drops the refused connections of brokers that have registered again or were unfenced in a new image. Otherwise
 // this could happen: a broker restarts, this node has not connected to its new address yet, and this node then becomes the active
 // controller and fences the running broker. The caller holds c.mu.
 func (c *Controller) forgetRefusals(image *metadata.Image) {
-	for id := range c.refused {
+	for id := range c.refusedConnections {
 		before, after := c.committed.Broker(id), image.Broker(id)
 		if before == nil || after == nil || after.Epoch != before.Epoch || (before.Fenced && !after.Fenced) {
-			delete(c.refused, id)
+			delete(c.refusedConnections, id)
 		}
 	}
 }
 
 // shortenSession makes a broker's session expire after the given delay, unless a heartbeat arrives first. A delay above 0 is
 // extended to cover two heartbeat intervals since the last heartbeat. The caller holds c.mu.
-func (c *Controller) shortenSession(broker int32, after time.Duration) {
+func (c *Controller) shortenSession(broker int32, delay time.Duration) {
 	if c.active == nil {
 		return
 	}
@@ -66,8 +66,8 @@ func (c *Controller) shortenSession(broker int32, after time.Duration) {
 	if s == nil || s.colocated {
 		return
 	}
-	at := c.clock().Add(after)
-	if due := s.lastContact.Add(2 * s.heartbeatInterval); after > 0 && due.After(at) {
+	at := c.clock().Add(delay)
+	if due := s.lastContact.Add(2 * s.heartbeatInterval); delay > 0 && due.After(at) {
 		at = due
 	}
 	if s.earlyDeadline.IsZero() || at.Before(s.earlyDeadline) {
@@ -79,14 +79,14 @@ func (c *Controller) shortenSession(broker int32, after time.Duration) {
 // logFencing logs why the session of a broker has expired. The caller holds c.mu.
 func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	switch silent := now.Sub(s.lastContact); {
-	case s.replaced || !s.heard && c.formerLeader == kafka.NoNode: // normal after a restart of the whole cluster, so no warning is logged
+	case s.newProcessWaiting || !s.hadHeartbeat && c.formerLeader == kafka.NoNode: // normal after a restart of the whole cluster, so no warning is logged
 		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
-	case c.refused[broker]:
+	case c.refusedConnections[broker]:
 		c.log.Warn("fencing a broker whose port refuses connections; check whether its process is running", "broker", broker)
 	case silent >= c.sessionTimeout:
 		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller within the session timeout; "+
 			"check its process and its network", "broker", broker, "timeout", c.sessionTimeout)
-	case !s.heard && broker == c.formerLeader:
+	case !s.hadHeartbeat && broker == c.formerLeader:
 		c.log.Warn("fencing a broker that stopped responding together with the previous active controller, which ran on the same node; "+
 			"check that node", "broker", broker)
 	default:

@@ -39,7 +39,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (dec
 		kind := u.UpgradeType
 		if version == 0 {
 			kind = upgrade
-			if u.AllowDowngrade && u.MaxVersionLevel < v.level(u.Feature) { // the flag permits a downgrade but does not require one
+			if u.AllowDowngrade && u.MaxVersionLevel < v.featureLevel(u.Feature) { // the flag permits a downgrade but does not require one
 				kind = safeDowngrade
 			}
 		}
@@ -61,7 +61,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (dec
 	var records []record
 	for _, name := range order {
 		level := wanted[name]
-		if name == featureKRaft || v.level(name) == level { // the quorum, not the controller, raises kraft.version
+		if name == featureKRaft || v.featureLevel(name) == level { // the quorum, not the controller, raises kraft.version
 			continue
 		}
 		records = append(records, record{&wire.FeatureLevelRecord{Name: name, FeatureLevel: level}, 0})
@@ -92,8 +92,8 @@ func (v *view) imageWith(records []record) *metadata.Image {
 	return delta.Apply(v.nextOffset, v.image.Epoch(), v.image.TimestampMs())
 }
 
-// level is the finalized level of a feature.
-func (v *view) level(feature string) int16 {
+// featureLevel is the finalized level of a feature.
+func (v *view) featureLevel(feature string) int16 {
 	if feature == featureKRaft {
 		return v.kraft
 	}
@@ -104,15 +104,15 @@ func (v *view) level(feature string) int16 {
 // reached that level. It fails if a broker does not support the level. The parameter deficiency completes that error's message,
 // "broker N runs a release ...". Controller-only nodes are not checked here: the broker that forwards the request checks them.
 func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
-	if v.image.Feature(metadata.LinkFeature) >= level {
+	if v.image.Feature(metadata.MillraceFeature) >= level {
 		return nil, nil
 	}
 	for b := range v.image.Brokers() {
-		if b.Features[metadata.LinkFeature].Max < level {
+		if b.Features[metadata.MillraceFeature].Max < level {
 			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release %s; upgrade it first", b.ID, deficiency)
 		}
 	}
-	return []record{{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: level}, 0}}, nil
+	return []record{{&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: level}, 0}}, nil
 }
 
 // checkUpdate checks one update. release is the metadata.version that the cluster will have.
@@ -120,7 +120,7 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 	invalid := func(format string, args ...any) error {
 		return kafka.InvalidUpdateVersion.Errorf("%s cannot become %d: "+format, append([]any{name, level}, args...)...)
 	}
-	current := v.level(name)
+	current := v.featureLevel(name)
 	supported, known := v.features[name]
 	switch {
 	case kind != upgrade && kind != safeDowngrade && kind != unsafeDowngrade:
@@ -130,12 +130,12 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 	case level == current && current > 0: // also for a feature that was imported from Apache Kafka and is not supported here
 		return nil
 	// Millrace's own feature cannot be lowered while cluster links (replication from another cluster) or tiered topics depend on it.
-	case name == metadata.LinkFeature && level == 0 && v.hasLinks():
+	case name == metadata.MillraceFeature && level == 0 && v.hasLinks():
 		return invalid("the cluster has links; delete them first")
-	case name == metadata.LinkFeature && level < current && v.tieredAsCopy() != "":
-		return invalid("%s was tiered as a copy, and earlier releases would not find its objects", v.tieredAsCopy())
-	case name == metadata.LinkFeature && level < current && v.tieredAgain() != "":
-		return invalid("%s was tiered again, and earlier releases would not find its objects", v.tieredAgain())
+	case name == metadata.MillraceFeature && level < current && v.topicTieredWhileLinked() != "":
+		return invalid("%s was tiered as a copy, and earlier releases would not find its objects", v.topicTieredWhileLinked())
+	case name == metadata.MillraceFeature && level < current && v.topicWithTieringReenabled() != "":
+		return invalid("%s was tiered again, and earlier releases would not find its objects", v.topicWithTieringReenabled())
 	case !known && level == 0 && current > 0: // a feature that was imported from Apache Kafka may be disabled
 		return nil
 	case !known:

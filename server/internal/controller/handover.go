@@ -67,7 +67,7 @@ func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (decision,
 
 // pendingHandovers returns the handovers that are requested from a leader, sorted by partition. It drops those that have completed,
 // have expired or no longer apply.
-func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatResponseHandOvers) {
+func (v *view) pendingHandovers(leader int32) (pending []wire.BrokerHeartbeatResponseHandOvers) {
 	all := &v.balancer.handovers
 	for at, h := range all.pending[leader] {
 		p := v.image.Partition(at.TopicID, at.Partition)
@@ -76,14 +76,14 @@ func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatRespon
 			delete(all.pending[leader], at)
 			continue
 		}
-		open = append(open, wire.BrokerHeartbeatResponseHandOvers{
+		pending = append(pending, wire.BrokerHeartbeatResponseHandOvers{
 			TopicID: at.TopicID, PartitionIndex: at.Partition, LeaderEpoch: p.LeaderEpoch, Successor: h.successor,
 		})
 	}
-	slices.SortFunc(open, func(a, b wire.BrokerHeartbeatResponseHandOvers) int {
+	slices.SortFunc(pending, func(a, b wire.BrokerHeartbeatResponseHandOvers) int {
 		return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.PartitionIndex, b.PartitionIndex))
 	})
-	return open
+	return pending
 }
 
 // awaitsHandover reports whether the completion of a reassignment must wait, because it would remove a working leader that will hand
@@ -94,5 +94,5 @@ func (c *partitionChange) awaitsHandover(to *assignment, isr []int32) bool {
 		return false
 	}
 	leaves := slices.Contains(to.removing, c.Leader) && slices.Contains(isr, c.Leader) && c.mayLead(c.Leader)
-	return leaves && (c.handsOver || to.isComplete(c.ISR))
+	return leaves && (c.leaderHandsOver || to.isComplete(c.ISR))
 }

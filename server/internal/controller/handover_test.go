@@ -145,7 +145,7 @@ func TestAPartitionWithoutALeaderKeepsItsEligibleReplicas(t *testing.T) {
 		f := movingAlone(t, "")
 		f.run("kill 1")
 		f.run(`IncrementalAlterConfigs v1 {"Resources":[{` + resource + `,"Configs":[{"Name":"min.insync.replicas","Value":"2"}]}]}`)
-		if f.c.view(f.now).rules("t").minISR != 2 {
+		if f.c.view(f.now).electionRules("t").minISR != 2 {
 			t.Fatalf("%s: the setting has not changed", resource)
 		}
 		f.run("restart 1 clean")

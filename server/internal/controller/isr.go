@@ -22,9 +22,9 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (dec
 		requested := &r.Topics[i]
 		topicResult := wire.AlterPartitionResponseTopics{TopicID: requested.TopicID}
 		topic := v.image.TopicByID(requested.TopicID)
-		var rules topicRules
+		var rules electionConfig
 		if topic != nil {
-			rules = v.rules(topic.Name)
+			rules = v.electionRules(topic.Name)
 		}
 		for j := range requested.Partitions {
 			p := &requested.Partitions[j]
@@ -48,7 +48,7 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (dec
 // Millrace extends the request in three ways. With HandedOver, the leader confirms that its followers have caught up for a planned
 // leader change (handover.go). With Unreachable, it offers to resign (resign.go). The Link fields change the state of a partition
 // that a cluster link replicates from another cluster (link_partitions.go).
-func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules,
+func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules electionConfig,
 	r *wire.AlterPartitionRequestPartitions, version int16, result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {
 		return nil, kafka.UnknownTopicID
@@ -85,7 +85,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	case r.PartitionEpoch < p.PartitionEpoch:
 		return nil, kafka.InvalidUpdateVersion
 	case r.LinkOpen || r.LinkRaise > 0 || r.LinkRestart || r.LinkCompleteMs > 0 || r.LinkStale:
-		return v.alterLinked(topic, r, result)
+		return v.alterLinkState(topic, r, result)
 	case !slices.Contains(isr, p.Leader):
 		return nil, kafka.InvalidRequest
 	case r.LeaderRecoveryState != recovered && r.LeaderRecoveryState != recovering:
@@ -107,9 +107,9 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 			return nil, kafka.IneligibleReplica
 		}
 	}
-	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, directoryFor: v.directory,
-		handsOver: from.HandsOver, lastResort: v.lastResort}
+	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elrEnabled: v.elrEnabled(),
+		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, directoryFor: v.dirForNewReplica,
+		leaderHandsOver: from.HandsOver, lastResort: v.lastResortRank}
 	if r.HandedOver {
 		c.election, c.successor = electSuccessor, r.Successor
 	}

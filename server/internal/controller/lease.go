@@ -31,8 +31,8 @@ func (c *Controller) grantLease(request *wire.BrokerHeartbeatRequest, response *
 		return
 	}
 	response.Leases = true
-	if followed, ok := c.lastMajorityContact(now); ok && !response.IsFenced && !request.WantShutDown {
-		response.LeaseMs = int32(max(0, c.sessionTimeout-now.Sub(followed)).Milliseconds())
+	if majorityContact, ok := c.lastMajorityContact(now); ok && !response.IsFenced && !request.WantShutDown {
+		response.LeaseMs = int32(max(0, c.sessionTimeout-now.Sub(majorityContact)).Milliseconds())
 	}
 }
 
@@ -63,14 +63,14 @@ func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
 // voters. The cause is then most likely this node's own network. No fencing could be committed during the outage, and afterwards
 // every broker would be fenced at once. pauseExtension is the time that sessions.extendAfterPause has just added to the sessions for
 // a pause of this process, which must not count twice. The caller holds c.mu.
-func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Duration) {
+func (c *Controller) extendSessionsWithoutQuorum(now time.Time, pauseExtension time.Duration) {
 	l := c.active
-	followed, _ := c.lastMajorityContact(now)
-	if now.Sub(followed) < longPause {
+	majorityContact, _ := c.lastMajorityContact(now)
+	if now.Sub(majorityContact) < longPause {
 		return
 	}
 	for _, s := range l.sessions {
-		more := max(0, min(now.Sub(followed)-late, now.Sub(l.extendedUntil)-late, now.Sub(s.lastContact)))
+		more := max(0, min(now.Sub(majorityContact)-pauseExtension, now.Sub(l.extendedUntil)-pauseExtension, now.Sub(s.lastContact)))
 		s.extension += more
 		if !s.earlyDeadline.IsZero() {
 			s.earlyDeadline = s.earlyDeadline.Add(more)

@@ -89,7 +89,7 @@ func sessionsStandStill(t *testing.T, tick time.Duration) {
 	for end := k.now.Add(5 * time.Second); k.now.Before(end); k.c.Tick(k.now) {
 		k.now = k.now.Add(tick)
 	}
-	if fenced := k.c.timedOut.Load(); fenced != 0 {
+	if fenced := k.c.expiredSessions.Load(); fenced != 0 {
 		t.Fatalf("a controller that hears nobody has fenced %d brokers", fenced)
 	}
 	for end := k.now.Add(2100 * time.Millisecond); k.now.Before(end); k.c.Tick(k.now) {

@@ -21,14 +21,14 @@ const (
 	// linkEpochRounding applies when the leader epoch in the source cluster has passed that of the local copy: the copy's epoch is
 	// then raised to the next multiple of this value. Most later elections at the source then need no metadata change in this
 	// cluster.
-	raiseStep = 64
+	linkEpochRounding = 64
 	// promotionEpochRange is the size of a range of leader epochs. When a copy is promoted (made writable), its epoch jumps into the
 	// next range, at a position that is derived from the cluster id. So neither the source nor another promoted copy uses the same
 	// epoch for different records.
-	promotionStep = linkproto.PromotedEpoch
+	promotionEpochRange = linkproto.PromotedEpoch
 	// maxLeaderEpoch is the highest leader epoch that a copy may get when it is promoted (made writable). It leaves enough epochs
 	// below MaxInt32 for later elections.
-	maxLeaderEpoch = math.MaxInt32 - promotionStep
+	maxLeaderEpoch = math.MaxInt32 - promotionEpochRange
 )
 
 // promotedEpoch returns the first leader epoch of a linked partition after its promotion, which ends the replication from the source
@@ -36,7 +36,7 @@ const (
 func promotedEpoch(current int32, clusterID string) (int32, error) {
 	hash := fnv.New32a()
 	hash.Write([]byte(clusterID))
-	epoch := (int64(current)/promotionStep+1)*promotionStep + int64(hash.Sum32()%promotionStep)
+	epoch := (int64(current)/promotionEpochRange+1)*promotionEpochRange + int64(hash.Sum32()%promotionEpochRange)
 	if epoch > maxLeaderEpoch {
 		return 0, kafka.InvalidConfig.Errorf("the leader epoch %d is too high for another promotion", current)
 	}
@@ -45,7 +45,7 @@ func promotedEpoch(current int32, clusterID string) (int32, error) {
 
 // fullPartitionRecord returns a record that sets the link state and the leader epoch of a partition. It is a whole PartitionRecord,
 // because a PartitionChangeRecord cannot set the leader epoch to a given value.
-func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.LinkCopy) record {
+func (v *view) fullPartitionRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.LinkCopy) record {
 	p := t.Partition(number)
 	r := p.Record(t.ID, number)
 	r.Link, r.LeaderEpoch = int8(state), leaderEpoch
@@ -53,7 +53,7 @@ func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkSt
 	if p.Link == metadata.LinkRestarting && state != p.Link { // replicas outside the ISR may still have the earlier copy
 		r.EligibleLeaderReplicas = nil
 	}
-	c.Put(&r)
+	c.WriteToRecord(&r)
 	return record{&r, v.partitionVersion()}
 }
 
@@ -64,7 +64,7 @@ func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkSt
 func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 	c := metadata.LinkCopy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
 	for b := range v.image.Brokers() {
-		if b.Features[metadata.LinkFeature].Max < metadata.GenerationsLevel {
+		if b.Features[metadata.MillraceFeature].Max < metadata.LinkGenerationsLevel {
 			return c
 		}
 	}
@@ -72,30 +72,30 @@ func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 	return c
 }
 
-// alterLinked handles the link fields of an AlterPartition request, by which the leader of a linked partition changes the link state
+// alterLinkState handles the link fields of an AlterPartition request, by which the leader of a linked partition changes the link state
 // or raises the leader epoch. The caller has checked the request's epochs. Repeating a request changes nothing.
 //
 // LinkOpen requests the end of a transitional state, LinkRestart a new replication from an empty log, and LinkRaise a leader epoch
 // of at least that value. LinkCompleteMs, LinkCompleteEnd and LinkStale update the corresponding fields of metadata.LinkCopy.
-func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
+func (v *view) alterLinkState(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
 	result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	p := t.Partition(r.PartitionIndex)
-	state, epoch, c := p.Link, p.LeaderEpoch, p.Copy()
+	state, epoch, c := p.Link, p.LeaderEpoch, p.LinkCopy()
 	switch {
-	case r.LinkOpen && state == metadata.LinkOpening:
+	case r.LinkOpen && state == metadata.LinkBecomingWritable:
 		state, c.CompleteMs, c.CompleteEnd = metadata.LinkNone, r.LinkCompleteMs, r.LinkCompleteEnd
 	case r.LinkOpen && state == metadata.LinkRestarting:
 		state = metadata.LinkCopying
-	case r.LinkOpen && state == metadata.LinkClosing:
+	case r.LinkOpen && state == metadata.LinkBecomingReadOnly:
 		state, epoch = metadata.LinkCopying, epoch+1
 	case r.LinkOpen:
-	case state != metadata.LinkCopying || r.LinkRaise > maxLeaderEpoch-2*promotionStep:
+	case state != metadata.LinkCopying || r.LinkRaise > maxLeaderEpoch-2*promotionEpochRange:
 		return nil, kafka.InvalidRequest
 	case r.LinkRestart:
 		state, epoch, c = metadata.LinkRestarting, epoch+1, v.newCopy(c)
 	default:
 		if r.LinkRaise > epoch {
-			epoch = (r.LinkRaise/raiseStep + 1) * raiseStep
+			epoch = (r.LinkRaise/linkEpochRounding + 1) * linkEpochRounding
 		}
 		if r.LinkCompleteMs > 0 {
 			c.CompleteMs, c.CompleteEnd = r.LinkCompleteMs, r.LinkCompleteEnd
@@ -104,11 +104,11 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 	}
 	result.LeaderID, result.LeaderEpoch, result.Isr = p.Leader, epoch, p.ISR
 	result.LeaderRecoveryState, result.PartitionEpoch = p.RecoveryState, p.PartitionEpoch
-	if state == p.Link && epoch == p.LeaderEpoch && c == p.Copy() {
+	if state == p.Link && epoch == p.LeaderEpoch && c == p.LinkCopy() {
 		return nil, nil
 	}
 	result.PartitionEpoch++
-	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch, c)}, nil
+	return []record{v.fullPartitionRecord(t, r.PartitionIndex, state, epoch, c)}, nil
 }
 
 // endPromotions completes the promotion of linked topics, which turns read-only copies into writable topics. If the given records of

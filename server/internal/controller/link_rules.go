@@ -18,8 +18,8 @@ import (
 // and its mark are committed atomically.
 const maxRulesPerRequest = 1000
 
-// copyRules handles a link's report of the ACLs and quotas at its source, and applies the differences to this cluster.
-func (v *view) copyRules(source *wire.CreateAclsRequestLink) decision {
+// syncLinkACLsAndQuotas handles a link's report of the ACLs and quotas at its source, and applies the differences to this cluster.
+func (v *view) syncLinkACLsAndQuotas(source *wire.CreateAclsRequestLink) decision {
 	var changes []metadata.RuleChange
 	if !config.IsTrue(v.image.Link(source.Name)[kafka.LinkPaused]) {
 		changes = v.image.RuleChanges(source)
@@ -74,12 +74,12 @@ func (v *view) keepSharedRules(deleted string) (records []record) {
 	return records
 }
 
-// unlinkDeleted returns the records that update the configs of links when a topic is deleted. A link does not replicate a topic of
+// linkRecordsForDeletedTopic returns the records that update the configs of links when a topic is deleted. A link does not replicate a topic of
 // that name again, unless it is in standby mode, where the source decides which topics exist.
 //
 // The link config kafka.LinkLeft+topic excludes a topic from replication. metadata.LinkDeletedMark+topic records that the topic had
 // been promoted (made writable) before its deletion.
-func (v *view) unlinkDeleted(topic string) (records []record) {
+func (v *view) linkRecordsForDeletedTopic(topic string) (records []record) {
 	key := metadata.LinkDeletedMark + topic
 	for link := range v.image.ConfigResources(kafka.ResourceLink) {
 		standby, promoted := linkproto.IsStandby(v.image.Link(link)), v.image.Promoted(link, topic)
@@ -101,16 +101,16 @@ func (v *view) unlinkDeleted(topic string) (records []record) {
 // the case of link.sync, such a broker would also let a caller without ALTER on the cluster change the link's source.
 func (v *view) checkBrokersSupport(key string, level int16) error {
 	for b := range v.image.Brokers() {
-		if b.Features[metadata.LinkFeature].Max < level {
+		if b.Features[metadata.MillraceFeature].Max < level {
 			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, key)
 		}
 	}
 	return nil
 }
 
-// checkSyncingBroker rejects the registration of a broker whose release does not support link.sync, while any link has that config.
-func (v *view) checkSyncingBroker(supported metadata.FeatureRange) error {
-	if supported.Max >= metadata.RulesLevel {
+// checkSupportsLinkSync rejects the registration of a broker whose release does not support link.sync, while any link has that config.
+func (v *view) checkSupportsLinkSync(supported metadata.FeatureRange) error {
+	if supported.Max >= metadata.LinkSyncLevel {
 		return nil
 	}
 	for name := range v.image.ConfigResources(kafka.ResourceLink) {

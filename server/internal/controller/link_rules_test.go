@@ -270,10 +270,10 @@ func TestALinkWithManyRules(t *testing.T) {
 }
 
 func TestRulesNeedBrokersThatCopyThem(t *testing.T) {
-	for level := range int16(metadata.RulesLevel - 1) {
+	for level := range int16(metadata.LinkSyncLevel - 1) {
 		k := ruleCluster(t)
 		r := k.registration(2, 1, "")
-		r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: level + 1})
+		r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: level + 1})
 		if said := k.answer(r); !strings.Contains(said, "UNSUPPORTED_VERSION") {
 			t.Errorf("a broker of level %d registers beside a link that copies rules: %s", level+1, said)
 		}
@@ -292,7 +292,7 @@ func TestTheModesOfALinkAreChecked(t *testing.T) {
 	set(linkproto.StandbyKey, "true")
 	k.says(set(linkproto.HoldKey, "orders"), "cannot be set with link.standby")
 	set(linkproto.StandbyKey, "")
-	k.joinAt(2, metadata.StandbyLevel-1)
+	k.joinAt(2, metadata.LinkStandbyLevel-1)
 	k.says(set(linkproto.StandbyKey, "true"), "broker 2 runs a release without link.standby")
 	k.says(set(linkproto.HoldKey, "orders"), "broker 2 runs a release without link.sync.hold")
 }

@@ -21,9 +21,9 @@ import (
 // LinkTiered is the link config that enables tiered storage for the topics that the link creates from then on.
 const LinkTiered = "link.tiered"
 
-// tierCopy validates the tiering configs of a topic that stays linked. If they enable tiered storage, it returns the records that
+// alterCopyTiering validates the tiering configs of a topic that stays linked. If they enable tiered storage, it returns the records that
 // must precede the ConfigRecords.
-func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]record, error) {
+func (v *view) alterCopyTiering(t *metadata.Topic, old, wanted map[string]string) ([]record, error) {
 	invalid := kafka.InvalidConfig.Errorf
 	switch {
 	case !isTiered(wanted) && isTiered(old):
@@ -44,11 +44,11 @@ func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]rec
 		return nil, err
 	}
 	for i, p := range t.Partitions {
-		c := p.Copy()
+		c := p.LinkCopy()
 		if c.Tiered = true; c.Generation == 0 {
 			return nil, invalid("an earlier release has begun the copy %s; tier it after `millrace link restart` or its promotion", t.Name)
 		}
-		records = append(records, v.linkRecord(t, int32(i), p.Link, p.LeaderEpoch, c))
+		records = append(records, v.fullPartitionRecord(t, int32(i), p.Link, p.LeaderEpoch, c))
 	}
 	return records, nil
 }
@@ -57,13 +57,13 @@ func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]rec
 // writable, and a partition has not been re-replicated since. A link generation is the time at which that copy began.
 func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 	since, err := config.ParseInt64(settings[kafka.TopicLinkSince])
-	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Generation < since })
+	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LinkCopy().Generation < since })
 }
 
 // allowTieredCopies returns the record that raises millrace.version to the level that tiered copies need, or nothing if it is
 // already there.
 func (v *view) allowTieredCopies() ([]record, error) {
-	return v.finalizeLevel(metadata.TieredLevel, "without tiered copies")
+	return v.finalizeLevel(metadata.TieredCopiesLevel, "without tiered copies")
 }
 
 // tierIfRequested enables tiered storage in the configs of a new copy, if its link has link.tiered and the other configs allow it.
@@ -90,11 +90,11 @@ func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	return nil
 }
 
-// tieredAsCopy returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredLevel. It returns "" if
+// topicTieredWhileLinked returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredCopiesLevel. It returns "" if
 // there is none.
-func (v *view) tieredAsCopy() string {
+func (v *view) topicTieredWhileLinked() string {
 	for t := range v.image.Topics() {
-		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Tiered }) {
+		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LinkCopy().Tiered }) {
 			return t.Name
 		}
 	}

@@ -15,14 +15,14 @@ type tierCluster struct{ *cluster }
 
 func newTierCluster(t *testing.T) tierCluster {
 	k := tierCluster{newCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"})}
-	k.joinAt(1, metadata.TieredLevel)
+	k.joinAt(1, metadata.TieredCopiesLevel)
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	return k
 }
 
 func (k tierCluster) joinAt(id int32, level int16) string {
 	r := k.registration(id, 1, "")
-	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: level})
+	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: level})
 	said := k.answer(r)
 	if k.log.committed.Broker(id) != nil {
 		k.beat(id, false, false)
@@ -55,8 +55,8 @@ func (k tierCluster) tiered(name string, want bool) (generation int64) {
 		k.t.Errorf("remote.storage.enable of %s is %t", name, got)
 	}
 	for i, p := range k.log.committed.Topic(name).Partitions {
-		if generation = p.Copy().TierGeneration(); generation != 0 != want {
-			k.t.Errorf("%s-%d has %+v", name, i, p.Copy())
+		if generation = p.LinkCopy().TierGeneration(); generation != 0 != want {
+			k.t.Errorf("%s-%d has %+v", name, i, p.LinkCopy())
 		}
 	}
 	return generation
@@ -94,7 +94,7 @@ func TestCopiesThatCannotBeTiered(t *testing.T) {
 	for want, prepare := range map[string]func(k tierCluster){
 		"when the cut has ended": func(k tierCluster) { k.set(kafka.TopicLinkCut, "3") },
 		"only supports topics":   func(k tierCluster) { k.report("orders", 7, 1, "compact") },
-		"broker 2 runs":          func(k tierCluster) { k.joinAt(2, metadata.RulesLevel) },
+		"broker 2 runs":          func(k tierCluster) { k.joinAt(2, metadata.LinkSyncLevel) },
 		"was linked back": func(k tierCluster) {
 			k.answer(&wire.DeleteTopicsRequest{Topics: []wire.DeleteTopicsRequestTopics{{Name: new("orders")}}})
 			own := wire.CreateTopicsRequestTopics{Name: "orders", NumPartitions: 1, ReplicationFactor: 1}
@@ -140,11 +140,11 @@ func TestALinkTiersNewCopies(t *testing.T) {
 
 	k := newTierCluster(t)
 	k.setKey(kafka.ResourceLink, "far", LinkTiered, "true")
-	k.says(k.joinAt(2, metadata.RulesLevel), "UNSUPPORTED_VERSION")
+	k.says(k.joinAt(2, metadata.LinkSyncLevel), "UNSUPPORTED_VERSION")
 	k.report("orders", 7, 2, "delete")
 	k.report("prices", 8, 2, "compact")
 	k.tiered("orders", true)
 	k.tiered("prices", false)
 	k.says(k.answer(&wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{
-		{Feature: metadata.LinkFeature, MaxVersionLevel: 1, UpgradeType: safeDowngrade}}}), "orders was tiered as a copy")
+		{Feature: metadata.MillraceFeature, MaxVersionLevel: 1, UpgradeType: safeDowngrade}}}), "orders was tiered as a copy")
 }

@@ -44,7 +44,7 @@ func linkTopicKeys() []config.Key {
 // start that replication, end it, or alter its configs. The function updates wanted, the topic's new configs, accordingly. It
 // returns the records that must precede the ConfigRecords, and those that must follow them. With this order, a change that is
 // interrupted between two batches can be repeated.
-func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
+func (v *view) applyLinkConfigChange(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
 	from, was := old[kafka.TopicLink]
 	to, is := wanted[kafka.TopicLink]
 	for _, key := range []string{kafka.TopicLinkOpening, kafka.TopicLinkSince} {
@@ -55,14 +55,14 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	switch {
 	case was && is:
 		if err = v.checkCopy(t.Name, from, old, wanted); err == nil {
-			before, err = v.tierCopy(t, old, wanted)
+			before, err = v.alterCopyTiering(t, old, wanted)
 		}
 		return before, nil, err
 	case was:
 		before, err = v.promote(t, from, old, wanted)
 		return append([]record{excludeTopicRecord(from, t.Name)}, before...), nil, err
 	case is:
-		after, err = v.linkBack(t, to, old, wanted)
+		after, err = v.linkExistingTopic(t, to, old, wanted)
 		return nil, after, err
 	}
 	for key := range sorted(wanted) {
@@ -103,22 +103,22 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 		return nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
 	for i, p := range t.Partitions {
-		own := retainedCopyState(p.Copy())
+		own := retainedCopyState(p.LinkCopy())
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
-		case metadata.LinkClosing:
+		case metadata.LinkBecomingReadOnly:
 			// The partition was about to become a copy, but has replicated nothing yet. All transactions in its log were written by
 			// local producers, so it becomes writable again at once.
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1, own))
+			records = append(records, v.fullPartitionRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1, own))
 		case metadata.LinkCopying:
 			epoch, err := promotedEpoch(p.LeaderEpoch, v.clusterID)
 			if err != nil {
 				return nil, err
 			}
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkOpening, epoch, own))
+			records = append(records, v.fullPartitionRecord(t, int32(i), metadata.LinkBecomingWritable, epoch, own))
 			fallthrough
-		case metadata.LinkOpening:
+		case metadata.LinkBecomingWritable:
 			wanted[kafka.TopicLinkOpening] = v.image.Link(link)[kafka.LinkClusterID]
 		}
 	}
@@ -131,8 +131,8 @@ func retainedCopyState(c metadata.LinkCopy) metadata.LinkCopy {
 	return metadata.LinkCopy{Generation: c.Generation, Tiered: c.Tiered}
 }
 
-// linkBack returns the records that turn a writable local topic into a copy of the link's source.
-func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
+// linkExistingTopic returns the records that turn a writable local topic into a copy of the link's source.
+func (v *view) linkExistingTopic(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	_, opening := old[kafka.TopicLinkOpening]
 	switch {
 	case v.image.Link(link) == nil:
@@ -149,7 +149,7 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 		wanted[kafka.LinkPaused] = "true"
 	}
 	for i, p := range t.Partitions { // the new leader epoch fences appends that are in progress
-		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, retainedCopyState(p.Copy())))
+		records = append(records, v.fullPartitionRecord(t, int32(i), metadata.LinkBecomingReadOnly, p.LeaderEpoch+1, retainedCopyState(p.LinkCopy())))
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
 		records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+t.Name, nil))
@@ -165,17 +165,17 @@ func excludeTopicRecord(link, topic string) record {
 // keepLinkConfigs adds to wanted the link-related configs that an AlterConfigs request omits. AlterConfigs replaces all configs, so
 // a tool that provisions topics would otherwise delete the link config by accident, which ends the replication and makes the topic
 // writable.
-func keepLink(old, wanted map[string]string) {
+func keepLinkConfigs(old, wanted map[string]string) {
 	_, linked := old[kafka.TopicLink]
 	for key, value := range old {
-		if _, named := wanted[key]; !named && (copyrules.IsLinkKey(key) || linked && slices.Contains(copyrules.SourceKeys(), key)) {
+		if _, inRequest := wanted[key]; !inRequest && (copyrules.IsLinkKey(key) || linked && slices.Contains(copyrules.SourceKeys(), key)) {
 			wanted[key] = value
 		}
 	}
 }
 
-// copyTopic handles a link's report of a topic at its source. It creates the local copy, or updates its configs and partition count.
-func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, error) {
+// syncLinkedTopic handles a link's report of a topic at its source. It creates the local copy, or updates its configs and partition count.
+func (v *view) syncLinkedTopic(source *wire.CreateTopicsRequestTopics) ([]record, error) {
 	link, t := source.Link.Name, v.image.Topic(source.Name)
 	_, left := v.image.Link(link)[kafka.LinkLeft+source.Name]
 	switch {
@@ -198,7 +198,7 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		}
 	}
 	if t == nil {
-		factor := v.copyFactor(source)
+		factor := v.copyReplicationFactor(source)
 		if least := v.copyMinInSync(source, factor); least != "" {
 			wanted[minInSyncKey] = least
 		}
@@ -225,9 +225,9 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 	return v.updateCopy(t, source, restart, wanted)
 }
 
-// copyFactor returns the replication factor of a new copy. Unless the link sets one, it is the source's factor, reduced to the number
+// copyReplicationFactor returns the replication factor of a new copy. Unless the link sets one, it is the source's factor, reduced to the number
 // of available brokers, but at least this cluster's default.replication.factor.
-func (v *view) copyFactor(source *wire.CreateTopicsRequestTopics) int16 {
+func (v *view) copyReplicationFactor(source *wire.CreateTopicsRequestTopics) int16 {
 	if factor, err := config.ParseInt32(v.image.Link(source.Link.Name)[linkFactor]); err == nil {
 		return int16(factor)
 	}
@@ -283,7 +283,7 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 	}
 	for i, p := range t.Partitions {
 		if restart {
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkRestarting, p.LeaderEpoch+1, v.newCopy(p.Copy())))
+			records = append(records, v.fullPartitionRecord(t, int32(i), metadata.LinkRestarting, p.LeaderEpoch+1, v.newCopy(p.LinkCopy())))
 		}
 	}
 	records = append(records, configChanges(kafka.ResourceTopic, t.Name, old, wanted)...)
@@ -303,7 +303,7 @@ func (v *view) markAsCopies(records []record, tiered bool) []record {
 	for _, r := range records {
 		if p, ok := r.message.(*wire.PartitionRecord); ok {
 			p.Link = int8(metadata.LinkCopying)
-			c.Put(p)
+			c.WriteToRecord(p)
 		}
 	}
 	return records

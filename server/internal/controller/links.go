@@ -55,22 +55,22 @@ func LinkKeys() []config.Key {
 }
 
 // alterLink returns the records that create, change or delete a link. requestKeys are the keys that appear in the request.
-func (v *view) alterLink(name string, wanted map[string]string, named []string) ([]record, error) {
+func (v *view) alterLink(name string, wanted map[string]string, requestKeys []string) ([]record, error) {
 	old := v.image.Link(name)
 	if _, connects := wanted[kafka.LinkServers]; !connects {
-		return v.deleteLink(name, old, named)
+		return v.deleteLink(name, old, requestKeys)
 	}
-	if err := v.checkLink(name, old, wanted, named); err != nil {
+	if err := v.checkLink(name, old, wanted, requestKeys); err != nil {
 		return nil, err
 	}
 	var records []record
-	if v.image.Feature(metadata.LinkFeature) == 0 {
+	if v.image.Feature(metadata.MillraceFeature) == 0 {
 		for b := range v.image.Brokers() {
-			if b.Features[metadata.LinkFeature].Max < 1 {
+			if b.Features[metadata.MillraceFeature].Max < 1 {
 				return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release without links; upgrade it, or unregister it if it is gone", b.ID)
 			}
 		}
-		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: 1}, 0})
+		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: 1}, 0})
 	}
 	// Finalize the feature level for tiered copies now: the forwarding broker has just checked that the controllers support it, and
 	// the first tiered topic may be created much later.
@@ -82,7 +82,7 @@ func (v *view) alterLink(name string, wanted map[string]string, named []string) 
 		records = append(records, level...)
 	}
 	records = append(records, configChanges(kafka.ResourceLink, name, old, wanted)...)
-	if slices.Contains(named, kafka.LinkPaused) {
+	if slices.Contains(requestKeys, kafka.LinkPaused) {
 		for t := range v.image.LinkedTopics(name) {
 			var value *string
 			if config.IsTrue(wanted[kafka.LinkPaused]) {
@@ -94,9 +94,9 @@ func (v *view) alterLink(name string, wanted map[string]string, named []string) 
 	return records, nil
 }
 
-func (v *view) deleteLink(name string, old map[string]string, named []string) ([]record, error) {
+func (v *view) deleteLink(name string, old map[string]string, requestKeys []string) ([]record, error) {
 	switch {
-	case old == nil && slices.Contains(named, kafka.LinkServers):
+	case old == nil && slices.Contains(requestKeys, kafka.LinkServers):
 		return nil, kafka.ResourceNotFound.Errorf("there is no link %q", name)
 	case old == nil:
 		return nil, kafka.InvalidConfig.Errorf("there is no link %q; a new one needs %s", name, kafka.LinkServers)
@@ -117,12 +117,12 @@ func (v *view) deleteLink(name string, old map[string]string, named []string) ([
 }
 
 // checkLink validates the configs that a link will have after a change.
-func (v *view) checkLink(name string, old, wanted map[string]string, named []string) error {
+func (v *view) checkLink(name string, old, wanted map[string]string, requestKeys []string) error {
 	if kafka.CheckTopicName(name) != nil {
 		return kafka.InvalidRequest.Errorf("%q is not a name for a link: use up to %d ASCII letters, digits, '.', '_' and '-'",
 			name, kafka.MaxTopicNameLen)
 	}
-	for _, key := range named {
+	for _, key := range requestKeys {
 		value, set := wanted[key]
 		var err error
 		switch topic, left := strings.CutPrefix(key, kafka.LinkLeft); {
@@ -136,7 +136,7 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		case len(value) > math.MaxInt16:
 			err = kafka.InvalidConfig.Errorf("%s is longer than a value can be, %d bytes", key, math.MaxInt16)
 		default:
-			if err = v.link.Check(key, value); err != nil {
+			if err = v.linkKeys.Check(key, value); err != nil {
 				err = kafka.InvalidConfig.Errorf("settings of the link: %v", err)
 			}
 		}
@@ -144,11 +144,11 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 			return err
 		}
 	}
-	if err := v.checkMode(old, wanted); err != nil {
+	if err := v.checkStandbyAndHold(old, wanted); err != nil {
 		return err
 	}
 	if sync := wanted[linkproto.SyncKey]; sync != "" && sync != old[linkproto.SyncKey] {
-		if err := v.checkBrokersSupport(linkproto.SyncKey, metadata.RulesLevel); err != nil {
+		if err := v.checkBrokersSupport(linkproto.SyncKey, metadata.LinkSyncLevel); err != nil {
 			return err
 		}
 	}
@@ -158,13 +158,13 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 	if wanted[kafka.LinkClusterID] == v.clusterID && v.clusterID != "" {
 		return kafka.InvalidConfig.Errorf("the source has the id of this cluster, %s: a cluster cannot copy itself", v.clusterID)
 	}
-	return v.checkSecrets(old, wanted, named)
+	return v.checkSecrets(old, wanted, requestKeys)
 }
 
-// checkMode validates the configs of a link's standby mode, in which the source decides the ACLs, and link.sync.hold, which exempts
+// checkStandbyAndHold validates the configs of a link's standby mode, in which the source decides the ACLs, and link.sync.hold, which exempts
 // topics from the replication of ACLs. It rejects combinations that contradict each other, and configs that a broker does not
 // support.
-func (v *view) checkMode(old, wanted map[string]string) error {
+func (v *view) checkStandbyAndHold(old, wanted map[string]string) error {
 	switch hold := wanted[linkproto.HoldKey]; {
 	case linkproto.IsStandby(wanted) && hold != "":
 		return kafka.InvalidConfig.Errorf("%s cannot be set with %s, because the source decides the ACLs of a standby",
@@ -172,11 +172,11 @@ func (v *view) checkMode(old, wanted map[string]string) error {
 	case !linkproto.IsStandby(wanted) && wanted[linkproto.LocalKey] != "":
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.LocalKey, linkproto.StandbyKey)
 	case linkproto.IsStandby(wanted) && !linkproto.IsStandby(old):
-		return v.checkBrokersSupport(linkproto.StandbyKey, metadata.StandbyLevel)
+		return v.checkBrokersSupport(linkproto.StandbyKey, metadata.LinkStandbyLevel)
 	case !linkproto.IsStandby(wanted) && config.IsTrue(wanted[linkproto.ActiveKey]) && !config.IsTrue(old[linkproto.ActiveKey]):
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.ActiveKey, linkproto.StandbyKey)
 	case hold != "" && hold != old[linkproto.HoldKey]:
-		return v.checkBrokersSupport(linkproto.HoldKey, metadata.StandbyLevel)
+		return v.checkBrokersSupport(linkproto.HoldKey, metadata.LinkStandbyLevel)
 	}
 	return nil
 }
@@ -208,16 +208,16 @@ func (v *view) checkExclusion(topic, value string, set bool) error {
 
 // checkSecrets refuses to change where or how a link connects, unless the request also repeats the link's secrets, such as its
 // password. Otherwise a user could have a stored secret sent to a server that reveals it.
-func (v *view) checkSecrets(old, wanted map[string]string, named []string) error {
+func (v *view) checkSecrets(old, wanted map[string]string, requestKeys []string) error {
 	changed := ""
 	var kept []string
-	for k := range v.link.All() {
+	for k := range v.linkKeys.All() {
 		before, was := old[k.Name]
 		after, is := wanted[k.Name]
 		secret := k.Hidden() && !strings.HasPrefix(k.Name, "ssl.truststore.") && k.Name != "ssl.keystore.certificate.chain"
 		switch {
 		case strings.HasPrefix(k.Name, "link."):
-		case secret && is && !slices.Contains(named, k.Name):
+		case secret && is && !slices.Contains(requestKeys, k.Name):
 			kept = append(kept, k.Name)
 		case !secret && (was != is || before != after):
 			changed = k.Name

@@ -16,7 +16,7 @@ import (
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
 	r.Features = append(r.Features,
-		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.StandbyLevel})
+		wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.LinkStandbyLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }
@@ -56,7 +56,7 @@ func TestLinksNeedBrokersThatHaveThem(t *testing.T) {
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	says(k.answer(k.registration(2, 1, "")), "UNSUPPORTED_VERSION")
 
-	off := &wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{{Feature: metadata.LinkFeature, UpgradeType: safeDowngrade}}}
+	off := &wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{{Feature: metadata.MillraceFeature, UpgradeType: safeDowngrade}}}
 	says(k.answer(off), "the cluster has links")
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "")
 	k.answer(off)
@@ -110,10 +110,10 @@ func TestTheStatesOfACopy(t *testing.T) {
 
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
 	promoted := partition().LeaderEpoch
-	if other, _ := promotedEpoch(129, "another cluster"); promoted/promotionStep != 1 || other == promoted {
+	if other, _ := promotedEpoch(129, "another cluster"); promoted/promotionEpochRange != 1 || other == promoted {
 		t.Errorf("promoted at the epoch %d, and in another cluster at %d", promoted, other)
 	}
-	is("promoted", metadata.LinkOpening, promoted)
+	is("promoted", metadata.LinkBecomingWritable, promoted)
 	if late := k.answer(copyOf); !strings.Contains(late, "TOPIC_ALREADY_EXISTS") {
 		t.Errorf("a late request of the link: %s", late)
 	}
@@ -123,7 +123,7 @@ func TestTheStatesOfACopy(t *testing.T) {
 		t.Errorf("the open topic has the settings %v", left)
 	}
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "far")
-	is("linked back", metadata.LinkClosing, promoted+1)
+	is("linked back", metadata.LinkBecomingReadOnly, promoted+1)
 	leaderAsks(0, true)
 	is("closed", metadata.LinkCopying, promoted+2)
 }
@@ -138,7 +138,7 @@ func TestALargeCopyIsPromoted(t *testing.T) {
 			Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: id}}}})
 	}
 	answer := k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
-	if last := k.log.committed.Partition(id, maxRecordsPerRequest); last.Link != metadata.LinkOpening || k.log.committed.LinkOf("orders") != "" {
+	if last := k.log.committed.Partition(id, maxRecordsPerRequest); last.Link != metadata.LinkBecomingWritable || k.log.committed.LinkOf("orders") != "" {
 		t.Errorf("the last partition is in the state %d after %s", last.Link, answer)
 	}
 }
@@ -195,7 +195,7 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	copyOf := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1,
 		Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: id, Restart: true}}}}
-	stored := func() metadata.LinkCopy { return k.log.committed.Partition(id, 0).Copy() }
+	stored := func() metadata.LinkCopy { return k.log.committed.Partition(id, 0).LinkCopy() }
 	leaderAsks := func(asked wire.AlterPartitionRequestPartitions) {
 		p := k.log.committed.Partition(id, 0)
 		asked.LeaderEpoch, asked.PartitionEpoch = p.LeaderEpoch, p.PartitionEpoch
@@ -237,7 +237,7 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 	}
 
 	old := k.registration(2, 1, "")
-	old.Features = append(old.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: 1})
+	old.Features = append(old.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: 1})
 	k.answer(old)
 	if userRestarts(); stored().Generation != 0 {
 		t.Errorf("with a broker that stores no generation: %+v", stored())

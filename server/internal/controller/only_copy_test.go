@@ -18,13 +18,13 @@ func TestTheEndOfALeadershipElectsNoStaleCopyOfAMove(t *testing.T) {
 		"it is fenced":                    {partitionChange{isr: []int32{}}, kafka.NoNode},
 		"it registers again":              {partitionChange{}, kafka.NoNode},
 		"it registers without its tail":   {partitionChange{lost: []int32{3}}, kafka.NoNode},
-		"it registers with an empty disk": {partitionChange{lost: []int32{3}, loss: lostLog}, 1},
+		"it registers with an empty disk": {partitionChange{lost: []int32{3}, loss: lostWholeLog}, 1},
 	} {
 		for _, elr := range []bool{true, false} {
 			change := c.change
 			change.Partition = &metadata.Partition{Replicas: []int32{2, 1, 3}, ISR: []int32{3}, Leader: 3,
 				ReassignmentAndELR: &metadata.ReassignmentAndELR{Adding: []int32{2, 3}, Removing: []int32{1, 3}}}
-			change.minISR, change.elr, change.recovery, change.election = 1, elr, -1, electUnclean
+			change.minISR, change.elrEnabled, change.recovery, change.election = 1, elr, -1, electUnclean
 			change.mayLead = func(id int32) bool { return id == 1 }
 			r, _ := change.record()
 			if leader := r.message.(*wire.PartitionChangeRecord).Leader; leader != c.leader {

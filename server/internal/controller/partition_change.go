@@ -32,12 +32,12 @@ type replicaLoss int8
 
 const (
 	lostNothing replicaLoss = iota
-	// lostTail means that a crash may have lost records that were not fsynced. The replica can still be the last known leader.
-	lostTail
-	// lostRecent means that the log was restored from an older copy, and lacks everything that was written after that copy.
-	lostRecent
-	// lostLog means that the whole log is damaged, or that its directory is missing. A missing directory may only be unmounted.
-	lostLog
+	// lostUnsyncedTail means that a crash may have lost records that were not fsynced. The replica can still be the last known leader.
+	lostUnsyncedTail
+	// lostSinceBackup means that the log was restored from an older copy, and lacks everything that was written after that copy.
+	lostSinceBackup
+	// lostWholeLog means that the whole log is damaged, or that its directory is missing. A missing directory may only be unmounted.
+	lostWholeLog
 )
 
 // partitionChange builds the PartitionChangeRecord that brings a partition from its current state to a wanted one. It chooses the
@@ -63,20 +63,20 @@ type partitionChange struct {
 	mayElectAdding bool
 	// leaderHandsOver is true if a leader that a reassignment removes will itself request the leader change, once its followers have
 	// caught up (handover.go).
-	handsOver bool
+	leaderHandsOver bool
 	// mayLead reports whether a replica can lead: its broker is active, and its log directory is online.
 	mayLead func(broker int32) bool
-	// lastResort ranks the brokers that should lead only if no other can, such as demoted ones; see view.lastResort.
+	// lastResort ranks the brokers that should lead only if no other can, such as demoted ones; see view.lastResortRank.
 	lastResort func(broker int32) resortRank
 	minISR     int
-	elr        bool
+	elrEnabled bool
 	version    int16
 	// The field lost lists the brokers whose replicas have lost records, and loss says which part of the log they have lost.
 	lost []int32
 	loss replicaLoss
 	// longestLogReplica holds the one replica with the longest log, which an unclean election prefers. It is empty if the log ends
 	// of the replicas are unknown.
-	longest []int32
+	longestLogReplica []int32
 	// bumpEpoch requests a new leader epoch even if the leader does not change.
 	bumpEpoch bool
 
@@ -97,7 +97,7 @@ func (c *partitionChange) markLost(broker int32, what replicaLoss) {
 // losesLastKnown reports whether a replica has lost more than its unsynced tail, so that it no longer counts as the
 // last known leader.
 func (c *partitionChange) losesLastKnown(broker int32) bool {
-	return c.loss > lostTail && slices.Contains(c.lost, broker)
+	return c.loss > lostUnsyncedTail && slices.Contains(c.lost, broker)
 }
 
 // electable reports whether a replica is in the ISR or the ELR. Such a replica has all committed records, and can be elected cleanly.
@@ -122,8 +122,8 @@ func (c *partitionChange) record() (record, bool) {
 	}
 	var elr []int32
 	// As on the leader, replicas that a reassignment is adding do not raise the effective min ISR.
-	least := min(c.minISR, len(to.replicas)-len(to.adding))
-	if c.elr && len(isr) < least {
+	effectiveMinISR := min(c.minISR, len(to.replicas)-len(to.adding))
+	if c.elrEnabled && len(isr) < effectiveMinISR {
 		// Replicas that leave the ISR while it is below the minimum stay eligible. The high watermark does not advance in that
 		// state, so they lack no committed record.
 		for _, r := range to.replicas {
@@ -145,18 +145,18 @@ func (c *partitionChange) record() (record, bool) {
 		empty = false
 	}
 	if leader != kafka.NoNode && !fromISR {
-		if c.elr && !unclean { // a replica that was in sync has all committed records, and stays eligible
+		if c.elrEnabled && !unclean { // a replica that was in sync has all committed records, and stays eligible
 			elr = slices.DeleteFunc(slices.Clone(to.replicas), func(r int32) bool { return !slices.Contains(isr, r) && !slices.Contains(elr, r) })
 		}
 		isr = []int32{leader}
-		if c.elr {
+		if c.elrEnabled {
 			elr = without(elr, leader)
-			if len(isr) >= least || unclean { // consumers may read records of an unclean leader that no eligible replica has
+			if len(isr) >= effectiveMinISR || unclean { // consumers may read records of an unclean leader that no eligible replica has
 				elr = nil
 			}
 		}
 	}
-	if len(isr) == 0 && !c.elr {
+	if len(isr) == 0 && !c.elrEnabled {
 		isr = to.filterAssigned(c.ISR) // without ELR the last members stay in the ISR, to record which replicas may be elected
 		if len(to.replicas) > 1 {
 			isr = slices.DeleteFunc(isr, c.losesLastKnown)
@@ -168,9 +168,9 @@ func (c *partitionChange) record() (record, bool) {
 		recovery = c.recovery
 	}
 	// If no electable replica is left, the replica with the longest log will be elected (restored_dirs.go). That does not apply after
-	// lostLog, because the last replica may still return with its directory.
-	compares := leader == kafka.NoNode && len(isr)+len(elr)+len(lastKnown) == 0 && (c.loss == lostTail || c.loss == lostRecent)
-	if unclean || compares {
+	// lostWholeLog, because the last replica may still return with its directory.
+	electsLongestLog := leader == kafka.NoNode && len(isr)+len(elr)+len(lastKnown) == 0 && (c.loss == lostUnsyncedTail || c.loss == lostSinceBackup)
+	if unclean || electsLongestLog {
 		recovery = recovering
 	}
 	if recovery != c.RecoveryState || unclean {
@@ -181,7 +181,7 @@ func (c *partitionChange) record() (record, bool) {
 		change.Isr = notNil(isr)
 		empty = false
 	}
-	if c.elr {
+	if c.elrEnabled {
 		if !slices.Equal(elr, c.ELR) {
 			change.EligibleLeaderReplicas = notNil(elr)
 			empty = false
@@ -205,7 +205,7 @@ func (c *partitionChange) record() (record, bool) {
 // leader is elected.
 func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int32) []int32 {
 	switch {
-	case !c.elr || leader != kafka.NoNode:
+	case !c.elrEnabled || leader != kafka.NoNode:
 		return nil
 	case len(isr) == 0 && slices.Contains(to.replicas, c.Leader) && !c.losesLastKnown(c.Leader):
 		return []int32{c.Leader}
@@ -230,7 +230,7 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	if r := firstChoice(replicas, good, c.lastResort); r != kafka.NoNode {
 		return r, true, false
 	}
-	if c.elr {
+	if c.elrEnabled {
 		for _, r := range replicas {
 			if slices.Contains(elr, r) && c.mayLead(r) {
 				return r, false, false
@@ -240,8 +240,8 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 			return last[0], false, true
 		}
 	}
-	if c.election == electUnclean && (c.mayElectAdding || !c.awaitsOnlyCopy(to)) {
-		candidates := slices.Concat(c.longest, to.original())
+	if c.election == electUnclean && (c.mayElectAdding || !c.awaitsSoleReplica(to)) {
+		candidates := slices.Concat(c.longestLogReplica, to.original())
 		if c.mayElectAdding {
 			candidates = append(candidates, to.adding...)
 		}
@@ -254,10 +254,10 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	return kafka.NoNode, false, false
 }
 
-// awaitsOnlyCopy reports whether a partition with replication factor 1 is being reassigned, and the replica that led last may still
+// awaitsSoleReplica reports whether a partition with replication factor 1 is being reassigned, and the replica that led last may still
 // return. Without the reassignment the partition would wait for that replica too, so the stale second copy that the reassignment has
 // left behind does not justify an unclean election.
-func (c *partitionChange) awaitsOnlyCopy(to *assignment) bool {
+func (c *partitionChange) awaitsSoleReplica(to *assignment) bool {
 	latest := slices.DeleteFunc(to.filterAssigned(slices.Concat(c.ISR, c.ELR, c.LastKnownELR)), c.losesLastKnown)
 	return to.isReassigning() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
 }

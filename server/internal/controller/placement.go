@@ -50,27 +50,27 @@ func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	byRack, byID := make(map[string][]*placementBroker), make(map[int32]*placementBroker)
 	// The balancer gives no replicas to a new broker whose settings are incompatible with those of the existing brokers. Placement
 	// ranks such a broker like a fenced one, but only if some compatible broker can lead.
-	others := false
+	hasCompatibleLeader := false
 	for b := range v.image.Brokers() {
-		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.heldAsIncompatible(b.ID)
+		hasCompatibleLeader = hasCompatibleLeader || !b.Fenced && !cordoned(b) && !IsDraining(v.image, b.ID) && !v.excludedAsIncompatible(b.ID)
 	}
-	racksLead := false
+	hasLiveBrokerWithRack := false
 	for b := range v.image.Brokers() {
-		if cordoned(b) || Drains(v.image, b.ID) {
+		if cordoned(b) || IsDraining(v.image, b.ID) {
 			continue
 		}
 		h, rack := &placementBroker{id: b.ID}, ""
 		if b.Rack != nil {
 			rack = *b.Rack
 		}
-		if b.Fenced || others && v.heldAsIncompatible(b.ID) {
+		if b.Fenced || hasCompatibleLeader && v.excludedAsIncompatible(b.ID) {
 			h.rank = rankFenced
 		}
-		racksLead = racksLead || rack != "" && h.rank == rankLive
+		hasLiveBrokerWithRack = hasLiveBrokerWithRack || rack != "" && h.rank == rankLive
 		byRack[rack] = append(byRack[rack], h)
 		byID[b.ID] = h
 	}
-	if len(byRack) > 2 && racksLead {
+	if len(byRack) > 2 && hasLiveBrokerWithRack {
 		for _, h := range byRack[""] {
 			h.rank += rankRackless
 		}
@@ -217,9 +217,9 @@ func inFailoverOrder(partitions [][]*placementBroker) [][]int32 {
 	return ids
 }
 
-// directory returns the log directory for a new replica. That is the broker's directory if it has only one. Otherwise the replica is
+// dirForNewReplica returns the log directory for a new replica. That is the broker's directory if it has only one. Otherwise the replica is
 // left unassigned, and the broker chooses (KIP-858).
-func (v *view) directory(broker int32) kafka.DirectoryID {
+func (v *view) dirForNewReplica(broker int32) kafka.DirectoryID {
 	b := v.image.Broker(broker)
 	if b == nil || v.image.MetadataVersion() < versionDirectories {
 		return kafka.MigratingDirectory

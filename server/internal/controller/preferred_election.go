@@ -40,7 +40,7 @@ func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 // handover from their current leaders, which first let their followers catch up (handover.go), and counts these partitions in
 // requested. For leaders that do not support handovers, it returns the records that elect the preferred replica at once.
 func (v *view) preferredLeaders(maxElections int) (records []record, requested int) {
-	elr, version, compat := v.elr(), v.partitionVersion(), v.compatChecker()
+	elr, version, compat := v.elrEnabled(), v.partitionVersion(), v.compatChecker()
 	skipped, reason := 0, ""
 	defer func() {
 		if skipped > 0 {
@@ -55,9 +55,9 @@ func (v *view) preferredLeaders(maxElections int) (records []record, requested i
 			if p.Leader == first || p.Leader == kafka.NoNode || !slices.Contains(p.ISR, first) {
 				continue
 			}
-			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.rules(t.Name).minISR, elr: elr, version: version,
-				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
-			if !c.mayLead(first) || v.lastResort(first) != notLastResort {
+			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.electionRules(t.Name).minISR, elrEnabled: elr, version: version,
+				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank}
+			if !c.mayLead(first) || v.lastResortRank(first) != notLastResort {
 				continue
 			}
 			if why := compat.incompatibility(t.ID, p.Leader, first); why != "" {

@@ -94,7 +94,7 @@ func TestAlterQuotas(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	v := &view{image: metadata.Empty(), now: time.UnixMilli(1e12), settings: &settings{broker: config.NewTable(login.BrokerKeys()...), static: map[string]string{}}}
+	v := &view{image: metadata.Empty(), now: time.UnixMilli(1e12), settings: &settings{brokerKeys: config.NewTable(login.BrokerKeys()...), static: map[string]string{}}}
 	alice, bob, carol := Caller{Principal: "User:alice"}, Caller{Principal: "User:bob"}, Caller{Principal: "User:carol"}
 	create := func(lifetime int64) *wire.CreateDelegationTokenResponse {
 		t.Helper()

@@ -65,10 +65,10 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 	if p == nil {
 		return nil, kafka.UnknownTopicOrPartition.Errorf("there is no partition %s-%d", name, r.PartitionIndex)
 	}
-	current, rules := assignmentOf(p), v.rules(name)
-	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), directoryFor: v.directory,
-		lastResort: v.lastResort}
+	current, rules := assignmentOf(p), v.electionRules(name)
+	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elrEnabled: v.elrEnabled(),
+		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), directoryFor: v.dirForNewReplica,
+		lastResort: v.lastResortRank}
 	if r.Replicas == nil {
 		if err := v.cancelReassignment(&c, current, rules); err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func (v *view) checkTarget(current *assignment, target []int32, anyFactor bool) 
 		if !slices.Contains(current.replicas, id) && cordoned(v.image.Broker(id)) {
 			return kafka.InvalidReplicaAssignment.Errorf("all log directories of broker %d are cordoned, so it takes no new replica", id)
 		}
-		if !slices.Contains(current.replicas, id) && Drains(v.image, id) {
+		if !slices.Contains(current.replicas, id) && IsDraining(v.image, id) {
 			return kafka.InvalidReplicaAssignment.Errorf("broker %d has %s=drain, so it takes no new replica", id, BalanceBrokerKey)
 		}
 	}
@@ -106,7 +106,7 @@ func (v *view) checkTarget(current *assignment, target []int32, anyFactor bool) 
 
 // cancelReassignment fills in c so that it removes the adding replicas again. If none of the original replicas is in sync any more,
 // records that only the adding replicas have would be lost, so the topic must then allow unclean elections.
-func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules topicRules) error {
+func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules electionConfig) error {
 	if !current.isReassigning() {
 		return kafka.NoReassignmentInProgress // without a message, as in Kafka
 	}
@@ -119,7 +119,7 @@ func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules
 		return kafka.InvalidReplicaAssignment.Errorf("no replica from before the reassignment is in sync, so going back to them needs an unclean leader election, which the topic does not allow")
 	}
 	c.election = electUnclean
-	if !c.elr && !slices.ContainsFunc(c.assignment.replicas, c.mayLead) { // a replica that can lead later must remain
+	if !c.elrEnabled && !slices.ContainsFunc(c.assignment.replicas, c.mayLead) { // a replica that can lead later must remain
 		c.isr, c.recovery = c.assignment.replicas[:1], recovering
 	}
 	return nil

@@ -64,8 +64,8 @@ func (v *view) registrationChangeVersion() int16 {
 	return 1
 }
 
-// elr reports whether the feature eligible leader replicas (ELR, KIP-966) is enabled.
-func (v *view) elr() bool { return v.image.Feature(featureELR) > 0 }
+// elrEnabled reports whether the feature eligible leader replicas (ELR, KIP-966) is enabled.
+func (v *view) elrEnabled() bool { return v.image.Feature(featureELR) > 0 }
 
 // configRecord sets a config, or deletes it when the value is nil.
 func configRecord(t kafka.ResourceType, resource, key string, value *string) record {

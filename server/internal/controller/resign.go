@@ -19,7 +19,7 @@ import (
 
 // maxHeartbeatAge is how long a heartbeat counts as evidence that its broker is running. It covers the longest interval between two
 // heartbeats plus a slow round trip, and is shorter than the silence of the followers after which a leader resigns.
-const maxHeartbeatAge = metadata.MaxRenewal + 2*time.Second
+const maxHeartbeatAge = metadata.MaxHeartbeatInterval + 2*time.Second
 
 // resign handles the resignation of a partition's leader. As in a failover, the successor comes from the current ISR. On success it
 // returns the record together with the error NEW_LEADER_ELECTED.

@@ -21,12 +21,12 @@ import (
 //     evidence is its previous broker epoch, or a directory's stamp: a timestamp that only rises while the directory is in use. A
 //     broker can also request this treatment (replication.UntrustedBrokerEpoch).
 //  2. If no electable replica is left, the partition waits until all replicas have reported where their logs end, and the longest
-//     log is elected (electLongest). Until then the partition has no leader and is in the state "recovering", which tells the next
+//     log is elected (electLongestLogs). Until then the partition has no leader and is in the state "recovering", which tells the next
 //     controller to continue. The longest log may have missed a deletion, so it first saves the highest log start offset of all
-//     replicas (missedStart).
+//     replicas (missedLogStartAdvance).
 //  3. A copy from the last seconds before a crash cannot be told from the real disk. So an electable follower never truncates below
 //     its high watermark. It sends an objection in its heartbeat instead, and the leader leaves the ISR and the ELR
-//     (deposeLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a prefix
+//     (replaceIncompleteLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a prefix
 //     of its own (replication/unverified_leader.go).
 
 // stampInterval is how often the directory stamps from heartbeats, which say when each log directory was last in use, are written to
@@ -91,9 +91,9 @@ func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.Directory
 	return all
 }
 
-// saveStamps returns the record that writes the directory stamps (times of last use) in a broker's session to the metadata, if any
+// dirStampRecords returns the record that writes the directory stamps (times of last use) in a broker's session to the metadata, if any
 // of them has risen.
-func (v *view) saveStamps(id int32) []record {
+func (v *view) dirStampRecords(id int32) []record {
 	b, s := v.image.Broker(id), v.sessions[id]
 	risen := func(now metadata.DirectoryStamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
 	if b == nil || s == nil || !slices.ContainsFunc(s.stamps, risen) {
@@ -106,17 +106,17 @@ func (v *view) saveStamps(id int32) []record {
 	return []record{{r, v.registrationChangeVersion()}}
 }
 
-// saveStamps writes the directory stamps (times of last use) that have risen to the metadata, at most once in stampInterval.
+// saveDirStamps writes the directory stamps (times of last use) that have risen to the metadata, at most once in stampInterval.
 // Heartbeats do not write them, because the response would wait for the commit, and a slow controller disk would make the broker
 // appear silent. The caller holds c.mu.
-func (c *Controller) saveStamps(l *activeState, now time.Time) {
+func (c *Controller) saveDirStamps(l *activeState, now time.Time) {
 	if c.active != l || l.proposalFailed || now.Sub(l.stampsSavedAt) < stampInterval {
 		return
 	}
 	v := c.view(now)
 	var records []record
 	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
-		records = append(records, v.saveStamps(id)...)
+		records = append(records, v.dirStampRecords(id)...)
 	}
 	if len(records) == 0 || v.checkFreeSpace() != nil {
 		return
@@ -200,7 +200,7 @@ func longestLog(logs []logEnd) logEnd {
 // Electing that other log instead could lose acknowledged records. Adopting its start offset cannot: only DeleteRecords and
 // retention advance a start offset, and a clean election of that replica would have the same effect. A start offset beyond the end
 // of the longest log dates from before an unclean election, and is ignored.
-func missedStart(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
+func missedLogStartAdvance(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
 	highest = longest
 	for _, e := range logs {
 		if highest.start < e.start && e.start <= longest.offset {
@@ -210,10 +210,10 @@ func missedStart(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
 	return highest, longest.canAdvanceStart && highest.start > longest.start
 }
 
-// electLongest elects the replica with the longest log for each leaderless partition in a heartbeat whose replicas
+// electLongestLogs elects the replica with the longest log for each leaderless partition in a heartbeat whose replicas
 // have now all reported. If this broker has the longest log but must first advance its log start offset, that offset
 // is added to the response instead.
-func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.BrokerHeartbeatResponse) (records []record) {
+func (v *view) electLongestLogs(r *wire.BrokerHeartbeatRequest, response *wire.BrokerHeartbeatResponse) (records []record) {
 	for _, l := range r.LogEnds {
 		at := kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}
 		p := v.image.Partition(at.TopicID, at.Partition)
@@ -225,7 +225,7 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 			continue
 		}
 		longest := longestLog(logs)
-		if highest, missed := missedStart(longest, logs); missed {
+		if highest, missed := missedLogStartAdvance(longest, logs); missed {
 			if longest.broker == r.BrokerID {
 				response.LogStarts = append(response.LogStarts, wire.BrokerHeartbeatResponseLogStarts{
 					TopicID: at.TopicID, PartitionIndex: at.Partition, LeaderEpoch: p.LeaderEpoch,
@@ -235,7 +235,7 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 			continue
 		}
 		c := v.newPartitionChange(at, p)
-		c.election, c.longest = electUnclean, []int32{longest.broker}
+		c.election, c.longestLogReplica = electUnclean, []int32{longest.broker}
 		if c.mayLead(longest.broker) {
 			changed, _ := c.record()
 			records = append(records, changed)
@@ -251,7 +251,7 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 // replaceIncompleteLeaders handles the objections in a follower's heartbeat. An objection says that a partition's leader lacks
 // records that the follower has, and the follower then becomes the leader. That is safe even if the objection is wrong: the follower
 // is in the ISR or ELR, so it has all committed records.
-func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) {
+func (v *view) replaceIncompleteLeaders(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		at := kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.PartitionIndex}
 		p := v.image.Partition(at.TopicID, at.Partition)
@@ -259,7 +259,7 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 			continue
 		}
 		c := v.newPartitionChange(at, p)
-		c.markLost(p.Leader, lostRecent)
+		c.markLost(p.Leader, lostSinceBackup)
 		c.election, c.successor = electSuccessor, r.BrokerID // another ISR member may have replicated the leader's incomplete log
 		c.mayLead = v.mayLeadAssuming(p, p.Leader, kafka.NoNode)
 		changed, _ := c.record()
@@ -276,8 +276,8 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 // newPartitionChange returns a partitionChange with the partition's current state, for the caller to modify.
 func (v *view) newPartitionChange(at kafka.TopicIDPartition, p *metadata.Partition) partitionChange {
 	return partitionChange{
-		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.rules(v.image.TopicByID(at.TopicID).Name).minISR,
-		elr: v.elr(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResort,
+		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.electionRules(v.image.TopicByID(at.TopicID).Name).minISR,
+		elrEnabled: v.elrEnabled(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
+		lastResort: v.lastResortRank,
 	}
 }

@@ -25,14 +25,14 @@ const (
 // producerIDEra is the time from which skipProducerIDs counts.
 var producerIDEra = time.Date(2026, time.December, 1, 0, 0, 0, 0, time.UTC)
 
-// raiseEpochs returns the records that raise the leader epoch of each partition whose leader reports, in its heartbeat, that its log
+// raiseLeaderEpochs returns the records that raise the leader epoch of each partition whose leader reports, in its heartbeat, that its log
 // has a later epoch than the metadata. These reports are the heartbeat's Objections.
-func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
+func (v *view) raiseLeaderEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		t := v.image.TopicByID(o.TopicID)
 		p := t.Partition(o.PartitionIndex)
 		if p != nil && p.Leader == r.BrokerID && p.LeaderEpoch == o.LeaderEpoch && p.LeaderEpoch < o.LastEpoch && o.LastEpoch < maxLeaderEpoch {
-			records = append(records, v.linkRecord(t, o.PartitionIndex, p.Link, o.LastEpoch+epochsSkipped, p.Copy()))
+			records = append(records, v.fullPartitionRecord(t, o.PartitionIndex, p.Link, o.LastEpoch+epochsSkipped, p.LinkCopy()))
 		}
 	}
 	if len(records) > 0 {

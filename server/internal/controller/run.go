@@ -44,18 +44,18 @@ type Controller struct {
 	// activationPending is true if this node leads the quorum but is not the active controller yet. Activation happens in the next
 	// Tick or request. It cannot happen in LeaderChanged, because the quorum calls that method and activation calls back into the
 	// quorum.
-	activationDue bool
+	activationPending bool
 	// openTransaction is true if the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
 	openTransaction bool
-	// refused are the brokers whose host has refused a connection since the last successful one (fast_fencing.go).
-	refused map[int32]bool
+	// refusedConnections are the brokers whose host has refused a connection since the last successful one (fast_fencing.go).
+	refusedConnections map[int32]bool
 	// cancelledReassignments holds when a client cancelled the reassignment of a partition, so that the balancer does not start that
 	// reassignment again. Unlike activeState, the map survives a change of the quorum's epoch.
-	cancelled map[kafka.TopicIDPartition]time.Time
-	moved     moveCounts
+	cancelledReassignments map[kafka.TopicIDPartition]time.Time
+	moved                  moveCounts
 
-	timedOut atomic.Int64 // counts the brokers that were fenced because their session expired
-	unclean  atomic.Int64 // counts the unclean leader elections
+	expiredSessions  atomic.Int64 // counts the brokers that were fenced because their session expired
+	uncleanElections atomic.Int64 // counts the unclean leader elections
 
 	wake         chan struct{} // wakes the loop that calls Tick, when its next deadline may have changed
 	wakeBalancer chan struct{} // wakes the loop that calls RunBalancer
@@ -107,30 +107,30 @@ type deferredResponse struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		settings: settings{
-			nodeID: o.NodeID, clusterID: o.ClusterID, topic: o.TopicConfigs, broker: o.BrokerConfigs,
-			group: o.GroupConfigs, telemetry: o.ClientMetricsConfigs, link: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
+			nodeID: o.NodeID, clusterID: o.ClusterID, topicKeys: o.TopicConfigs, brokerKeys: o.BrokerConfigs,
+			groupKeys: o.GroupConfigs, clientMetricsKeys: o.ClientMetricsConfigs, linkKeys: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
 			balanceNewCluster: o.BalanceNewCluster, probeBroker: o.ProbeBroker, electsAddingReplicas: o.ElectsAddingReplicas, trustsRestored: o.TrustsRestored,
 			trustsUnfenced: o.TrustsUnfenced, onUncleanElection: o.OnUncleanElection,
 		},
 		quorum: o.Quorum, rand: o.Rand, clock: o.Now, maxBatch: o.MaxBatchRecords,
-		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, formerLeader: kafka.NoNode, epoch: kafka.NoEpoch,
+		committed: metadata.Empty(), refusedConnections: make(map[int32]bool), leader: kafka.NoNode, formerLeader: kafka.NoNode, epoch: kafka.NoEpoch,
 		wake: make(chan struct{}, 1), wakeBalancer: make(chan struct{}, 1), stop: make(chan struct{}),
-		cancelled: make(map[kafka.TopicIDPartition]time.Time),
+		cancelledReassignments: make(map[kafka.TopicIDPartition]time.Time),
 	}
-	if c.topic == nil {
-		c.topic = config.NewTable(TopicKeys()...)
+	if c.topicKeys == nil {
+		c.topicKeys = config.NewTable(TopicKeys()...)
 	}
-	if c.broker == nil {
-		c.broker = config.NewTable(BrokerKeys()...)
+	if c.brokerKeys == nil {
+		c.brokerKeys = config.NewTable(BrokerKeys()...)
 	}
-	if c.group == nil {
-		c.group = config.NewTable(GroupKeys()...)
+	if c.groupKeys == nil {
+		c.groupKeys = config.NewTable(GroupKeys()...)
 	}
-	if c.telemetry == nil {
-		c.telemetry = config.NewTable(ClientMetricsKeys()...)
+	if c.clientMetricsKeys == nil {
+		c.clientMetricsKeys = config.NewTable(ClientMetricsKeys()...)
 	}
-	if c.link == nil {
-		c.link = config.NewTable(LinkKeys()...)
+	if c.linkKeys == nil {
+		c.linkKeys = config.NewTable(LinkKeys()...)
 	}
 	if c.features == nil {
 		c.features = metadata.ServedFeatures()
@@ -151,14 +151,14 @@ func New(o Options) *Controller {
 		c.maxBatch = 10_000
 	}
 	c.sessionTimeout = time.Duration(c.staticInt("broker.session.timeout.ms", defaultSessionTimeoutMs)) * time.Millisecond
-	c.suspectTimeout = min(c.sessionTimeout, defaultSuspectTimeout)
+	c.disconnectTimeout = min(c.sessionTimeout, defaultDisconnectTimeout)
 	c.autoLeaderRebalance = c.staticBool("auto.leader.rebalance.enable", true)
 	c.leaderRebalanceInterval = amount.Duration(c.staticInt("leader.imbalance.check.interval.seconds", 300), time.Second)
 	return c
 }
 
-// fenceRetry is the delay before the controller retries a fencing or an activation whose records the quorum refused.
-const fenceRetry = time.Second
+// proposalRetryDelay is the delay before the controller retries a fencing or an activation whose records the quorum refused.
+const proposalRetryDelay = time.Second
 
 // Start starts the two goroutines that expire the brokers' sessions and run the balancer. They run until Close.
 func (c *Controller) Start() {
@@ -207,9 +207,9 @@ func signal(wake chan<- struct{}) {
 func (c *Controller) Tick(now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.activateIfDue()
+	c.activateIfPending()
 	select {
-	case <-c.wake: // Drain the signal, or one from activateIfDue would shorten the pause after a refused proposal.
+	case <-c.wake: // Drain the signal, or one from activateIfPending would shorten the pause after a refused proposal.
 	default:
 	}
 	l := c.active
@@ -235,11 +235,11 @@ func (c *Controller) Tick(now time.Time) time.Time {
 				return c.nextIdleTick(now)
 			}
 			c.log.Warn("a broker could not be fenced; retrying. Check that a majority of the controllers is running",
-				"broker", stale, "in", fenceRetry, "err", err)
-			l.wakeAt = now.Add(fenceRetry)
+				"broker", stale, "in", proposalRetryDelay, "err", err)
+			l.wakeAt = now.Add(proposalRetryDelay)
 			return l.wakeAt
 		}
-		c.timedOut.Add(1)
+		c.expiredSessions.Add(1)
 		l.sessions.forget(stale)
 	}
 	l.wakeAt = l.sessions.nextExpiry(c.sessionTimeout)
@@ -248,7 +248,7 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		l.wakeAt = soon
 	}
 	c.electUnclean(l, now)
-	c.saveStamps(l, now)
+	c.saveDirStamps(l, now)
 	if c.active != l || l.proposalFailed {
 		return c.nextIdleTick(now)
 	}
@@ -266,8 +266,8 @@ func (c *Controller) Tick(now time.Time) time.Time {
 // nextIdleTick returns when Tick should run again while this node is not the active controller: after proposalRetryDelay if an
 // activation is pending, and otherwise never. The caller holds c.mu.
 func (c *Controller) nextIdleTick(now time.Time) time.Time {
-	if c.activationDue {
-		return now.Add(fenceRetry)
+	if c.activationPending {
+		return now.Add(proposalRetryDelay)
 	}
 	return time.Time{}
 }
@@ -308,15 +308,15 @@ func (c *Controller) LeaderChanged(leader, epoch int32) {
 	}
 	c.leader, c.epoch = leader, epoch
 	c.deactivate()
-	c.activationDue = leader == c.nodeID
+	c.activationPending = leader == c.nodeID
 	c.wakeTick()
 }
 
 // TimedOutHeartbeats returns how many brokers this node has fenced since its start because they were silent for too long.
-func (c *Controller) TimedOutHeartbeats() int64 { return c.timedOut.Load() }
+func (c *Controller) TimedOutHeartbeats() int64 { return c.expiredSessions.Load() }
 
 // UncleanElections returns how many leaders this node has elected uncleanly since its start.
-func (c *Controller) UncleanElections() int64 { return c.unclean.Load() }
+func (c *Controller) UncleanElections() int64 { return c.uncleanElections.Load() }
 
 // Leader returns the node that leads the quorum, NoNode when none is known, and its epoch.
 func (c *Controller) Leader() (id, epoch int32) {
@@ -339,24 +339,24 @@ func (c *Controller) deactivate() {
 	l.deferred = nil
 }
 
-// activateIfDue makes this node the active controller if activationDue is set. It builds the state from the committed image, and
+// activateIfPending makes this node the active controller if activationPending is set. It builds the state from the committed image, and
 // proposes the activation records. The caller holds c.mu.
-func (c *Controller) activateIfDue() {
-	if !c.activationDue {
+func (c *Controller) activateIfPending() {
+	if !c.activationPending {
 		return
 	}
-	c.activationDue = false
+	c.activationPending = false
 	now := c.clock()
 	c.active = &activeState{epoch: c.epoch, image: c.committed, index: newReplicaIndex(c.committed), sessions: newSessions(c.committed, now), nextOffset: c.quorum.EndOffset(),
 		reconfigured: map[string]bool{"": true}, balancer: c.newBalancerState(now)}
 	if c.autoLeaderRebalance {
 		c.active.preferredElectionAt = now.Add(c.leaderRebalanceInterval)
 	}
-	for id := range c.refused {
+	for id := range c.refusedConnections {
 		c.shortenSession(id, 0)
 	}
 	if c.formerLeader != c.nodeID { // the broker on the former leader's node has probably been silent for as long as its controller
-		c.shortenSession(c.formerLeader, max(c.suspectTimeout, c.sessionTimeout-minLeaderSilence))
+		c.shortenSession(c.formerLeader, max(c.disconnectTimeout, c.sessionTimeout-minLeaderSilence))
 	}
 	c.log.Info("this node is now the active controller", "node", c.nodeID, "epoch", c.epoch)
 	records := c.view(now).activationRecords()
@@ -369,7 +369,7 @@ func (c *Controller) activateIfDue() {
 			c.log.Warn("the new active controller could not write its activation records to the metadata log; will retry. Check that a "+
 				"majority of the controllers is running", "err", err)
 			if c.active != nil && !c.active.proposalFailed { // otherwise completeProposal or markProposalFailed schedules the next activation
-				c.active, c.activationDue = nil, true
+				c.active, c.activationPending = nil, true
 			}
 		}
 	}
@@ -435,7 +435,7 @@ func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire
 func (c *Controller) submit(caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, waiting <-chan error, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.activateIfDue()
+	c.activateIfPending()
 	l := c.active
 	if l == nil || l.proposalFailed {
 		return nil, -1, nil, c.notController()
@@ -610,7 +610,7 @@ func (c *Controller) completeProposal(l *activeState, number int64, err error, w
 // fails, and then never calls LeaderChanged.
 func (c *Controller) scheduleReactivation(l *activeState) {
 	if c.active == l {
-		c.active, c.activationDue = nil, c.leader == c.nodeID && c.epoch == l.epoch
+		c.active, c.activationPending = nil, c.leader == c.nodeID && c.epoch == l.epoch
 	}
 }
 

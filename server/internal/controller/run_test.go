@@ -150,7 +150,7 @@ func TestARefusedFencingIsRetriedAfterAPause(t *testing.T) {
 	k.log.refuse = kafka.NotController
 	for range 3 {
 		next := k.c.Tick(k.now)
-		if pause := next.Sub(k.now); pause != fenceRetry || len(k.c.wake) > 0 {
+		if pause := next.Sub(k.now); pause != proposalRetryDelay || len(k.c.wake) > 0 {
 			t.Fatalf("the loop sleeps for %v, with %d signals to wake it", pause, len(k.c.wake))
 		}
 		k.now = next
@@ -980,7 +980,7 @@ func TestListsGrowAsFarAsValuesDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	key, value := "tags", strings.Repeat("x", 20_000)
-	k.c.topic = config.NewTable(config.Key{Name: key, Type: config.List, Default: config.Value("")})
+	k.c.topicKeys = config.NewTable(config.Key{Name: key, Type: config.List, Default: config.Value("")})
 	for _, want := range []kafka.ErrorCode{kafka.None, kafka.InvalidConfig} {
 		value += "y"
 		response, err := k.ask(&wire.IncrementalAlterConfigsRequest{Resources: []wire.IncrementalAlterConfigsRequestResources{{ResourceType: int8(kafka.ResourceTopic), ResourceName: "t",
@@ -996,7 +996,7 @@ func TestListsGrowAsFarAsValuesDo(t *testing.T) {
 func TestADefaultOfBrokersReplacesTheOldOne(t *testing.T) {
 	k := newCluster(t, 1, nil)
 	k.join(1, 1, "")
-	k.c.broker = config.NewTable(append(brokerKeysForTest(), config.Key{Name: "max.connections.per.ip.overrides", Type: config.String, Default: config.Value("")})...)
+	k.c.brokerKeys = config.NewTable(append(brokerKeysForTest(), config.Key{Name: "max.connections.per.ip.overrides", Type: config.String, Default: config.Value("")})...)
 	remove := func(key string) kafka.ErrorCode {
 		response, _, wait, err := k.c.submit(Caller{ViaBroker: true, Broker: 1}, &wire.IncrementalAlterConfigsRequest{Resources: []wire.IncrementalAlterConfigsRequestResources{{
 			ResourceType: int8(kafka.ResourceBroker), Configs: []wire.IncrementalAlterConfigsRequestConfigs{{Name: key, ConfigOperation: opDelete}}}}}, 1)

@@ -34,11 +34,11 @@ func (c *Controller) Status() (s Status) {
 	balancer, b := &c.active.balancer, &s.Balancer
 	s.Since = balancer.activeSince
 	b.Off = (&view{settings: &c.settings, image: c.committed}).balanceMode() == balance.Off
-	b.Note = cmp.Or(balancer.note, balancer.unreached)
-	if last := balancer.last; last != nil && last.blocked > 0 {
-		first := cmp.Or(last.stuck, &last.waiting[0])
+	b.Note = cmp.Or(balancer.missingReportsNote, balancer.unreachableNote)
+	if last := balancer.lastOutcome; last != nil && last.blocked > 0 {
+		first := cmp.Or(last.firstNeedingOperator, &last.waiting[0])
 		b.Blocked = last.blocked
-		b.Passing = last.stuck == nil
+		b.Passing = last.firstNeedingOperator == nil
 		b.First = first.Why
 		if first.PartitionIndex >= 0 {
 			b.First = fmt.Sprintf("%s-%d waits: %s", first.Topic, first.PartitionIndex, first.Why)
@@ -59,12 +59,12 @@ func needsOperator(w balance.Wait) bool {
 
 // MinInSync returns min.insync.replicas of a topic.
 func (c *Controller) MinInSync(image *metadata.Image, topic string) int {
-	return (&view{settings: &c.settings, image: image}).rules(topic).minISR
+	return (&view{settings: &c.settings, image: image}).electionRules(topic).minISR
 }
 
 // reportUncleanElections counts committed unclean elections, and passes each to Options.OnUncleanElection.
 func (c *Controller) reportUncleanElections(image *metadata.Image, elections []*wire.PartitionChangeRecord) {
-	c.unclean.Add(int64(len(elections)))
+	c.uncleanElections.Add(int64(len(elections)))
 	for _, e := range elections {
 		if t := image.TopicByID(e.TopicID); t != nil && c.onUncleanElection != nil {
 			c.onUncleanElection(kafka.TopicPartition{Topic: t.Name, Partition: e.PartitionID}, e.Leader)

@@ -34,9 +34,9 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 	return nil, nil
 }
 
-// tieredAgain returns the name of a tiered topic that is past its first period, and so needs
+// topicWithTieringReenabled returns the name of a tiered topic that is past its first period, and so needs
 // metadata.SafeguardsLevel. It returns "" if there is none.
-func (v *view) tieredAgain() string {
+func (v *view) topicWithTieringReenabled() string {
 	for t := range v.image.Topics() {
 		if settings := v.image.Config(kafka.ResourceTopic, t.Name); isTiered(settings) && metadata.TierPeriod(settings) > 0 {
 			return t.Name

@@ -28,8 +28,8 @@ func (k tierCluster) inPeriod(period string, level int16) {
 	k.t.Helper()
 	image := k.log.committed
 	got := image.Config(kafka.ResourceTopic, "orders")[metadata.TierPeriodKey]
-	if got != period || image.Feature(metadata.LinkFeature) != level {
-		k.t.Errorf("period %q at level %d, want %q at level %d", got, image.Feature(metadata.LinkFeature), period, level)
+	if got != period || image.Feature(metadata.MillraceFeature) != level {
+		k.t.Errorf("period %q at level %d, want %q at level %d", got, image.Feature(metadata.MillraceFeature), period, level)
 	}
 }
 
@@ -42,8 +42,8 @@ func TestEachTimeATopicIsTieredAgainBeginsAPeriod(t *testing.T) {
 	k.says(k.set(metadata.TierPeriodKey, "0"), "no such setting")
 	k.inPeriod("1", metadata.SafeguardsLevel)
 	k.says(k.answer(&wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{
-		{Feature: metadata.LinkFeature, UpgradeType: safeDowngrade}}}), "orders was tiered again")
-	k.says(k.joinAt(2, metadata.TieredLevel), "UNSUPPORTED_VERSION")
+		{Feature: metadata.MillraceFeature, UpgradeType: safeDowngrade}}}), "orders was tiered again")
+	k.says(k.joinAt(2, metadata.TieredCopiesLevel), "UNSUPPORTED_VERSION")
 
 	k.set(tierEnable, "false")
 	k.answer(&wire.AlterConfigsRequest{Resources: []wire.AlterConfigsRequestResources{
@@ -64,7 +64,7 @@ func TestTheControllerRemembersThatATopicWasTiered(t *testing.T) {
 // An earlier release supports the level of tiered copies, and would look for the objects in the directory of the first period.
 func TestATopicIsNotTieredAgainBesideAnEarlierRelease(t *testing.T) {
 	k := onceTiered(t)
-	k.joinAt(2, metadata.TieredLevel)
+	k.joinAt(2, metadata.TieredCopiesLevel)
 	k.says(k.set(tierEnable, "true"), "broker 2 runs a release that would lose records if orders were tiered again")
 	k.inPeriod("", 0)
 }

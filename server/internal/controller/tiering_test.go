@@ -31,7 +31,7 @@ func TestTieringSettings(t *testing.T) {
 		{"turned off with its objects", map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}, ""},
 		{"turned off alone", map[string]string{"remote.storage.enable": "false"}, "It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`."},
 	} {
-		v := &view{settings: &settings{broker: config.NewTable(system), static: map[string]string{"remote.log.storage.system.enable": "true"}}}
+		v := &view{settings: &settings{brokerKeys: config.NewTable(system), static: map[string]string{"remote.log.storage.system.enable": "true"}}}
 		err := v.checkTiering(map[string]string{"remote.storage.enable": "true"}, func(key string) string {
 			if value, set := test.settings[key]; set {
 				return value

@@ -27,7 +27,7 @@ type policyAdmission struct {
 	added map[string]float64
 }
 
-func (v *view) newAdmission() *policyAdmission {
+func (v *view) newPolicyAdmission() *policyAdmission {
 	policies, _ := topicpolicy.In(v.image.Config(kafka.ResourceBroker, "")) // `millrace doctor` reports invalid policies
 	return &policyAdmission{v, policies, map[string]float64{}, map[string]float64{}}
 }
@@ -35,7 +35,7 @@ func (v *view) newAdmission() *policyAdmission {
 func (a *policyAdmission) topic(name string, partitions, replicas int, own map[string]string) *topicpolicy.Topic {
 	layers := append([]config.Layer{{Source: config.SourceTopic, Values: own}}, a.v.brokerLayers()...)
 	return &topicpolicy.Topic{Name: name, Partitions: partitions, Replicas: replicas, Setting: func(key string) string {
-		value, _ := a.v.topic.Effective(key, layers...)
+		value, _ := a.v.topicKeys.Effective(key, layers...)
 		return value
 	}}
 }
@@ -113,8 +113,8 @@ func (a *policyAdmission) effectOf(name string, records []record) (before, after
 }
 
 // checkPolicies validates the topic policies that a request sets. They are allowed only as cluster-wide configs, where broker is "".
-func (v *view) checkPolicies(broker string, wanted map[string]string, named []string) error {
-	for _, key := range named {
+func (v *view) checkPolicies(broker string, wanted map[string]string, requestKeys []string) error {
+	for _, key := range requestKeys {
 		name, isPolicy := strings.CutPrefix(key, topicpolicy.KeyPrefix)
 		text, set := wanted[key]
 		if !isPolicy || !set {
@@ -125,7 +125,7 @@ func (v *view) checkPolicies(broker string, wanted map[string]string, named []st
 		}
 		p, err := topicpolicy.Parse(name, text)
 		if err == nil {
-			err = p.CheckKeys(v.topic)
+			err = p.CheckKeys(v.topicKeys)
 		}
 		if err != nil {
 			return kafka.InvalidConfig.Errorf("%s: %v", key, err)

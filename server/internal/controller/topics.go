@@ -54,7 +54,7 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (decision, error) {
 		return failAll(kafka.PolicyViolation.Errorf("the request asks for %d partitions; at most %d are allowed in one request", partitions, maxPartitionsPerRequest))
 	}
 	var records []record
-	policies := v.newAdmission()
+	policies := v.newPolicyAdmission()
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		if count[t.Name] > 1 || t.Name == kafka.MetadataTopic {
@@ -92,7 +92,7 @@ func (v *view) createTopic(t *wire.CreateTopicsRequestTopics) ([]record, wire.Cr
 	result := wire.NewCreateTopicsResponseTopics()
 	if t.Link != nil {
 		result.Name = t.Name
-		records, err := v.copyTopic(t)
+		records, err := v.syncLinkedTopic(t)
 		return records, result, err
 	}
 	return v.newTopic(t, kafka.TopicID{}, make(map[string]string, len(t.Configs)))
@@ -223,10 +223,10 @@ func (v *view) newPartition(topic kafka.TopicID, partition int32, replicas []int
 	r.SetDefaults()
 	r.PartitionID, r.TopicID, r.Replicas = partition, topic, replicas
 	for _, id := range replicas {
-		if v.active(id) {
+		if v.isActiveBroker(id) {
 			r.Isr = append(r.Isr, id)
 		}
-		r.Directories = append(r.Directories, v.directory(id))
+		r.Directories = append(r.Directories, v.dirForNewReplica(id))
 	}
 	if len(r.Isr) == 0 {
 		if manual {
@@ -235,7 +235,7 @@ func (v *view) newPartition(topic kafka.TopicID, partition int32, replicas []int
 		return record{}, kafka.InvalidReplicationFactor.Errorf("a partition cannot have %d replicas: all brokers are fenced or shutting down", len(replicas))
 	}
 	r.RemovingReplicas, r.AddingReplicas = []int32{}, []int32{}
-	r.Leader, r.LeaderEpoch, r.PartitionEpoch, r.LeaderRecoveryState = firstChoice(replicas, v.active, v.lastResort), 0, 0, recovered
+	r.Leader, r.LeaderEpoch, r.PartitionEpoch, r.LeaderRecoveryState = firstChoice(replicas, v.isActiveBroker, v.lastResortRank), 0, 0, recovered
 	return record{r, v.partitionVersion()}, nil
 }
 
@@ -284,15 +284,15 @@ func (v *view) newTopicID() kafka.TopicID {
 func (v *view) createdConfigs(overrides map[string]string) []wire.CreateTopicsResponseConfigs {
 	layers := append([]config.Layer{{Source: config.SourceDynamicBroker, Values: v.image.Config(kafka.ResourceBroker, nodeName(v.nodeID))}}, v.brokerLayers()...)
 	var list []wire.CreateTopicsResponseConfigs
-	for k := range v.topic.All() {
+	for k := range v.topicKeys.All() {
 		entry := wire.NewCreateTopicsResponseConfigs()
 		entry.Name, entry.IsSensitive = k.Name, k.Hidden()
 		value, set := overrides[k.Name]
 		source := config.SourceTopic
 		for i := 0; !set && i < len(layers); i++ {
-			value, set = v.topic.Effective(k.Name, layers[i])
+			value, set = v.topicKeys.Effective(k.Name, layers[i])
 			source = layers[i].Source
-			if _, differs := v.topic.Effective(k.Name); set && differs && !layerSets(k, layers[i]) {
+			if _, differs := v.topicKeys.Effective(k.Name); set && differs && !layerSets(k, layers[i]) {
 				set = false
 			}
 		}
@@ -412,7 +412,7 @@ func (v *view) topicDeletionOff() bool { return !v.staticBool("delete.topic.enab
 
 // deleteTopic returns the records that delete a topic at a user's request, including the updates to the configs of links.
 func (v *view) deleteTopic(t *metadata.Topic) []record {
-	return append(v.unlinkDeleted(t.Name), removeTopic(t))
+	return append(v.linkRecordsForDeletedTopic(t.Name), removeTopic(t))
 }
 
 func removeTopic(t *metadata.Topic) record { return record{&wire.RemoveTopicRecord{TopicID: t.ID}, 0} }

@@ -63,7 +63,7 @@ func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 	if t == nil || !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == kafka.NoNode }) {
 		return nil
 	}
-	rules := v.rules(t.Name)
+	rules := v.electionRules(t.Name)
 	if !rules.unclean {
 		return nil
 	}
@@ -72,8 +72,8 @@ func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 		if p.Leader != kafka.NoNode {
 			continue
 		}
-		c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: rules.minISR, elr: v.elr(), version: v.partitionVersion(),
-			recovery: -1, election: electUnclean, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
+		c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: rules.minISR, elrEnabled: v.elrEnabled(), version: v.partitionVersion(),
+			recovery: -1, election: electUnclean, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank}
 		if r, changed := c.record(); changed {
 			records = append(records, r)
 		}

@@ -101,21 +101,21 @@ func (v *view) brokerLayers() []config.Layer {
 // topicValue returns the effective value of a topic's key; "" when it is null or not declared.
 func (v *view) topicValue(topic, key string) string {
 	layers := append([]config.Layer{{Source: config.SourceTopic, Values: v.image.Config(kafka.ResourceTopic, topic)}}, v.brokerLayers()...)
-	value, _ := v.topic.Effective(key, layers...)
+	value, _ := v.topicKeys.Effective(key, layers...)
 	return value
 }
 
-// topicRules are the settings of a topic that decide which replicas may lead its partitions.
-type topicRules struct {
+// electionConfig are the settings of a topic that decide which replicas may lead its partitions.
+type electionConfig struct {
 	minISR  int
 	unclean bool
 	// acksBeforeFsync is true for topics with durability=cache. A crash may then lose acknowledged records at the end of a replica's
 	// log.
-	cache bool
+	acksBeforeFsync bool
 }
 
-func (v *view) rules(topic string) topicRules {
-	rules := topicRules{minISR: 1, cache: v.topicValue(topic, "durability") == "cache"}
+func (v *view) electionRules(topic string) electionConfig {
+	rules := electionConfig{minISR: 1, acksBeforeFsync: v.topicValue(topic, "durability") == "cache"}
 	if n, err := config.ParseInt32(v.topicValue(topic, "min.insync.replicas")); err == nil {
 		rules.minISR = int(n)
 	}
@@ -135,8 +135,8 @@ func (v *view) checkEpoch(id int32, epoch int64) error {
 	return nil
 }
 
-// active reports whether a broker may lead and be in sync: not fenced and not shutting down.
-func (v *view) active(id int32) bool {
+// isActiveBroker reports whether a broker may lead and be in sync: not fenced and not shutting down.
+func (v *view) isActiveBroker(id int32) bool {
 	b := v.image.Broker(id)
 	return b != nil && !b.Fenced && !b.InControlledShutdown
 }

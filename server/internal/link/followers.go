@@ -60,7 +60,7 @@ func stalledCopies(response *wire.DescribeLogDirsResponse, standby bool) (topics
 				why := linklead.StopCause(p.Link.Stop)
 				runs := why == linklead.Running && agrees(p.Link)
 				stopped := why > linklead.Waiting && why != linklead.Stale // a stale copy may catch up only once the writes have ended
-				if stopped || metadata.LinkState(p.Link.State) == metadata.LinkClosing || standby && !runs {
+				if stopped || metadata.LinkState(p.Link.State) == metadata.LinkBecomingReadOnly || standby && !runs {
 					topics = append(topics, t.Name)
 				}
 			}

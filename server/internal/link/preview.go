@@ -34,7 +34,7 @@ func (m *Manager) RulesReplaced(ctx context.Context, name string, settings map[s
 	newCopies := slices.DeleteFunc(v.names(), func(topic string) bool {
 		return s.image.Topic(topic) != nil || settings[kafka.LinkLeft+topic] != "" || copyrules.OfCanary(topic)
 	})
-	for _, r := range s.image.RulesReplaced(rules, settings, newCopies) {
+	for _, r := range s.image.LocalRulesReplaced(rules, settings, newCopies) {
 		texts = append(texts, r.String())
 	}
 	slices.Sort(texts)

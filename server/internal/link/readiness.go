@@ -124,7 +124,7 @@ func (r *runner) checkAccess(ctx context.Context, src *source, node int32, rules
 	}
 	allowed := make(map[string]bool)
 	for _, rule := range metadata.SourceRules(rules) {
-		if rule.ACL.Permission == acl.Allow && rule.ACL.OfClients() {
+		if rule.ACL.Permission == acl.Allow && rule.ACL.IsForClientResource() {
 			allowed[rule.ACL.Principal] = true
 		}
 	}

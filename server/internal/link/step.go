@@ -136,7 +136,7 @@ func (s *step) settings(theirs *sourceTopic) (wanted map[string]string, note str
 // isAhead reports whether ours was the original until it was linked back, and the source is still its copy. This is so in a planned swap
 // until the source is promoted. Meanwhile the settings and offsets of the source are old ones of ours.
 func (s *step) isAhead(theirs *sourceTopic) bool {
-	return s.image.AheadOf(theirs.name, theirs.settings)
+	return s.image.AwaitsSourcePromotion(theirs.name, theirs.settings)
 }
 
 // takesOffsets reports whether the offsets that groups have in a topic of the source are offsets in our copy.

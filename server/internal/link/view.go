@@ -130,11 +130,11 @@ func layOut(v *survey, view *wire.DescribeConfigsResponseSource) map[int32]viewe
 // source may have followed ours since: it is a copy, or its leader epoch has reached the range of the promotion.
 func (t *sourceTopic) promotedAt(ours *metadata.Topic, partition, theirEpoch int32) int64 {
 	p := ours.Partition(partition)
-	if p == nil || p.Link != metadata.LinkNone || p.Copy().CompleteMs == 0 ||
+	if p == nil || p.Link != metadata.LinkNone || p.LinkCopy().CompleteMs == 0 ||
 		t.settings[kafka.TopicLink] != "" || theirEpoch/linkproto.PromotedEpoch >= p.LeaderEpoch/linkproto.PromotedEpoch {
 		return kafka.NoOffset
 	}
-	return p.Copy().CompleteEnd
+	return p.LinkCopy().CompleteEnd
 }
 
 func (parts viewed) byTopic() map[string][]int32 {

@@ -15,7 +15,7 @@ import (
 type backgroundWriter struct {
 	mu sync.Mutex
 	// queued has the logs with at least writeBackBytesPerLog in Log.bytesToWriteBack, the oldest first.
-	due []*Log
+	queued []*Log
 	// credit is how many bytes the writer may write now. It grows with the bytes written to the journal, so the rate
 	// follows the load.
 	credit int64
@@ -35,38 +35,38 @@ const (
 	backgroundWriterSpeed = 2
 )
 
-// writeBackLater records that bytes of the log were written to the journal. Once the log has drainBytes of them, it is queued for the
+// scheduleWriteBack records that bytes of the log were written to the journal. Once the log has writeBackBytesPerLog of them, it is queued for the
 // background writer.
-func (l *Log) writeBackLater(bytes int64) {
+func (l *Log) scheduleWriteBack(bytes int64) {
 	w := &l.dir.writer
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if l.unwritten < drainBytes && l.unwritten+bytes >= drainBytes {
-		w.due = append(w.due, l)
+	if l.bytesToWriteBack < writeBackBytesPerLog && l.bytesToWriteBack+bytes >= writeBackBytesPerLog {
+		w.queued = append(w.queued, l)
 	}
-	l.unwritten += bytes
-	if len(w.due) > 0 || w.credit < 0 {
+	l.bytesToWriteBack += bytes
+	if len(w.queued) > 0 || w.credit < 0 {
 		w.credit += backgroundWriterSpeed * bytes
 	}
-	if len(w.due) > 0 && w.credit > 0 && w.state == writerIdle {
+	if len(w.queued) > 0 && w.credit > 0 && w.state == writerIdle {
 		w.state = writerScheduled
-		l.dir.After(backgroundWriterDelay, l.dir.writeBackDue)
+		l.dir.After(backgroundWriterDelay, l.dir.writeBackQueuedLogs)
 	}
 }
 
-// leaveToDrain resets the log's count of unwritten bytes when the log first uses the journal after the journal has switched files.
+// resetWriteBackCount resets the log's count of unwritten bytes when the log first uses the journal after the journal has switched files.
 // The logs of the previous file are fsynced anyway (journal_drain.go), which writes those bytes. A log that is already queued for the
 // background writer keeps its count.
-func (l *Log) leaveToDrain() {
+func (l *Log) resetWriteBackCount() {
 	w := &l.dir.writer
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if l.unwritten < drainBytes {
-		l.unwritten = 0
+	if l.bytesToWriteBack < writeBackBytesPerLog {
+		l.bytesToWriteBack = 0
 	}
 }
 
-func (d *Dir) writeBackDue() {
+func (d *Dir) writeBackQueuedLogs() {
 	for l := d.writer.next(); l != nil && d.Active(); l = d.writer.next() {
 		if !l.Removed() {
 			l.log.WriteBack()
@@ -78,16 +78,16 @@ func (d *Dir) writeBackDue() {
 func (w *backgroundWriter) next() *Log {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.due) == 0 || w.credit <= 0 {
+	if len(w.queued) == 0 || w.credit <= 0 {
 		w.credit = min(w.credit, 0)
 		w.state = writerIdle
 		return nil
 	}
-	l := w.due[0]
-	w.due[0] = nil
-	w.due = w.due[1:]
-	w.credit -= l.unwritten
-	l.unwritten = 0
+	l := w.queued[0]
+	w.queued[0] = nil
+	w.queued = w.queued[1:]
+	w.credit -= l.bytesToWriteBack
+	l.bytesToWriteBack = 0
 	return l
 }
 

@@ -44,7 +44,7 @@ func TestTheBackgroundWriterHasNoBursts(t *testing.T) {
 		check(t, "write-backs before the direct fsyncs", disk.calls.Swap(0), logs)
 		var total, most int64
 		for range 2 * logs {
-			n.appendAll(logs, strings.Repeat("x", drainBytes/logs))
+			n.appendAll(logs, strings.Repeat("x", writeBackBytesPerLog/logs))
 			time.Sleep(2 * backgroundWriterDelay)
 			calls := disk.calls.Swap(0)
 			total += calls
@@ -61,7 +61,7 @@ func TestBackgroundFsyncsAreSpread(t *testing.T) {
 	drain := func(filled int64) func(*Dir) {
 		return func(d *Dir) {
 			h := &d.journal.halves[d.journal.current]
-			d.journal.filled.Store(filled)
+			d.journal.currentHalfBytes.Store(filled)
 			check(t, "drain", d.syncJournaled(h.logs, d.journal.pacer(h)), nil)
 		}
 	}
@@ -70,7 +70,7 @@ func TestBackgroundFsyncsAreSpread(t *testing.T) {
 		want time.Duration
 	}{
 		"a drain":                {drain(0), 4*fsync + 3*9*fsync},
-		"a drain that is behind": {drain(journalHalf), fsync},
+		"a drain that is behind": {drain(journalHalfBytes), fsync},
 		"a checkpoint":           {(*Dir).Checkpoint, logs * 10 * fsync},
 	} {
 		synctest.Test(t, func(t *testing.T) {

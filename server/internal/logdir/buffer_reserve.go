@@ -15,46 +15,48 @@ import (
 // the journal.
 
 const (
-	tailReserveFile = "millrace-reserve.tails"
-	// The buffers of a directory take at most maxHeldBytes, and at most 1/heldShare of the directory's part of the memory budget.
-	maxHeldBytes = 32 << 20
-	heldShare    = 8
+	bufferReserveFile = "millrace-reserve.tails"
+	// The buffers of a directory take at most maxBufferedBytes, and at most 1/bufferMemoryDivisor of the directory's part of the memory budget.
+	maxBufferedBytes    = 32 << 20
+	bufferMemoryDivisor = 8
 )
 
-// tailMemory returns how many bytes the memory budget lets the logs of the directory buffer.
-func (r *spaceMonitor) tailMemory() int64 { return min(maxHeldBytes, r.dir.memory/heldShare) }
+// bufferMemoryLimit returns how many bytes the memory budget lets the logs of the directory buffer.
+func (r *spaceMonitor) bufferMemoryLimit() int64 {
+	return min(maxBufferedBytes, r.dir.memoryBudgetBytes/bufferMemoryDivisor)
+}
 
-// limitTails lets the logs buffer only as many bytes as there is disk space reserved for. The caller holds mu.
-func (r *spaceMonitor) limitTails() {
-	reserved := r.dir.config.ReserveBytes/2 + r.tailReserve
+// updateBufferLimit lets the logs buffer only as many bytes as there is disk space reserved for. The caller holds mu.
+func (r *spaceMonitor) updateBufferLimit() {
+	reserved := r.dir.config.ReserveBytes/2 + r.bufferReserveBytes
 	if r.reserveReleased {
 		reserved = 0
 	}
-	r.dir.handles.LimitHeld(min(reserved, r.tailMemory()))
+	r.dir.handles.SetAppendBufferLimit(min(reserved, r.bufferMemoryLimit()))
 }
 
-// reserveForTails creates a file that reserves disk space for the appends that logs buffer in memory, and then lets the logs buffer
+// createBufferReserve creates a file that reserves disk space for the appends that logs buffer in memory, and then lets the logs buffer
 // that much more. After a failure the limit stays as it is.
-func (r *spaceMonitor) reserveForTails() {
+func (r *spaceMonitor) createBufferReserve() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.dir
-	size := r.tailMemory() - d.config.ReserveBytes/2
-	if size <= r.tailReserve || r.reserveReleased || !r.affords(size) {
+	size := r.bufferMemoryLimit() - d.config.ReserveBytes/2
+	if size <= r.bufferReserveBytes || r.reserveReleased || !r.hasSpaceForOptionalFile(size) {
 		return
 	}
-	if vfs.Reserve(d.fs, d.File(tailReserveFile), size) == nil {
-		r.tailReserve = size
+	if vfs.Reserve(d.fs, d.File(bufferReserveFile), size) == nil {
+		r.bufferReserveBytes = size
 		r.allowance.Add(-size)
-		r.limitTails()
+		r.updateBufferLimit()
 	}
 }
 
-// releaseTailReserve deletes the file that reserves additional disk space for buffered appends. The caller holds mu.
-func (r *spaceMonitor) releaseTailReserve() error {
-	r.tailReserve = 0
-	r.limitTails()
-	if err := r.dir.fs.Remove(r.dir.File(tailReserveFile)); !errors.Is(err, fs.ErrNotExist) {
+// releaseBufferReserve deletes the file that reserves additional disk space for buffered appends. The caller holds mu.
+func (r *spaceMonitor) releaseBufferReserve() error {
+	r.bufferReserveBytes = 0
+	r.updateBufferLimit()
+	if err := r.dir.fs.Remove(r.dir.File(bufferReserveFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -65,8 +67,8 @@ func (r *spaceMonitor) releaseTailReserve() error {
 func (r *spaceMonitor) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.tailReserve == 0 {
+	if r.bufferReserveBytes == 0 {
 		return nil
 	}
-	return r.releaseTailReserve()
+	return r.releaseBufferReserve()
 }

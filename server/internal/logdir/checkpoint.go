@@ -136,24 +136,24 @@ func (c *checkpoint) beginSave() []savedOffset {
 	return slices.Collect(maps.Values(c.kept))
 }
 
-// forgetName records in the checkpoints of high watermarks, recovery points and log start offsets that the log of that name was
+// dropFromCheckpoints records in the checkpoints of high watermarks, recovery points and log start offsets that the log of that name was
 // removed.
-func (d *Dir) forgetName(tp kafka.TopicPartition) {
+func (d *Dir) dropFromCheckpoints(tp kafka.TopicPartition) {
 	d.highWatermarks.forget(tp)
 	d.recoveryPoints.forget(tp)
 	d.logStarts.forget(tp)
 }
 
-// freeNames prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same names.
+// prepareNamesForReuse prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same names.
 // It renames an older directory as a stray log, which stays for the operator, and rewrites the checkpoints that may still list an
 // older log.
-func (d *Dir) freeNames(logs []*Log) error {
+func (d *Dir) prepareNamesForReuse(logs []*Log) error {
 	var points, starts bool
 	for _, l := range logs {
 		if older := d.found[l.name]; older != nil {
 			older.renameAsStray()
 		}
-		l.forgetBasis(true)
+		l.dropCompactionBasis(true)
 		points = points || d.recoveryPoints.mayHave(l.name)
 		starts = starts || d.logStarts.mayHave(l.name)
 	}
@@ -180,8 +180,8 @@ func (d *Dir) unclaimed() (logs []*Log) {
 // HighWatermarkMoved schedules a save of the high watermarks.
 func (d *Dir) HighWatermarkMoved() { d.highWatermarks.changed(d) }
 
-// StartMoved schedules a save of the log start offsets.
-func (d *Dir) StartMoved() { d.logStarts.changed(d) }
+// LogStartOffsetMoved schedules a save of the log start offsets.
+func (d *Dir) LogStartOffsetMoved() { d.logStarts.changed(d) }
 
 func (d *Dir) recoveryPointMoved() { d.recoveryPoints.changed(d) }
 
@@ -192,29 +192,29 @@ func (d *Dir) saveHighWatermarks() {
 		d.handleSaveError(&d.highWatermarks, err)
 		return
 	}
-	d.RaiseStamp()
+	d.AdvanceLastUsedTimestamp()
 }
 
 func (d *Dir) saveHighWatermarksNow(also ...*Log) error {
-	if err := d.saveBasesNow(); err != nil {
+	if err := d.saveCompactionBasesNow(); err != nil {
 		return err
 	}
 	return d.save(&d.highWatermarks, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
 }
 
-// SaveStarts saves the log start offsets durably. Only then does it drop the segments below them, and it returns their size. Because
+// SaveLogStartOffsets saves the log start offsets durably. Only then does it drop the segments below them, and it returns their size. Because
 // of this order, a log that begins above its saved start offset after a crash has always lost data. A save that fails for lack of
 // space or file descriptors is retried later, and any other failure takes the directory offline.
-func (d *Dir) SaveStarts() (freed int64, err error) {
+func (d *Dir) SaveLogStartOffsets() (freed int64, err error) {
 	if freed, err = d.saveStartsAndFree(); err != nil {
 		d.handleSaveError(&d.logStarts, err)
 	}
 	return freed, err
 }
 
-// SaveStartsAsync runs SaveStarts in the background, and then calls done with nil, or with an error that is suitable for a client.
+// SaveLogStartOffsetsAsync runs SaveLogStartOffsets in the background, and then calls done with nil, or with an error that is suitable for a client.
 // All calls that arrive before a save has begun share that save.
-func (d *Dir) SaveStartsAsync(done func(error)) {
+func (d *Dir) SaveLogStartOffsetsAsync(done func(error)) {
 	d.startsMu.Lock()
 	d.startWaiters = append(d.startWaiters, done)
 	running := d.savingStarts
@@ -225,7 +225,7 @@ func (d *Dir) SaveStartsAsync(done func(error)) {
 	}
 }
 
-// saveStartsForWaiters repeats SaveStarts until no caller of SaveStartsAsync is waiting. One save runs at a time, since each writes
+// saveStartsForWaiters repeats SaveLogStartOffsets until no caller of SaveLogStartOffsetsAsync is waiting. One save runs at a time, since each writes
 // the start offsets of all logs.
 func (d *Dir) saveStartsForWaiters() {
 	for {
@@ -238,7 +238,7 @@ func (d *Dir) saveStartsForWaiters() {
 		}
 		err, begun := error(kafka.NotLeaderOrFollower), d.tasks.begin()
 		if begun {
-			if _, err = d.SaveStarts(); err != nil || d.Offline() { // an offline directory skips the save without an error
+			if _, err = d.SaveLogStartOffsets(); err != nil || d.Offline() { // an offline directory skips the save without an error
 				err = kafka.KafkaStorageError.Errorf("the new log start offset could not be saved in %s", d.Path)
 			}
 		}
@@ -251,12 +251,12 @@ func (d *Dir) saveStartsForWaiters() {
 	}
 }
 
-// startSaved drops the segments below a log start offset that has just been saved, and returns their size.
-func (l *Log) startSaved(start int64) (freed int64) {
+// dropSegmentsBelow drops the segments below a log start offset that has just been saved, and returns their size.
+func (l *Log) dropSegmentsBelow(start int64) (freed int64) {
 	if l.Removed() || !l.Online() { // an offline directory has not saved it
 		return 0
 	}
-	freed, err := l.log.StartSaved(start, time.Now())
+	freed, err := l.log.MarkStartOffsetSaved(start, time.Now())
 	if l.owner != nil {
 		l.UnlinkLater()
 	}
@@ -276,19 +276,19 @@ func (d *Dir) saveStartsAndFree(also ...*Log) (freed int64, err error) {
 		log   *Log
 		start int64
 	}
-	var due []moved
+	var advanced []moved
 	err = d.save(&d.logStarts, also, func(l *Log) (int64, bool) {
-		unsaved, start := l.log.StartUnsaved(), l.log.StartOffset()
+		unsaved, start := l.log.HasUnsavedStartOffset(), l.log.StartOffset()
 		if unsaved {
-			due = append(due, moved{l, start})
+			advanced = append(advanced, moved{l, start})
 		}
 		return start, start > 0
 	})
 	if err != nil {
 		return 0, err
 	}
-	for _, m := range due {
-		freed += m.log.startSaved(m.start)
+	for _, m := range advanced {
+		freed += m.log.dropSegmentsBelow(m.start)
 	}
 	return freed, nil
 }
@@ -306,11 +306,11 @@ func (d *Dir) Checkpoint() {
 		d.handleSaveError(&d.recoveryPoints, err)
 		return
 	}
-	if d.floor.grown() && !d.shrinkFloor() {
+	if d.durableFloors.needsRewrite() && !d.shrinkDurableFloorFile() {
 		return
 	}
 	for _, l := range d.Logs() {
-		if l.unflushed() && !l.Lost() {
+		if l.unflushed() && !l.FilesLost() {
 			l.QueueSync()
 			again = true
 		}
@@ -321,10 +321,10 @@ func (d *Dir) Checkpoint() {
 	}
 }
 
-// shrinkFloor rewrites the file of durable floors without its outdated entries (CompactFloor), also on a full disk, and handles the
+// shrinkDurableFloorFile rewrites the file of durable floors without its outdated entries (RewriteDurableFloorFile), also on a full disk, and handles the
 // errors. It reports whether it has succeeded.
-func (d *Dir) shrinkFloor() bool {
-	err := d.WithReserve(d.CompactFloor)
+func (d *Dir) shrinkDurableFloorFile() bool {
+	err := d.WithReserve(d.RewriteDurableFloorFile)
 	if err != nil {
 		d.handleSaveError(&d.recoveryPoints, err)
 	}
@@ -347,13 +347,13 @@ func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 		if d.Offline() {
 			return false, nil
 		}
-		if l.log.RecoveryPoint() >= l.log.Flushed() || l.Lost() {
+		if l.log.RecoveryPoint() >= l.log.Flushed() || l.FilesLost() {
 			continue
 		}
 		again = true
 		size := l.log.Size()
-		grown := size - l.pointSize.Load()
-		if inUse := l.usedSincePoints.Swap(false); inUse && grown >= 0 && grown < recoveryPointBytes {
+		grown := size - l.sizeAtRecoveryPoint.Load()
+		if inUse := l.flushedSinceCheckpoint.Swap(false); inUse && grown >= 0 && grown < recoveryPointBytes {
 			continue
 		} else if !inUse {
 			if idle == maxIdleRecoveryPoints {
@@ -367,27 +367,27 @@ func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 				continue
 			}
 			if d.affectsOneLog(err) {
-				l.loseNow(err)
+				l.markFilesLostAndNotify(err)
 				continue
 			}
 			return again, err
 		}
-		l.pointSize.Store(size)
+		l.sizeAtRecoveryPoint.Store(size)
 		d.pauseAfter(begun, d.recoveryPoints.interval/time.Duration(2*len(logs)))
 	}
 	return again, nil
 }
 
 func (d *Dir) saveRecoveryPointsNow(also ...*Log) error {
-	return d.save(&d.recoveryPoints, also, func(l *Log) (int64, bool) { return d.floor.bounded(l, l.log.RecoveryPoint()) })
+	return d.save(&d.recoveryPoints, also, func(l *Log) (int64, bool) { return d.durableFloors.clampToRewriteLimit(l, l.log.RecoveryPoint()) })
 }
 
-// CompactFloor rewrites the file of durable floors (the offsets up to which the logs are fsynced) with one entry for each log.
-func (d *Dir) CompactFloor() error {
-	return d.floor.rewrite(func(b []byte) []byte {
+// RewriteDurableFloorFile rewrites the file of durable floors (the offsets up to which the logs are fsynced) with one entry for each log.
+func (d *Dir) RewriteDurableFloorFile() error {
+	return d.durableFloors.rewrite(func(b []byte) []byte {
 		for _, l := range d.Logs() {
 			if flushed := l.log.Flushed(); flushed > l.log.StartOffset() {
-				b = d.floor.appendOf(b, l, flushed)
+				b = d.durableFloors.appendEntryOf(b, l, flushed)
 			}
 		}
 		return d.appendUnopened(b)
@@ -396,7 +396,7 @@ func (d *Dir) CompactFloor() error {
 
 // save writes one checkpoint file. It lists the logs of Dir.Logs, those in extraLogs, and the entries in checkpoint.kept. The
 // function value returns the offset of a log, and whether to list the log at all.
-func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64, listed bool)) error {
+func (d *Dir) save(c *checkpoint, extraLogs []*Log, value func(l *Log) (offset int64, listed bool)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if d.Offline() {
@@ -412,7 +412,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	for _, l := range d.Logs() {
 		list(l)
 	}
-	for _, l := range also {
+	for _, l := range extraLogs {
 		list(l)
 	}
 	err := d.writeCheckpoint(c.name, entries)
@@ -443,10 +443,10 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 // That is safe for these files. Without recovery points, a start reads the logs from their beginning, and the durable floors still
 // say how far each was fsynced. And a partition with a single replica does not need its saved high watermark, because that equals the
 // flushed offset.
-func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
+func (d *Dir) readCheckpoint(name, consequence string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
-		d.log.Warn("ignoring an unreadable checkpoint file, "+name+"; "+without, "dir", d.Path, "file", d.File(name), "err", err)
+		d.log.Warn("ignoring an unreadable checkpoint file, "+name+"; "+consequence, "dir", d.Path, "file", d.File(name), "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}
 	return offsets, err
@@ -454,8 +454,8 @@ func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int
 
 // saveFoundStarts makes sure that log-start-offset-checkpoint exists and has the start offsets of the loaded logs. Without that file,
 // a start cannot recognize a log that has lost its first segments.
-func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded Starts) error {
-	starts := Starts{}
+func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded LogStartOffsets) error {
+	starts := LogStartOffsets{}
 	maps.Copy(starts, recorded)
 	for tp, l := range found {
 		// If the log with the recorded id is missing, this may be that log with a wrong partition.metadata.
@@ -467,7 +467,7 @@ func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded Star
 			delete(starts, tp)
 		}
 	}
-	if d.startsCurrent && maps.Equal(starts, recorded) {
+	if d.startOffsetFilesCurrent && maps.Equal(starts, recorded) {
 		return nil
 	}
 	return d.writeCheckpoint(startOffsetFile, slices.Collect(maps.Values(starts)))

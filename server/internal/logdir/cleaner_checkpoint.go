@@ -26,11 +26,11 @@ func (c *cleanerCheckpoint) of(tp kafka.TopicPartition) int64 {
 }
 
 // FirstDirty returns the first offset of the log that is not compacted, or 0 if that is unknown.
-func (l *Log) FirstDirty() int64 { return l.dir.cleaned.of(l.name) }
+func (l *Log) FirstDirty() int64 { return l.dir.cleanerOffsets.of(l.name) }
 
-// changeCleaned applies change to the offsets, and writes the file if they differ.
-func (d *Dir) changeCleaned(change func(offsets map[kafka.TopicPartition]int64)) error {
-	c := &d.cleaned
+// updateCleanerOffsets applies change to the offsets, and writes the file if they differ.
+func (d *Dir) updateCleanerOffsets(change func(offsets map[kafka.TopicPartition]int64)) error {
+	c := &d.cleanerOffsets
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	offsets := maps.Clone(c.offsets)
@@ -57,9 +57,9 @@ func (d *Dir) changeCleaned(change func(offsets map[kafka.TopicPartition]int64))
 // ones are not compacted.
 func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 	d := l.dir
-	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
+	return d.updateCleanerOffsets(func(offsets map[kafka.TopicPartition]int64) {
 		// While a truncation is being prepared, clampToRewriteLimit limits the offset. After the truncation, the generation differs.
-		bounded, ok := d.floor.bounded(l, offset)
+		bounded, ok := d.durableFloors.clampToRewriteLimit(l, offset)
 		if ok && l.log.TruncationGeneration() == generation && !l.Removed() {
 			offsets[l.name] = bounded
 		}
@@ -67,9 +67,9 @@ func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 }
 
 // forgetCompacted removes the entries for logs that are about to be created, so that an offset gap in a new log counts as corruption.
-func (d *Dir) forgetCompacted(made []*Log) error {
-	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
-		for _, l := range made {
+func (d *Dir) forgetCompacted(newLogs []*Log) error {
+	return d.updateCleanerOffsets(func(offsets map[kafka.TopicPartition]int64) {
+		for _, l := range newLogs {
 			delete(offsets, l.name)
 		}
 	})
@@ -82,7 +82,7 @@ func (d *Dir) forgetCompacted(made []*Log) error {
 // Both results are limited to the argument durable, the offset below which the log was fsynced, because a gap above it may be the
 // result of a crash.
 func (d *Dir) inferCompacted(o *commitlog.Options, durable int64) {
-	basis := d.bases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition})
+	basis := d.compactionBases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition})
 	if basis == nil {
 		return
 	}

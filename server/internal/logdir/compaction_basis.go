@@ -56,10 +56,10 @@ func (l *Log) Basis() CompactionBasis {
 	return CompactionBasis{}
 }
 
-// ChangeBasis changes the log's compaction basis in memory. The caller must call SaveBases before it makes the change to the log that
+// UpdateCompactionBasis changes the log's compaction basis in memory. The caller must call SaveCompactionBases before it makes the change to the log that
 // the new basis describes. change runs under a lock, and must not do I/O.
-func (l *Log) ChangeBasis(change func(CompactionBasis) CompactionBasis) {
-	b := &l.dir.bases
+func (l *Log) UpdateCompactionBasis(change func(CompactionBasis) CompactionBasis) {
+	b := &l.dir.compactionBases
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	old := l.Basis()
@@ -89,18 +89,18 @@ func (b *basisCheckpoint) put(l *Log, basis *CompactionBasis) {
 	b.current[l.key()] = basis
 }
 
-// claimBasis gives a log that Load has found its saved compaction basis. This release always saves the basis before the cleaner
+// restoreCompactionBasis gives a log that Load has found its saved compaction basis. This release always saves the basis before the cleaner
 // checkpoint (FirstDirty). So if that checkpoint is further than the basis, an earlier release or Apache Kafka has compacted the log.
 // The basis is then raised, because any tombstone may have been removed.
-func (l *Log) claimBasis() {
-	b, firstDirty := &l.dir.bases, l.FirstDirty()
+func (l *Log) restoreCompactionBasis() {
+	b, firstDirty := &l.dir.compactionBases, l.FirstDirty()
 	b.mu.Lock()
 	l.basis.Store(b.current[l.key()])
 	b.mu.Unlock()
 	if l.log == nil || firstDirty > l.log.EndOffset() {
 		return
 	}
-	l.ChangeBasis(func(basis CompactionBasis) CompactionBasis {
+	l.UpdateCompactionBasis(func(basis CompactionBasis) CompactionBasis {
 		if firstDirty > basis.Offset {
 			return CompactionBasis{Epoch: max(l.log.LastEpoch(), 0), Offset: firstDirty, Clean: firstDirty, Purged: firstDirty}
 		}
@@ -111,22 +111,22 @@ func (l *Log) claimBasis() {
 	})
 }
 
-// forgetBasis drops the compaction basis of a removed log. Call it after the log's directory is renamed, because until then a crash
+// dropCompactionBasis drops the compaction basis of a removed log. Call it after the log's directory is renamed, because until then a crash
 // brings the log back. The replica may have a new log with a basis of its own by now, which stays. With noNewerLog, the caller
 // guarantees that there is no such log, and any basis of the replica is dropped.
-func (l *Log) forgetBasis(unclaimed bool) {
-	b := &l.dir.bases
+func (l *Log) dropCompactionBasis(noNewerLog bool) {
+	b := &l.dir.compactionBases
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if known := b.current[l.key()]; known != nil && (unclaimed || known == l.basis.Load()) {
+	if known := b.current[l.key()]; known != nil && (noNewerLog || known == l.basis.Load()) {
 		delete(b.current, l.key())
 		b.changes++
 	}
 }
 
-// SaveBases durably saves, in one write, the records of what compaction has removed from each log.
-func (d *Dir) SaveBases() error {
-	err := d.saveBasesNow()
+// SaveCompactionBases durably saves, in one write, the records of what compaction has removed from each log.
+func (d *Dir) SaveCompactionBases() error {
+	err := d.saveCompactionBasesNow()
 	if err != nil {
 		d.handleSaveError(&d.highWatermarks, err)
 	}
@@ -144,15 +144,15 @@ func (b *basisCheckpoint) unsaved(clone bool) (now map[kafka.TopicIDPartition]*C
 	return now, b.changes, ok
 }
 
-func (d *Dir) saveBasesNow() error {
-	b := &d.bases
-	if _, _, due := b.unsaved(false); !due {
+func (d *Dir) saveCompactionBasesNow() error {
+	b := &d.compactionBases
+	if _, _, unsaved := b.unsaved(false); !unsaved {
 		return nil
 	}
 	b.saveMu.Lock()
 	defer b.saveMu.Unlock()
-	now, changes, due := b.unsaved(true)
-	if !due || d.Offline() {
+	now, changes, unsaved := b.unsaved(true)
+	if !unsaved || d.Offline() {
 		return nil
 	}
 	var text []byte
@@ -169,13 +169,13 @@ func (d *Dir) saveBasesNow() error {
 	return nil
 }
 
-// loadBases reads basisFile. A line that cannot be parsed is skipped with a warning.
-func (d *Dir) loadBases() error {
+// loadCompactionBases reads basisFile. A line that cannot be parsed is skipped with a warning.
+func (d *Dir) loadCompactionBases() error {
 	text, err := vfs.ReadFile(d.fs, d.File(basisFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	d.bases.current = map[kafka.TopicIDPartition]*CompactionBasis{}
+	d.compactionBases.current = map[kafka.TopicIDPartition]*CompactionBasis{}
 	for line := range strings.Lines(string(text)) {
 		log, basis, ok := parseBasis(line)
 		if !ok {
@@ -183,7 +183,7 @@ func (d *Dir) loadBases() error {
 				"file", d.File(basisFile), "line", line)
 			continue
 		}
-		d.bases.current[log] = &basis
+		d.compactionBases.current[log] = &basis
 	}
 	return err
 }

@@ -48,9 +48,9 @@ func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
 			if _, err := l.log.PrepareCheckpoint(); err != nil {
 				t.Fatal(err)
 			}
-			l.ChangeBasis(func(CompactionBasis) CompactionBasis { return c.saved })
+			l.UpdateCompactionBasis(func(CompactionBasis) CompactionBasis { return c.saved })
 			check(t, "save", l.SaveFirstDirty(6, l.log.TruncationGeneration()), nil)
-			l.claimBasis()
+			l.restoreCompactionBasis()
 			check(t, "the basis", l.Basis(), c.want)
 		})
 	}
@@ -68,7 +68,7 @@ func copyOf060(t *testing.T, basis CompactionBasis, firstDirty int64) *vfs.Mem {
 		check(t, "copy", err, nil)
 	}
 	_, err := l.log.PrepareCheckpoint()
-	l.ChangeBasis(func(CompactionBasis) CompactionBasis { return basis })
+	l.UpdateCompactionBasis(func(CompactionBasis) CompactionBasis { return basis })
 	check(t, "save", errors.Join(err, l.SaveFirstDirty(firstDirty, l.log.TruncationGeneration())), nil)
 	n.close()
 	check(t, "remove", disk.Remove("d1/t-0/00000000000000000008.gaps"), nil)
@@ -90,7 +90,7 @@ func TestGapsBelowTheBasisAreNoDamage(t *testing.T) {
 		for _, start := range []string{"from the manifest", "without a manifest"} {
 			t.Run(name+", "+start, func(t *testing.T) {
 				disk := copyOf060(t, c.basis, c.firstDirty)
-				copied := ReadBasis(disk, "d1", kafka.TopicIDPartition{TopicID: idT}).Offset
+				copied := ReadCompactionBasis(disk, "d1", kafka.TopicIDPartition{TopicID: idT}).Offset
 				report := commitlog.Check(disk, "d1/t-0", commitlog.CheckOptions{CopiedGaps: copied})
 				check(t, "the offline check finds damage", !report.OK(), c.damaged)
 				if start == "without a manifest" {

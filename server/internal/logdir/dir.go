@@ -86,20 +86,20 @@ type Options struct {
 type Dir struct {
 	Path string
 
-	host    Host
-	config  Config
-	fs      vfs.FS
-	log     *slog.Logger
-	handles *segment.Handles
-	locked  bool
-	lock    io.Closer
-	begun   time.Time
+	host      Host
+	config    Config
+	fs        vfs.FS
+	log       *slog.Logger
+	handles   *segment.Handles
+	locked    bool
+	lock      io.Closer
+	createdAt time.Time
 	// producerExpiration is Host.ProducerExpiration as a method value, which is created once and shared by all logs.
 	producerExpiration func() time.Duration
 
-	offline atomic.Bool           // set once, by Fail
-	failure atomic.Pointer[error] // the cause that was passed to Fail
-	damage  atomic.Int64          // how often corrupt or missing records were found
+	offline     atomic.Bool           // set once, by Fail
+	failure     atomic.Pointer[error] // the cause that was passed to Fail
+	damageCount atomic.Int64          // how often corrupt or missing records were found
 
 	recovery recovery
 
@@ -108,25 +108,25 @@ type Dir struct {
 	logs        []*Log
 	logsChanged bool
 
-	tasks      tasks
-	fileJobs   jobQueue
-	sync       syncer
-	stall      stallWatch
-	floor      *durableFloor // nil until Load has succeeded
-	journal    journal
-	space      spaceMonitor
-	futureLogs futureLogs
+	tasks         tasks
+	fileJobs      jobQueue
+	sync          syncer
+	stall         stallWatch
+	durableFloors *durableFloor // nil until Load has succeeded
+	journal       journal
+	space         spaceMonitor
+	futureLogs    futureLogs
 
-	floorQueue floorQueue
-	writer     backgroundWriter
+	durableFloorQueue durableFloorQueue
+	writer            backgroundWriter
 
 	// The checkpoint files. The first change after a save arms the timer of the next one, so an idle directory has no timer.
 	highWatermarks, recoveryPoints, logStarts checkpoint
-	cleaned                                   cleanerCheckpoint
-	bases                                     basisCheckpoint
-	stamp                                     stamp
+	cleanerOffsets                            cleanerCheckpoint
+	compactionBases                           basisCheckpoint
+	lastUsed                                  lastUsedTimestamp
 
-	// startWaiters are the callbacks of SaveStartsAsync that share the next save. savingStarts is true while a goroutine saves for
+	// startWaiters are the callbacks of SaveLogStartOffsetsAsync that share the next save. savingStarts is true while a goroutine saves for
 	// them. Both are guarded by startsMu.
 	startsMu     sync.Mutex
 	startWaiters []func(error)
@@ -137,35 +137,35 @@ type Dir struct {
 	unopenedMu sync.Mutex
 	unopened   map[kafka.TopicIDPartition]int64
 
-	// memory is the directory's part of the memory budget.
-	memory int64
+	// memoryBudgetBytes is the directory's part of the memory budget.
+	memoryBudgetBytes int64
 
 	startup
 }
 
 // New returns a directory without touching the disk.
 func New(o Options) *Dir {
-	d := &Dir{Path: o.Path, host: o.Host, config: o.Config, fs: o.Handles.FS(), log: o.Log, handles: o.Handles, locked: o.Locked, begun: time.Now()}
-	d.handles.OnShortage(func(err error) {
+	d := &Dir{Path: o.Path, host: o.Host, config: o.Config, fs: o.Handles.FS(), log: o.Log, handles: o.Handles, locked: o.Locked, createdAt: time.Now()}
+	d.handles.OnDescriptorShortage(func(err error) {
 		d.log.Error("no file descriptor is left: operations that need one fail or wait, and no data is lost. Raise ulimit -n, or "+
 			"fs.file-max if the error is \"too many open files in system\"", "dir", d.Path, "err", err)
 	})
 	d.producerExpiration = o.Host.ProducerExpiration
-	d.stamp.now = time.Now
+	d.lastUsed.now = time.Now
 	d.tasks.init()
 	d.sync.init(d)
 	d.journal.init(d)
 	d.stall.init(d)
 	d.space.dir, d.fileJobs.dir = d, d
 	if o.Budget != nil {
-		d.memory = o.Budget.Limit()
+		d.memoryBudgetBytes = o.Budget.Limit()
 		// Logs buffer no appends until the reserve file exists, which guarantees the space to write them.
-		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.space.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
+		d.handles.EnableAppendBuffering(segment.AppendBufferConfig{Budget: o.Budget, AtLimit: d.space.createBufferReserve, WithReservedSpace: d.WithReserve, AfterFunc: d.After})
 	}
 	d.highWatermarks.name, d.highWatermarks.interval = highWatermarkFile, o.Config.HighWatermarkCheckpointInterval
 	d.recoveryPoints.name, d.recoveryPoints.interval = recoveryPointFile, o.Config.OffsetCheckpointInterval
 	d.logStarts.name, d.logStarts.interval = startOffsetFile, o.Config.StartOffsetCheckpointInterval
-	d.highWatermarks.save, d.recoveryPoints.save, d.logStarts.save = d.saveHighWatermarks, d.Checkpoint, func() { d.SaveStarts() }
+	d.highWatermarks.save, d.recoveryPoints.save, d.logStarts.save = d.saveHighWatermarks, d.Checkpoint, func() { d.SaveLogStartOffsets() }
 	return d
 }
 
@@ -212,7 +212,7 @@ func (d *Dir) Fail(cause error) {
 }
 
 // CountDamage adds one to Stats.Damage, for corrupt or missing records that the caller has found.
-func (d *Dir) CountDamage() { d.damage.Add(1) }
+func (d *Dir) CountDamage() { d.damageCount.Add(1) }
 
 // IsDiskFailure reports whether an error means that the disk failed, as opposed to damaged content or a lack of file descriptors.
 func IsDiskFailure(err error) bool {
@@ -239,7 +239,7 @@ type Stats struct {
 	Damage int64
 	// BufferedBytes is the memory, in bytes, for appends that are durable in the journal (the write-ahead log) and not yet written
 	// to their segments.
-	Held int64
+	BufferedBytes int64
 	// Syncs is a histogram of the time spent in fsyncs: those of segments and those of the journal. Time in which both ran counts
 	// once.
 	Syncs Latency
@@ -251,7 +251,7 @@ type Stats struct {
 func (d *Dir) Stats() Stats {
 	s := Stats{
 		Path: d.Path, Offline: d.Offline(), Full: d.Full(), SyncRounds: d.sync.roundsDone.Load(), SyncedLogs: d.sync.logsSynced.Load(),
-		Damage: d.damage.Load(), Held: d.handles.Held(), Syncs: d.sync.took.read(), Free: -1, Total: -1,
+		Damage: d.damageCount.Load(), BufferedBytes: d.handles.BufferedBytes(), Syncs: d.sync.syncLatency.read(), Free: -1, Total: -1,
 	}
 	if !s.Offline {
 		if usage, err := d.fs.Usage(d.Path); err == nil {
@@ -264,7 +264,7 @@ func (d *Dir) Stats() Stats {
 // Stop ends the background tasks and flushes every log one last time.
 func (d *Dir) Stop() {
 	d.tasks.stop()
-	if d.floor == nil {
+	if d.durableFloors == nil {
 		return
 	}
 	for _, l := range d.Logs() {
@@ -278,12 +278,12 @@ func (d *Dir) Stop() {
 // Close closes the logs after Stop. It writes the files that let the next start skip log recovery: producer snapshots, checkpoints,
 // the manifest (a summary of all logs), and last the clean-shutdown marker.
 func (d *Dir) Close() (err error) {
-	if d.floor != nil {
+	if d.durableFloors != nil {
 		err = d.closeLogs(time.Now())
 		if err == nil && !d.Offline() {
 			err = d.space.close()
 		}
-		err = errors.Join(err, d.journal.close(false), d.floor.close())
+		err = errors.Join(err, d.journal.close(false), d.durableFloors.close())
 	}
 	if d.lock != nil {
 		err = errors.Join(err, d.lock.Close())

@@ -25,8 +25,8 @@ import (
 //   - A drain fsyncs the logs whose appends are in a full journal file, so that the file can be reused (journal_drain.go).
 //   - "A start" is a startup of the broker.
 
-// floorFile is the name of the file that has the durable floors of all logs in a log directory.
-const floorFile = "millrace-durable-floor"
+// durableFloorFile is the name of the file that has the durable floors of all logs in a log directory.
+const durableFloorFile = "millrace-durable-floor"
 
 // The durable floor of a log is the offset up to which the log was fsynced when records were acknowledged. It lets log recovery tell
 // corruption from an incomplete write. After a crash, a bad batch below the durable floor was once intact on the disk, so it is
@@ -71,7 +71,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// durableFloor is the open file of durable floors (floorFile). mu keeps appends and rewrites from overlapping.
+// durableFloor is the open file of durable floors (durableFloorFile). mu keeps appends and rewrites from overlapping.
 type durableFloor struct {
 	fs   vfs.FS
 	path string
@@ -86,11 +86,11 @@ type durableFloor struct {
 	unwritten []byte
 	// dirty is true while the file has entries that are not fsynced.
 	dirty atomic.Bool
-	// pendingEnds has the removed replicas whose end marker, the entry that cancels their earlier entries, is not durable yet. That
-	// state persists only on a full disk. hasPendingEnds is true if there are any. A replica that comes back under the same topic id
+	// pendingEndMarkers has the removed replicas whose end marker, the entry that cancels their earlier entries, is not durable yet. That
+	// state persists only on a full disk. hasPendingEndMarkers is true if there are any. A replica that comes back under the same topic id
 	// must not be flushed until then, or a start would apply the old durable floor and the old journal entries to it.
-	pendingEnds    map[kafka.TopicIDPartition]struct{}
-	hasPendingEnds atomic.Bool
+	pendingEndMarkers    map[kafka.TopicIDPartition]struct{}
+	hasPendingEndMarkers atomic.Bool
 	// rewrittenSize is the size of the file after the last rewrite.
 	rewrittenSize int64
 	// torn is how many entries at the end of the file a crash left incomplete.
@@ -99,22 +99,22 @@ type durableFloor struct {
 	savesStarts bool
 	// cancelledJournalRuns has the replicas that were removed or rewritten while the journal (the write-ahead log) had entries of
 	// them. The value is the last run (one use of a journal file) whose entries of that replica must not be replayed.
-	ended map[kafka.TopicIDPartition]uint64
-	// cached has the replicas with a cache mark, which may have records that were acknowledged from the page cache (cache_mark.go).
-	cached map[kafka.TopicIDPartition]struct{}
+	cancelledJournalRuns map[kafka.TopicIDPartition]uint64
+	// cacheMarks has the replicas with a cache mark, which may have records that were acknowledged from the page cache (cache_mark.go).
+	cacheMarks map[kafka.TopicIDPartition]struct{}
 	// limits has the logs whose files are being truncated or replaced (rewrite.go). numLimits is their number, and is
 	// read without mu.
 	limits    map[*Log]*rewriteLimit
 	numLimits atomic.Int32
 
-	renamed        bool                     // the rename of the last rewrite is not durable yet; guarded by mu
+	renameUnsynced bool                     // the rename of the last rewrite is not durable yet; guarded by mu
 	retryOnFDLimit func(func() error) error // Dir.RetryOnFDLimit
 }
 
-// openFloor reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The result
+// readDurableFloorFile reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The result
 // bad counts the entries with a wrong checksum, except those at the end of the file, which a crash may have torn.
-func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
-	f = &durableFloor{fs: fsys, path: path.Join(dir, floorFile)}
+func readDurableFloorFile(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
+	f = &durableFloor{fs: fsys, path: path.Join(dir, durableFloorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, map[kafka.TopicIDPartition]int64{}, 0, nil
@@ -123,8 +123,8 @@ func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.Topic
 		return nil, nil, 0, err
 	}
 	floors, bad, err = parseFloors(data)
-	f.ended = parseEnded(data)
-	f.cached = parseCached(data)
+	f.cancelledJournalRuns = parseEndMarkers(data)
+	f.cacheMarks = parseCacheMarks(data)
 	_, f.torn = eachFloor(data, func(kafka.TopicIDPartition, int64) {})
 	f.savesStarts = len(data) >= floorHeaderSize && crc32.Checksum(data[:28], castagnoli) == binary.BigEndian.Uint32(data[28:]) && data[floorStarts] == 1
 	return f, floors, bad, err
@@ -145,7 +145,7 @@ func parseFloors(data []byte) (floors map[kafka.TopicIDPartition]int64, bad int,
 		bad++ // the entries have their own checksums, and their size has never changed
 	case v != floorVersion:
 		return nil, 0, fmt.Errorf("%s has version %d and this build reads %d: start the version of Millrace that wrote it",
-			floorFile, v, floorVersion)
+			durableFloorFile, v, floorVersion)
 	}
 	lost, _ := eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
 		if log.Partition < 0 {
@@ -158,8 +158,8 @@ func parseFloors(data []byte) (floors map[kafka.TopicIDPartition]int64, bad int,
 	return floors, bad + lost, nil
 }
 
-// parseEnded returns the replicas whose end markers cancel journal entries, each with the last run of the journal that is cancelled.
-func parseEnded(data []byte) map[kafka.TopicIDPartition]uint64 {
+// parseEndMarkers returns the replicas whose end markers cancel journal entries, each with the last run of the journal that is cancelled.
+func parseEndMarkers(data []byte) map[kafka.TopicIDPartition]uint64 {
 	ended := map[kafka.TopicIDPartition]uint64{}
 	eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
 		if flushed < -1 {
@@ -169,8 +169,8 @@ func parseEnded(data []byte) map[kafka.TopicIDPartition]uint64 {
 	return ended
 }
 
-// parseCached returns the replicas that have a cache mark in the file (cache_mark.go).
-func parseCached(data []byte) map[kafka.TopicIDPartition]struct{} {
+// parseCacheMarks returns the replicas that have a cache mark in the file (cache_mark.go).
+func parseCacheMarks(data []byte) map[kafka.TopicIDPartition]struct{} {
 	cached := map[kafka.TopicIDPartition]struct{}{}
 	eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
 		if log.Partition >= 0 {
@@ -213,7 +213,7 @@ func appendFloorHeader(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
 }
 
-func appendFloor(b []byte, id kafka.TopicID, partition int32, flushed int64) []byte {
+func appendDurableFloor(b []byte, id kafka.TopicID, partition int32, flushed int64) []byte {
 	at := len(b)
 	b = append(b, id[:]...)
 	b = binary.BigEndian.AppendUint32(b, uint32(partition))
@@ -230,36 +230,36 @@ func (f *durableFloor) write(items []syncItem) error {
 		f.batch = f.batch[:0]
 		for i := range items {
 			if l := items[i].log; items[i].syncedDirectly() {
-				f.batch = f.appendOf(f.batch, l, l.log.Flushed())
+				f.batch = f.appendEntryOf(f.batch, l, l.log.Flushed())
 			}
 		}
 		return f.batch
 	})
 }
 
-// appendOf appends to b the entry for a log that was flushed up to an offset. It lowers the offset if the log has been truncated
+// appendEntryOf appends to b the entry for a log that was flushed up to an offset. It lowers the offset if the log has been truncated
 // since, or is about to be. The caller holds mu.
-func (f *durableFloor) appendOf(b []byte, l *Log, flushed int64) []byte {
+func (f *durableFloor) appendEntryOf(b []byte, l *Log, flushed int64) []byte {
 	flushed = min(flushed, l.log.Flushed())
 	if h := f.limits[l]; h != nil && !h.released {
-		flushed = min(flushed, h.keep)
+		flushed = min(flushed, h.maxOffset)
 	}
 	if flushed < 0 {
 		return b
 	}
-	return appendFloor(b, l.id, l.name.Partition, flushed)
+	return appendDurableFloor(b, l.id, l.name.Partition, flushed)
 }
 
-// bounded lowers an offset to what a checkpoint may save while the log's files are being truncated or replaced. It returns false if
+// clampToRewriteLimit lowers an offset to what a checkpoint may save while the log's files are being truncated or replaced. It returns false if
 // no offset may be saved.
-func (f *durableFloor) bounded(l *Log, offset int64) (int64, bool) {
+func (f *durableFloor) clampToRewriteLimit(l *Log, offset int64) (int64, bool) {
 	if f == nil || f.numLimits.Load() == 0 {
 		return offset, true
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if h := f.limits[l]; h != nil && !h.released {
-		offset = min(offset, h.keep)
+		offset = min(offset, h.maxOffset)
 	}
 	return offset, offset >= 0
 }
@@ -280,12 +280,12 @@ func (f *durableFloor) beginRewrite(l *Log, keep int64, run uint64) error {
 	if f.limits == nil {
 		f.limits = map[*Log]*rewriteLimit{}
 	}
-	f.limits[l] = &rewriteLimit{keep: keep, done: make(chan struct{})}
+	f.limits[l] = &rewriteLimit{maxOffset: keep, done: make(chan struct{})}
 	if run > 0 {
-		f.noteEnded(l.key(), run)
+		f.noteCancelledJournalRun(l.key(), run)
 	}
-	entries := appendFloor(nil, l.id, l.name.Partition, -1-int64(run))
-	if err := f.put(f.appendOf(entries, l, l.log.Flushed()), true); err != nil {
+	entries := appendDurableFloor(nil, l.id, l.name.Partition, -1-int64(run))
+	if err := f.put(f.appendEntryOf(entries, l, l.log.Flushed()), true); err != nil {
 		if delete(f.limits, l); old != nil {
 			f.limits[l] = old
 		}
@@ -306,9 +306,9 @@ func (f *durableFloor) release(l *Log) {
 	}
 }
 
-// forgetReleased drops the rewriteLimit of each log whose truncation or replacement is over. A group commit calls it while no flush
+// dropReleasedRewriteLimits drops the rewriteLimit of each log whose truncation or replacement is over. A group commit calls it while no flush
 // is in progress, before it flushes any log.
-func (f *durableFloor) forgetReleased() {
+func (f *durableFloor) dropReleasedRewriteLimits() {
 	if f.numLimits.Load() == 0 {
 		return
 	}
@@ -318,9 +318,9 @@ func (f *durableFloor) forgetReleased() {
 	f.numLimits.Store(int32(len(f.limits)))
 }
 
-// limitOf returns the limit on the offsets that may be saved for a log whose files are being truncated or replaced, or nil. A limit
-// exists from beginRewrite until forgetReleased drops it.
-func (f *durableFloor) limitOf(l *Log) *rewriteLimit {
+// rewriteLimitOf returns the limit on the offsets that may be saved for a log whose files are being truncated or replaced, or nil. A limit
+// exists from beginRewrite until dropReleasedRewriteLimits drops it.
+func (f *durableFloor) rewriteLimitOf(l *Log) *rewriteLimit {
 	if f.numLimits.Load() == 0 {
 		return nil
 	}
@@ -329,11 +329,11 @@ func (f *durableFloor) limitOf(l *Log) *rewriteLimit {
 	return f.limits[l]
 }
 
-func (f *durableFloor) noteEnded(log kafka.TopicIDPartition, run uint64) {
-	if f.ended == nil {
-		f.ended = map[kafka.TopicIDPartition]uint64{}
+func (f *durableFloor) noteCancelledJournalRun(log kafka.TopicIDPartition, run uint64) {
+	if f.cancelledJournalRuns == nil {
+		f.cancelledJournalRuns = map[kafka.TopicIDPartition]uint64{}
 	}
-	f.ended[log] = run
+	f.cancelledJournalRuns[log] = run
 }
 
 // writeWithReserve runs a write. If the disk is full, it deletes the directory's reserve file and tries again.
@@ -385,20 +385,20 @@ func (f *durableFloor) put(entries []byte, sync bool) error {
 	return nil
 }
 
-// end writes the end markers that cancel the durable floors of removed replicas, and fsyncs them unless the disk is full. It also
+// writeEndMarkers writes the end markers that cancel the durable floors of removed replicas, and fsyncs them unless the disk is full. It also
 // retries the end markers for which there was no space earlier.
-func (f *durableFloor) end(replicas []endedReplica) error {
+func (f *durableFloor) writeEndMarkers(replicas []endedReplica) error {
 	err := f.append(func(b []byte) []byte {
 		for _, r := range replicas {
-			if f.pendingEnds == nil {
-				f.pendingEnds = map[kafka.TopicIDPartition]struct{}{}
+			if f.pendingEndMarkers == nil {
+				f.pendingEndMarkers = map[kafka.TopicIDPartition]struct{}{}
 			}
-			f.pendingEnds[r.log] = struct{}{}
-			f.hasPendingEnds.Store(true)
-			b = appendFloor(b, r.log.TopicID, r.log.Partition, -1-int64(r.run))
-			b = f.unmarked(b, r.log)
+			f.pendingEndMarkers[r.log] = struct{}{}
+			f.hasPendingEndMarkers.Store(true)
+			b = appendDurableFloor(b, r.log.TopicID, r.log.Partition, -1-int64(r.run))
+			b = f.appendCacheMarkRemoval(b, r.log)
 			if r.run > 0 {
-				f.noteEnded(r.log, r.run)
+				f.noteCancelledJournalRun(r.log, r.run)
 			}
 		}
 		return b
@@ -409,15 +409,15 @@ func (f *durableFloor) end(replicas []endedReplica) error {
 	return f.sync()
 }
 
-// isEnding reports whether an earlier replica with this topic id and partition was removed, and the entry that records the removal
+// hasPendingEndMarker reports whether an earlier replica with this topic id and partition was removed, and the entry that records the removal
 // (its end marker) is not durable yet.
-func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
-	if !f.hasPendingEnds.Load() {
+func (f *durableFloor) hasPendingEndMarker(log kafka.TopicIDPartition) bool {
+	if !f.hasPendingEndMarkers.Load() {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, ending := f.pendingEnds[log]
+	_, ending := f.pendingEndMarkers[log]
 	return ending
 }
 
@@ -425,17 +425,17 @@ func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
 func (f *durableFloor) synced() {
 	f.dirty.Store(false)
 	if len(f.unwritten) == 0 {
-		f.pendingEnds = nil
-		f.hasPendingEnds.Store(false)
+		f.pendingEndMarkers = nil
+		f.hasPendingEndMarkers.Store(false)
 	}
 }
 
-// forgetEndsBefore forgets the end markers that only cancel journal entries which crash recovery can no longer find. The argument is
+// forgetEndMarkersBefore forgets the end markers that only cancel journal entries which crash recovery can no longer find. The argument is
 // the number of the oldest run (one use of a journal file) that may still be on the disk.
-func (f *durableFloor) forgetEndsBefore(oldest uint64) {
+func (f *durableFloor) forgetEndMarkersBefore(oldest uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.ended, func(_ kafka.TopicIDPartition, run uint64) bool { return run < oldest })
+	maps.DeleteFunc(f.cancelledJournalRuns, func(_ kafka.TopicIDPartition, run uint64) bool { return run < oldest })
 }
 
 // unsynced reports whether the file has entries that are not fsynced. It takes no lock, because its caller may hold one
@@ -460,8 +460,8 @@ func (f *durableFloor) sync() error {
 
 // rewrite replaces the file by one that has only the end markers, the cache marks, and the entries that appendEntries adds. It holds
 // mu while it does so, and therefore does not overlap the write of a round.
-func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
-	if err := f.replace(live); err != nil {
+func (f *durableFloor) rewrite(appendEntries func(b []byte) []byte) error {
+	if err := f.replace(appendEntries); err != nil {
 		return err
 	}
 	return f.sync()
@@ -471,7 +471,7 @@ func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
 // guarantees nothing. It does not hold mu while it waits for a file descriptor, or when it returns an error.
 func (f *durableFloor) lockWithDurableName() error {
 	f.mu.Lock()
-	if !f.renamed {
+	if !f.renameUnsynced {
 		return nil
 	}
 	f.mu.Unlock()
@@ -487,27 +487,27 @@ func (f *durableFloor) lockWithDurableName() error {
 
 // syncName makes the name of a rewritten file durable. The caller holds mu.
 func (f *durableFloor) syncName() error {
-	if !f.renamed {
+	if !f.renameUnsynced {
 		return nil
 	}
 	if err := f.fs.SyncDir(path.Dir(f.path)); err != nil {
 		return fmt.Errorf("fsync the directory of the flushed-offset checkpoint: %w", err)
 	}
-	f.renamed = false
+	f.renameUnsynced = false
 	return nil
 }
 
-func (f *durableFloor) replace(live func(b []byte) []byte) error {
+func (f *durableFloor) replace(appendEntries func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data := appendFloorHeader(nil)
-	for log, run := range f.ended {
-		data = appendFloor(data, log.TopicID, log.Partition, -1-int64(run))
+	for log, run := range f.cancelledJournalRuns {
+		data = appendDurableFloor(data, log.TopicID, log.Partition, -1-int64(run))
 	}
-	for _, log := range sortedKeys(f.cached) {
-		data = appendFloor(data, log.TopicID, -1-log.Partition, 0)
+	for _, log := range sortedKeys(f.cacheMarks) {
+		data = appendDurableFloor(data, log.TopicID, -1-log.Partition, 0)
 	}
-	data = live(data)
+	data = appendEntries(data)
 	tmp := f.path + ".tmp"
 	file, err := f.fs.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
@@ -528,7 +528,7 @@ func (f *durableFloor) replace(live func(b []byte) []byte) error {
 	}
 	f.file, f.size, f.unwritten = file, int64(len(data)), nil
 	f.rewrittenSize = f.size
-	f.renamed = true
+	f.renameUnsynced = true
 	err = f.syncName()
 	if vfs.IsOutOfFiles(err) {
 		f.dirty.Store(true)
@@ -547,8 +547,8 @@ const (
 	floorGrowthFactor = 4
 )
 
-// grown reports whether the file has grown enough to be worth rewriting without its outdated entries.
-func (f *durableFloor) grown() bool {
+// needsRewrite reports whether the file has grown enough to be worth rewriting without its outdated entries.
+func (f *durableFloor) needsRewrite() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.size > max(int64(invariants.Threshold(floorGrowth, 256)), floorGrowthFactor*f.rewrittenSize)

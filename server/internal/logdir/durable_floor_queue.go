@@ -8,45 +8,45 @@ import "sync"
 // durable floors, which reveal such a loss. A timer writes and fsyncs these entries in the background, so that a group
 // commit that uses only the journal does not wait for them.
 
-// maxFloorsPerWrite is how many logs get a durable floor entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
+// maxFloorsPerWrite is how many logs get a durable floor entry in each durableFloorSyncDelay. It bounds the growth of the file to 160 KiB/s.
 const maxFloorsPerWrite = 256
 
-// floorQueue has the logs whose last flush is recorded only in the journal, the oldest first. Each log is in it once
-// (Log.floorQueued).
-type floorQueue struct {
+// durableFloorQueue has the logs whose last flush is recorded only in the journal, the oldest first. Each log is in it once
+// (Log.durableFloorQueued).
+type durableFloorQueue struct {
 	mu    sync.Mutex
 	logs  []*Log
-	armed bool // writeQueuedFloors is scheduled or running
+	armed bool // writeQueuedDurableFloors is scheduled or running
 }
 
-// queueFloor queues the log for a background write of its durable floor, the offset up to which it is fsynced. Call it when a flush
+// queueDurableFloor queues the log for a background write of its durable floor, the offset up to which it is fsynced. Call it when a flush
 // through the journal has ended.
-func (l *Log) queueFloor() {
-	if l.floorQueued.Swap(true) {
+func (l *Log) queueDurableFloor() {
+	if l.durableFloorQueued.Swap(true) {
 		return
 	}
-	q := &l.dir.floorQueue
+	q := &l.dir.durableFloorQueue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.logs = append(q.logs, l)
 	if !q.armed {
 		q.armed = true
-		l.dir.After(floorSyncDelay, l.dir.writeQueuedFloors)
+		l.dir.After(durableFloorSyncDelay, l.dir.writeQueuedDurableFloors)
 	}
 }
 
-func (d *Dir) writeQueuedFloors() {
+func (d *Dir) writeQueuedDurableFloors() {
 	if d.Offline() {
 		return
 	}
-	q := &d.floorQueue
+	q := &d.durableFloorQueue
 	q.mu.Lock()
 	logs := q.logs[:min(len(q.logs), maxFloorsPerWrite)]
 	q.mu.Unlock()
 	for _, l := range logs {
-		l.floorQueued.Store(false)
+		l.durableFloorQueued.Store(false)
 	}
-	if err := d.saveFloors(logs, flushedOffsets(logs)); err != nil {
+	if err := d.saveDurableFloors(logs, flushedOffsets(logs)); err != nil {
 		d.Fail(err)
 	}
 	q.mu.Lock()
@@ -54,7 +54,7 @@ func (d *Dir) writeQueuedFloors() {
 	q.logs = q.logs[len(logs):]
 	q.armed = len(q.logs) > 0
 	if q.armed {
-		d.After(floorSyncDelay, d.writeQueuedFloors)
+		d.After(durableFloorSyncDelay, d.writeQueuedDurableFloors)
 	} else {
 		q.logs = nil
 	}
@@ -68,12 +68,12 @@ func flushedOffsets(logs []*Log) []int64 {
 	return offsets
 }
 
-// saveFloors writes the given durable floors of the logs, and fsyncs them. It skips logs that were removed.
-func (d *Dir) saveFloors(logs []*Log, floors []int64) error {
-	err := d.floor.append(func(b []byte) []byte {
+// saveDurableFloors writes the given durable floors of the logs, and fsyncs them. It skips logs that were removed.
+func (d *Dir) saveDurableFloors(logs []*Log, floors []int64) error {
+	err := d.durableFloors.append(func(b []byte) []byte {
 		for i, l := range logs {
 			if !l.Removed() {
-				b = d.floor.appendOf(b, l, floors[i])
+				b = d.durableFloors.appendEntryOf(b, l, floors[i])
 			}
 		}
 		return b
@@ -81,5 +81,5 @@ func (d *Dir) saveFloors(logs []*Log, floors []int64) error {
 	if err != nil {
 		return err
 	}
-	return d.floor.sync()
+	return d.durableFloors.sync()
 }

@@ -84,14 +84,14 @@ func TestReturnOnAFullDisk(t *testing.T) {
 			check(t, "append", n.append("t", 0, fmt.Sprint("old ", i)), nil)
 		}
 		time.Sleep(time.Second)
-		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + floorFile + "*", Err: syscall.ENOSPC})
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + durableFloorFile + "*", Err: syscall.ENOSPC})
 		n.remove("t")
 		synctest.Wait()
 		n.host("t", idT, 1)
 		synctest.Wait()
 		n.d.SpaceFreed() // appends are taken again, until the next write of the end fails
 		answer := n.appendAsync("t", 0, "new")
-		time.Sleep(3 * FullProbe)
+		time.Sleep(3 * DiskFullRetryInterval)
 		select {
 		case err := <-answer:
 			t.Fatalf("answered with %v while the old end is not durable", err)
@@ -118,18 +118,18 @@ func TestAFullDiskIsTriedOnceASecond(t *testing.T) {
 		defer n.close()
 		n.host("t", idT, 1)
 		check(t, "append", n.append("t", 0, "old"), nil)
-		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + floorFile + "*", Err: syscall.ENOSPC})
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + durableFloorFile + "*", Err: syscall.ENOSPC})
 		n.remove("t")
 		synctest.Wait()
 		n.host("t", idT, 1)
 		for i := range 8 {
-			time.Sleep(2*FullProbe + 50*time.Millisecond)
+			time.Sleep(2*DiskFullRetryInterval + 50*time.Millisecond)
 			n.appendAsync("t", 0, fmt.Sprint("new ", i))
 		}
-		time.Sleep(FullProbe)
+		time.Sleep(DiskFullRetryInterval)
 		rounds := &n.d.sync.roundsDone
 		before := rounds.Load()
-		time.Sleep(10 * FullProbe)
+		time.Sleep(10 * DiskFullRetryInterval)
 		if took := rounds.Load() - before; took > 12 {
 			t.Errorf("%d rounds in ten seconds", took)
 		}
@@ -157,7 +157,7 @@ func TestCreationOnAFullDisk(t *testing.T) {
 func TestFloorsThatComeLate(t *testing.T) {
 	data := appendFloorHeader(nil)
 	for _, c := range []struct{ flushed, want int64 }{{100, 100}, {200, 200}, {100, 200}, {-1, 0}, {50, 50}, {-8, 0}, {10, 10}} {
-		data = appendFloor(data, idT, 0, c.flushed)
+		data = appendDurableFloor(data, idT, 0, c.flushed)
 		floors, bad, err := parseFloors(data)
 		check(t, "bad", fmt.Sprint(bad, err), "0 <nil>")
 		check(t, fmt.Sprint("after ", c.flushed), floors[kafka.TopicIDPartition{TopicID: idT}], c.want)
@@ -175,17 +175,17 @@ func TestFlushSchedulerWithoutAnInterval(t *testing.T) {
 }
 
 func FuzzFloor(f *testing.F) {
-	f.Add(appendFloor(appendFloor(appendFloorHeader(nil), idT, 1, 5), idU, 2, 9))
-	f.Add(appendFloor(appendFloorHeader(nil), idT, 1, -1-9))
-	f.Add(appendFloor(appendFloorHeader(nil), idT, -1-3, 0))
+	f.Add(appendDurableFloor(appendDurableFloor(appendFloorHeader(nil), idT, 1, 5), idU, 2, 9))
+	f.Add(appendDurableFloor(appendFloorHeader(nil), idT, 1, -1-9))
+	f.Add(appendDurableFloor(appendFloorHeader(nil), idT, -1-3, 0))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parseFloors(data)
-		for log := range parseCached(data) {
+		for log := range parseCacheMarks(data) {
 			if log.Partition < 0 {
 				t.Errorf("%v is marked", log)
 			}
 		}
-		for log, run := range parseEnded(data) {
+		for log, run := range parseEndMarkers(data) {
 			if run == 0 {
 				t.Errorf("%v is ended by no run", log)
 			}
@@ -196,10 +196,10 @@ func FuzzFloor(f *testing.F) {
 // TestFloorEntries: the last good entry of a log holds; a bad one costs itself alone.
 func TestFloorEntries(t *testing.T) {
 	b := appendFloorHeader(nil)
-	b = appendFloor(b, idT, 0, 5)
-	b = appendFloor(b, idT, 1, 6)
-	b = appendFloor(b, idT, 0, 7)
-	b = appendFloor(b, idU, 0, 8)
+	b = appendDurableFloor(b, idT, 0, 5)
+	b = appendDurableFloor(b, idT, 1, 6)
+	b = appendDurableFloor(b, idT, 0, 7)
+	b = appendDurableFloor(b, idU, 0, 8)
 	t0, t1, u0 := kafka.TopicIDPartition{TopicID: idT}, kafka.TopicIDPartition{TopicID: idT, Partition: 1}, kafka.TopicIDPartition{TopicID: idU}
 	floors, bad, err := parseFloors(b)
 	check(t, "whole", fmt.Sprint(floors[t0], floors[t1], floors[u0], bad, err), "7 6 8 0 <nil>")
@@ -214,13 +214,13 @@ func TestFloorEntries(t *testing.T) {
 	b[floorHeaderSize+2*floorEntrySize+25] ^= 1
 	floors, bad, _ = parseFloors(b)
 	check(t, "a flipped bit", fmt.Sprint(floors[t0], floors[t1], floors[u0], bad), "5 6 8 1")
-	b = appendFloor(b, idT, 0, -1-9)
+	b = appendDurableFloor(b, idT, 0, -1-9)
 	floors, _, _ = parseFloors(b)
 	_, known = floors[t0]
-	check(t, "ended", fmt.Sprint(known, parseEnded(b)[t0], len(parseEnded(b))), "false 9 1")
-	b = appendFloor(b, idT, 0, 2)
+	check(t, "ended", fmt.Sprint(known, parseEndMarkers(b)[t0], len(parseEndMarkers(b))), "false 9 1")
+	b = appendDurableFloor(b, idT, 0, 2)
 	floors, _, _ = parseFloors(b)
-	check(t, "back again", fmt.Sprint(floors[t0], parseEnded(b)[t0]), "2 9")
+	check(t, "back again", fmt.Sprint(floors[t0], parseEndMarkers(b)[t0]), "2 9")
 	b[9]++
 	binary.BigEndian.PutUint32(b[28:], crc32.Checksum(b[:28], castagnoli))
 	if _, _, err = parseFloors(b); err == nil {
@@ -231,7 +231,7 @@ func TestFloorEntries(t *testing.T) {
 // TestAFlippedBitInTheHeaderOfTheFloor keeps no directory offline.
 func TestAFlippedBitInTheHeaderOfTheFloor(t *testing.T) {
 	for bit := range 8 * floorHeaderSize {
-		data := appendFloor(appendFloorHeader(nil), idT, 0, 7)
+		data := appendDurableFloor(appendFloorHeader(nil), idT, 0, 7)
 		data[bit/8] ^= 1 << (bit % 8)
 		floors, _, err := parseFloors(data)
 		check(t, fmt.Sprint("bit ", bit), fmt.Sprint(floors[kafka.TopicIDPartition{TopicID: idT}], err), "7 <nil>")
@@ -250,11 +250,11 @@ func TestFloorsOfManyJournaledLogs(t *testing.T) {
 		n.appendAll(logs, "journaled")
 		for _, want := range []int{0, maxFloorsPerWrite, logs} {
 			synctest.Wait()
-			floors, err := ReadFloors(mem.CrashClone(vfs.CrashOptions{}), "d1")
+			floors, err := ReadDurableFloors(mem.CrashClone(vfs.CrashOptions{}), "d1")
 			check(t, "read", err, nil)
 			maps.DeleteFunc(floors, func(_ kafka.TopicIDPartition, floor int64) bool { return floor < 2 })
 			check(t, "logs with a floor", len(floors), want)
-			time.Sleep(floorSyncDelay)
+			time.Sleep(durableFloorSyncDelay)
 		}
 	})
 }
@@ -270,18 +270,18 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 		time.Sleep(time.Second) // only the floor is left to sync the directory
 		fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Times: 5, Err: syscall.EMFILE})
 		rewritten := make(chan error)
-		go func() { rewritten <- n.d.CompactFloor() }()
+		go func() { rewritten <- n.d.RewriteDurableFloorFile() }()
 		defer func() { check(t, "rewrite", <-rewritten, nil) }()
 		synctest.Wait()
-		if !n.d.floor.mu.TryLock() {
+		if !n.d.durableFloors.mu.TryLock() {
 			t.Fatal("the rewrite holds the mutex while it waits")
 		}
-		n.d.floor.mu.Unlock()
+		n.d.durableFloors.mu.Unlock()
 		release, err := n.log(0).PrepareRewrite(3)
 		check(t, "settle", err, nil)
 		defer release()
 		for _, disk := range []*vfs.Mem{killed(mem), mem.CrashClone(vfs.CrashOptions{})} {
-			floors, _ := ReadFloors(disk, "d1")
+			floors, _ := ReadDurableFloors(disk, "d1")
 			check(t, "floor", floors[n.log(0).key()], 3)
 		}
 	})
@@ -290,9 +290,9 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 // TestDurableEntryAfterAnUnfinishedRewrite: an entry is durable only once the name of the new file is.
 func TestDurableEntryAfterAnUnfinishedRewrite(t *testing.T) {
 	for name, write := range map[string]func(*durableFloor, *Log) error{
-		"mark":   func(f *durableFloor, l *Log) error { return f.mark(l.key()) },
+		"mark":   func(f *durableFloor, l *Log) error { return f.setCacheMark(l.key()) },
 		"settle": func(f *durableFloor, l *Log) error { return f.beginRewrite(l, 3, 0) },
-		"end":    func(f *durableFloor, l *Log) error { return f.end([]endedReplica{{log: l.key()}}) },
+		"end":    func(f *durableFloor, l *Log) error { return f.writeEndMarkers([]endedReplica{{log: l.key()}}) },
 	} {
 		for _, shortage := range []error{syscall.EMFILE, syscall.ENOSPC} {
 			t.Run(name+"/"+shortage.Error(), func(t *testing.T) {
@@ -302,7 +302,7 @@ func TestDurableEntryAfterAnUnfinishedRewrite(t *testing.T) {
 					n := nodeWithAStart(t, fail)
 					defer n.close()
 					time.Sleep(time.Second) // only the floor is left to sync the directory
-					f := n.d.floor
+					f := n.d.durableFloors
 					fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Err: shortage})
 					f.replace(func(b []byte) []byte { return b }) // a checkpoint survives both errors
 					fail.Clear()
@@ -333,10 +333,10 @@ func TestQueuedFloorOfAChangedLog(t *testing.T) {
 			n := nodeWithAStart(t, mem)
 			defer n.close()
 			l := n.log(0)
-			check(t, "queued", l.floorQueued.Load(), true)
+			check(t, "queued", l.durableFloorQueued.Load(), true)
 			c.change(n)
-			time.Sleep(2 * floorSyncDelay)
-			floors, _ := ReadFloors(mem, "d1")
+			time.Sleep(2 * durableFloorSyncDelay)
+			floors, _ := ReadDurableFloors(mem, "d1")
 			check(t, name, floors[l.key()], c.want)
 		})
 	}

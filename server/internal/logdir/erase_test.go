@@ -43,7 +43,7 @@ func TestRemovedLogKeepsNoFileOpen(t *testing.T) {
 				l.fail.Add(&vfs.Rule{Ops: vfs.OpRename, Path: "u-0", Err: syscall.ENOSPC})
 			}
 			l.removeReplica(tp)
-			check(t, "open files", l.node.d.handles.Open(), 0)
+			check(t, "open files", l.node.d.handles.NumOpen(), 0)
 			l.end(byClose)
 		})
 	}

@@ -13,7 +13,7 @@ import (
 // disk:
 //
 //	compareManifest   one listing of the log directory finds the partition directories that are missing, and those that are new
-//	takeMoved         a log that was moved from another log directory gets its checkpoint entries from there
+//	adoptMovedLogs         a log that was moved from another log directory gets its checkpoint entries from there
 //	compareSegments   in the background, one listing for each log finds an older copy or a deleted segment
 //
 // Terms:
@@ -34,75 +34,75 @@ func (d *Dir) compareManifest(n *loadState) error {
 			unknown[tp] = true
 		}
 	}
-	n.absent = map[kafka.TopicPartition]manifestEntry{}
-	n.closed = slices.DeleteFunc(n.closed, func(e manifestEntry) bool {
+	n.withoutDirectory = map[kafka.TopicPartition]manifestEntry{}
+	n.inManifest = slices.DeleteFunc(n.inManifest, func(e manifestEntry) bool {
 		if unknown[e.partition] {
 			delete(unknown, e.partition)
 			return false
 		}
-		n.absent[e.partition] = e
-		n.floors[kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}] = e.summary.EndOffset
-		n.points[e.partition] = e.summary.EndOffset
-		d.noteStart(n, savedOffset{e.partition, e.id, e.summary.StartOffset})
+		n.withoutDirectory[e.partition] = e
+		n.durableFloors[kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}] = e.summary.EndOffset
+		n.recoveryPoints[e.partition] = e.summary.EndOffset
+		d.addLogStartOffset(n, savedOffset{e.partition, e.id, e.summary.StartOffset})
 		return true
 	})
-	n.listed = slices.SortedFunc(maps.Keys(unknown), compareNames)
+	n.notInManifest = slices.SortedFunc(maps.Keys(unknown), compareNames)
 	return nil
 }
 
-// noteStart adds a log start offset to those that were read from the checkpoint, and makes Load write the checkpoint again.
-func (d *Dir) noteStart(n *loadState, start savedOffset) {
-	if n.starts == nil {
-		n.starts = Starts{}
+// addLogStartOffset adds a log start offset to those that were read from the checkpoint, and makes Load write the checkpoint again.
+func (d *Dir) addLogStartOffset(n *loadState, start savedOffset) {
+	if n.logStartOffsets == nil {
+		n.logStartOffsets = LogStartOffsets{}
 	}
 	if start.offset > 0 {
-		n.starts[start.name], d.startsCurrent = start, false
+		n.logStartOffsets[start.name], d.startOffsetFilesCurrent = start, false
 	}
 }
 
-// takeMoved completes the load state n for the logs that an operator has moved into this directory, with the checkpoint entries from
+// adoptMovedLogs completes the load state n for the logs that an operator has moved into this directory, with the checkpoint entries from
 // the directories that they came from. The slice states has the load state of each directory of the set, or nil for one that has
 // failed. Without these entries, a moved log would serve records again that DeleteRecords has deleted, and its offset gaps from
 // compaction would count as corruption.
-func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
+func (d *Dir) adoptMovedLogs(n *loadState, s Set, states []*loadState) error {
 	compacted := map[kafka.TopicPartition]int64{}
 	for i, from := range s {
-		if from == d || notes[i] == nil {
+		if from == d || states[i] == nil {
 			continue
 		}
-		left := notes[i].departedLogs()
-		n.listed = slices.DeleteFunc(n.listed, func(tp kafka.TopicPartition) bool {
+		left := states[i].departedLogs()
+		n.notInManifest = slices.DeleteFunc(n.notInManifest, func(tp kafka.TopicPartition) bool {
 			if !left[tp] {
 				return false
 			}
 			id, err := commitlog.ReadPartitionMetadata(d.fs, d.File(tp.String()))
 			key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
-			if err != nil || notes[i].floors[key] == 0 || n.floors[key] > 0 { // the other directory knows an earlier log of that name
+			if err != nil || states[i].durableFloors[key] == 0 || n.durableFloors[key] > 0 { // the other directory knows an earlier log of that name
 				return false
 			}
 			d.log.Info("a log was moved here from another log directory", "partition", tp, "dir", d.Path, "from", from.Path)
-			if offset := from.cleaned.of(tp); offset != d.cleaned.of(tp) {
+			if offset := from.cleanerOffsets.of(tp); offset != d.cleanerOffsets.of(tp) {
 				compacted[tp] = offset
 			}
-			return d.copyLoadState(n, from, notes[i], d.NewLog(tp, id))
+			return d.copyLoadState(n, from, states[i], d.NewLog(tp, id))
 		})
 	}
-	if err := d.saveBasesNow(); err != nil {
+	if err := d.saveCompactionBasesNow(); err != nil {
 		return err
 	}
-	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { maps.Copy(offsets, compacted) })
+	return d.updateCleanerOffsets(func(offsets map[kafka.TopicPartition]int64) { maps.Copy(offsets, compacted) })
 }
 
 // departedLogs returns the names of the logs that the checkpoints list, but that have no directory here.
 func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 	names := map[kafka.TopicPartition]bool{}
-	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.points)), maps.Keys(n.starts)) {
+	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.recoveryPoints)), maps.Keys(n.logStartOffsets)) {
 		names[tp] = true
 	}
-	for _, tp := range n.listed {
+	for _, tp := range n.notInManifest {
 		delete(names, tp)
 	}
-	for _, e := range n.closed {
+	for _, e := range n.inManifest {
 		delete(names, e.partition)
 	}
 	return names
@@ -110,22 +110,22 @@ func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 
 // copyLoadState copies what another directory (the argument from) knows about one log: its compaction basis, its checkpoint entries
 // and its manifest entry. It reports whether there was a manifest entry.
-func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) (closed bool) {
-	basis := from.bases.of(l.key())
-	d.bases.mu.Lock()
-	if basis != d.bases.current[l.key()] {
-		d.bases.put(l, basis)
-		d.bases.changes++
+func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) (inManifest bool) {
+	basis := from.compactionBases.of(l.key())
+	d.compactionBases.mu.Lock()
+	if basis != d.compactionBases.current[l.key()] {
+		d.compactionBases.put(l, basis)
+		d.compactionBases.changes++
 	}
-	d.bases.mu.Unlock()
-	start, _ := theirs.starts.Of(l.name, l.id)
-	d.noteStart(n, savedOffset{l.name, l.id, start})
-	n.highs[l.name], n.points[l.name] = theirs.highs[l.name], theirs.points[l.name]
-	e, closed := theirs.absent[l.name]
-	if closed {
-		n.closed = append(n.closed, e)
+	d.compactionBases.mu.Unlock()
+	start, _ := theirs.logStartOffsets.Of(l.name, l.id)
+	d.addLogStartOffset(n, savedOffset{l.name, l.id, start})
+	n.highWatermarks[l.name], n.recoveryPoints[l.name] = theirs.highWatermarks[l.name], theirs.recoveryPoints[l.name]
+	e, inManifest := theirs.withoutDirectory[l.name]
+	if inManifest {
+		n.inManifest = append(n.inManifest, e)
 	}
-	return closed
+	return inManifest
 }
 
 // compareSegments compares the segment files of each log with the manifest, and reports the logs that lack records. A follower of an

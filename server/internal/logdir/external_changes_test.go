@@ -24,7 +24,7 @@ func TestAMovedLogKeepsWhatItsOldDirectoryKnew(t *testing.T) {
 			n := newNode(t, disk, nil)
 			n.host("t", idT, 1)
 			l := n.log(0)
-			l.ChangeBasis(func(CompactionBasis) CompactionBasis { return basis })
+			l.UpdateCompactionBasis(func(CompactionBasis) CompactionBasis { return basis })
 			check(t, "append", errors.Join(n.append("t", 0, "a"), n.append("t", 0, "b"), n.append("t", 0, "c")), nil)
 			check(t, "delete and compact", errors.Join(l.log.AdvanceStart(1), l.SaveFirstDirty(2, l.log.TruncationGeneration())), nil)
 			n.close()

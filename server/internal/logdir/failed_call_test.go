@@ -58,11 +58,11 @@ var scenes = []scene{
 		cutLast(l, tp)
 	}, play: wipeJournal, after: cutLast},
 	{name: "roll", topic: "t", before: fillSegments, play: func(l *life, tp kafka.TopicPartition) {
-		l.append(tp, journalShare)
+		l.append(tp, journalBytesPerLog)
 		l.append(tp, 4000)
 	}},
 	{name: "timers", topic: "t", play: func(l *life, _ kafka.TopicPartition) { l.pause(2*time.Minute + time.Second) }},
-	{name: "shrink-floor", topic: "t", play: func(l *life, _ kafka.TopicPartition) { l.node.d.shrinkFloor() }, after: cutLast},
+	{name: "shrink-floor", topic: "t", play: func(l *life, _ kafka.TopicPartition) { l.node.d.shrinkDurableFloorFile() }, after: cutLast},
 	{name: "class-cache", topic: "t", play: func(l *life, tp kafka.TopicPartition) { l.ok("mark", l.replica(tp).BeforeWrite(false)) }},
 	{name: "cool", topic: "t", play: func(l *life, tp kafka.TopicPartition) {
 		cool(l, tp)
@@ -152,7 +152,7 @@ func replaceInSave(l *life, tp kafka.TopicPartition) {
 			l.append(tp, 10)
 		}
 	}})
-	l.node.d.SaveStarts()
+	l.node.d.SaveLogStartOffsets()
 	if !created {
 		l.create(tp)
 	}
@@ -174,7 +174,7 @@ const (
 	forLong  duration = "long" // beyond the scene, and beyond the first retry
 )
 
-const longFailure = FullProbe * 3 / 2
+const longFailure = DiskFullRetryInterval * 3 / 2
 
 type failure struct {
 	call
@@ -272,7 +272,7 @@ func (x *trial) live(s scene, seed uint64) {
 	l.append(tp, 10)
 	l.append(tp, 10) // the journal takes this one, even if an epoch has just begun
 	if seed%2 == 1 {
-		l.pause(floorSyncDelay) // no later floor entry overwrites what a failed write has left
+		l.pause(durableFloorSyncDelay) // no later floor entry overwrites what a failed write has left
 	}
 
 	x.setPlaying(true)
@@ -321,7 +321,7 @@ func (x *trial) appendSurely(tp kafka.TopicPartition) {
 		if l.append(tp, 10) {
 			return
 		}
-		l.timers.run(FullProbe)
+		l.timers.run(DiskFullRetryInterval)
 	}
 	l.t.Errorf("%s takes no record after the error has ended\n%s", tp, l.node.logs)
 }

@@ -85,10 +85,10 @@ func (d *Dir) QueueUrgent(do func()) {
 
 func (f *jobQueue) runUrgent() {
 	f.mu.Lock()
-	due := f.urgent
+	urgent := f.urgent
 	f.urgent = nil
 	f.mu.Unlock()
-	for _, do := range due {
+	for _, do := range urgent {
 		do()
 		f.progress.Add(1)
 	}
@@ -151,7 +151,7 @@ func (d *Dir) Create(logs []*Log, config commitlog.Config, stop func() bool) (sk
 	if stop() {
 		return len(logs)
 	}
-	if err := d.RetryOnFDLimit(func() error { return d.freeNames(logs) }); err != nil {
+	if err := d.RetryOnFDLimit(func() error { return d.prepareNamesForReuse(logs) }); err != nil {
 		for _, l := range logs {
 			l.handleCreateError(err)
 		}
@@ -213,12 +213,12 @@ func (l *Log) Remove(dispose func()) *Job {
 	if d.Offline() {
 		return nil
 	}
-	d.forgetName(l.name)
-	d.sync.end(l.key(), l)
+	d.dropFromCheckpoints(l.name)
+	d.sync.requestEndMarker(l.key(), l)
 	d.fileJobs.removals.Add(1)
 	return d.Queue(func() {
 		dispose()
-		l.forgetBasis(false)
+		l.dropCompactionBasis(false)
 		d.fileJobs.removals.Add(-1)
 	})
 }
@@ -239,8 +239,8 @@ func (l *Log) Delete(delay time.Duration) {
 // without it, since the removal may be what frees space.
 func (l *Log) Rename(name string) (renamed string, ok bool) {
 	d := l.dir
-	if !l.ended.Load() {
-		l.awaitEnd()
+	if !l.endMarkerHandled.Load() {
+		l.awaitEndMarker()
 	}
 	if d.Offline() {
 		return "", false
@@ -256,7 +256,7 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 		renamed, err = "", d.erase(l.log, l.name.String())
 	}
 	for isFull(err) && kept && d.Active() {
-		time.Sleep(FullProbe)
+		time.Sleep(DiskFullRetryInterval)
 		err = leave()
 	}
 	if err != nil {

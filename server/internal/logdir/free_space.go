@@ -34,30 +34,30 @@ type spaceMonitor struct {
 	mu sync.Mutex
 	// reserveReleased is true while the reserve file is deleted.
 	reserveReleased bool
-	// tailReserve is the size of tailReserveFile.
-	tailReserve int64
+	// bufferReserveBytes is the size of bufferReserveFile.
+	bufferReserveBytes int64
 	// probing is true while the timer for probe is armed.
 	probing bool
 }
 
 const (
-	// FullProbe is how often a full disk is checked for space.
-	FullProbe = time.Second
+	// DiskFullRetryInterval is how often a full disk is checked for space.
+	DiskFullRetryInterval = time.Second
 	// minFreeBytes is the minimum space that stays free, even without a reserve.
 	minFreeBytes = 1 << 20
 	// maxUnmeasuredBytes is the maximum number of bytes that are written between two measurements of the free space.
 	maxUnmeasuredBytes = 64 << 20
 	// nearlyFullPercent is the usage from which a disk counts as nearly full. The balancer then moves replicas away from it.
 	nearlyFullPercent = 85
-	// A file that only improves performance may take 1/affordShare of the free space.
-	affordShare = 16
+	// A file that only improves performance may take 1/optionalFileDivisor of the free space.
+	optionalFileDivisor = 16
 )
 
 // isFull reports whether an error says that the disk is full, or that the disk quota is exhausted.
 func isFull(err error) bool { return commitlog.IsFull(err) }
 
-// Admit must precede a write of n bytes. It returns KAFKA_STORAGE_ERROR while the disk is full.
-func (d *Dir) Admit(n int) error {
+// CheckFreeSpace must precede a write of n bytes. It returns KAFKA_STORAGE_ERROR while the disk is full.
+func (d *Dir) CheckFreeSpace(n int) error {
 	r := &d.space
 	if r.full.Load() {
 		return d.fullError()
@@ -97,7 +97,7 @@ func (r *spaceMonitor) measure() {
 		r.allowance.Store(maxUnmeasuredBytes)
 		return
 	}
-	if left := usage.Free - r.margin() - r.dir.handles.Held(); left > 0 {
+	if left := usage.Free - r.margin() - r.dir.handles.BufferedBytes(); left > 0 {
 		r.grant(usage, left)
 		return
 	}
@@ -113,9 +113,9 @@ func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	r.free.Store(usage.Free)
 }
 
-// affords reports whether the disk has enough free space for an optional file of that size, which only improves performance.
-func (r *spaceMonitor) affords(size int64) bool {
-	return !r.full.Load() && size <= r.free.Load()/affordShare
+// hasSpaceForOptionalFile reports whether the disk has enough free space for an optional file of that size, which only improves performance.
+func (r *spaceMonitor) hasSpaceForOptionalFile(size int64) bool {
+	return !r.full.Load() && size <= r.free.Load()/optionalFileDivisor
 }
 
 // markFull records that a write found no space, whatever the last measurement said.
@@ -142,7 +142,7 @@ func (r *spaceMonitor) declareFull(free int64, err error) {
 func (r *spaceMonitor) probeLater() {
 	if !r.probing {
 		r.probing = true
-		r.dir.After(FullProbe, r.probe)
+		r.dir.After(DiskFullRetryInterval, r.probe)
 	}
 }
 
@@ -172,7 +172,7 @@ func (r *spaceMonitor) resume() bool {
 		return true
 	}
 	usage, err := d.fs.Usage(d.Path)
-	needed := 2*r.margin() + d.handles.Held()
+	needed := 2*r.margin() + d.handles.BufferedBytes()
 	if r.reserveReleased {
 		needed += d.config.ReserveBytes
 	}
@@ -208,7 +208,7 @@ func (r *spaceMonitor) prepare() error {
 		r.declareFull(usage.Free, nil)
 		return nil
 	}
-	if err := r.releaseTailReserve(); err != nil {
+	if err := r.releaseBufferReserve(); err != nil {
 		return err
 	}
 	r.grant(usage, usage.Free-r.margin())
@@ -228,7 +228,7 @@ func (r *spaceMonitor) createReserve() error {
 	}
 	err := vfs.Reserve(d.fs, d.File(reserveFile), size)
 	r.reserveReleased = err != nil
-	r.limitTails()
+	r.updateBufferLimit()
 	return err
 }
 
@@ -240,7 +240,7 @@ func (r *spaceMonitor) releaseReserve() error {
 		return err
 	}
 	r.reserveReleased = true
-	return r.releaseTailReserve()
+	return r.releaseBufferReserve()
 }
 
 // WithReserve runs a write that must work on a full disk. If f finds no space, the reserve file, which only occupies space, is

@@ -72,8 +72,8 @@ func (c *futureLogs) anyInterrupted() bool {
 	return len(c.interrupted) > 0
 }
 
-// TakeInterrupted returns, once, the partitions that were being copied into the directory when the node last stopped.
-func (d *Dir) TakeInterrupted() []kafka.TopicPartition {
+// TakeInterruptedMoves returns, once, the partitions that were being copied into the directory when the node last stopped.
+func (d *Dir) TakeInterruptedMoves() []kafka.TopicPartition {
 	d.futureLogs.mu.Lock()
 	defer d.futureLogs.mu.Unlock()
 	interrupted := d.futureLogs.interrupted
@@ -142,7 +142,7 @@ func (c *FutureLog) Step() (int, error) {
 	if err != nil {
 		return 0, c.readFailed(err)
 	}
-	if err := c.dir.Admit(n); err != nil {
+	if err := c.dir.CheckFreeSpace(n); err != nil {
 		return 0, err
 	}
 	if err := c.check(appendCopied(to, c.buf[:n])); err != nil || !c.unsynced.Add(n) {
@@ -213,7 +213,7 @@ func (c *FutureLog) Finish() (*Log, error) {
 func (c *FutureLog) Discard() {
 	d := c.dir
 	defer d.futureLogs.setGrowing(c.name, false)
-	d.forgetName(c.from.name) // Finish may have saved its offsets
+	d.dropFromCheckpoints(c.from.name) // Finish may have saved its offsets
 	if d.Offline() {
 		return
 	}
@@ -235,7 +235,7 @@ func (c *FutureLog) Discard() {
 	}
 }
 
-// Abandon closes the future log because the broker is stopping. The next start finds it, and TakeInterrupted then reports it.
+// Abandon closes the future log because the broker is stopping. The next start finds it, and TakeInterruptedMoves then reports it.
 func (c *FutureLog) Abandon() {
 	c.dir.futureLogs.setGrowing(c.name, false)
 	c.dir.futureLogs.interrupt(c.name, c.from.name)

@@ -24,12 +24,12 @@ func TestTailsWithFewDescriptors(t *testing.T) {
 			n.appendAll(logs, value)
 		}
 		synctest.Wait()
-		check(t, "tails within the limit", n.d.Stats().Held > 0 && n.d.handles.Open() <= descriptors, true)
+		check(t, "tails within the limit", n.d.Stats().BufferedBytes > 0 && n.d.handles.NumOpen() <= descriptors, true)
 		for p := range logs {
 			check(t, "move", mem.Rename(fmt.Sprint("d1/t-", p), fmt.Sprint("d1/away", p)), nil)
 		}
 		n.close()
-		check(t, "open files", n.d.handles.Open(), 0)
+		check(t, "open files", n.d.handles.NumOpen(), 0)
 		for p := range logs {
 			check(t, "put back", mem.Rename(fmt.Sprint("d1/away", p), fmt.Sprint("d1/t-", p)), nil)
 		}
@@ -92,7 +92,7 @@ func TestALogThatIsAwayIsGivenUp(t *testing.T) {
 		n.host("t", idT, 1)
 		n.remove("t")
 		n.host("t", idT, 1)
-		large := strings.Repeat("x", journalShare)
+		large := strings.Repeat("x", journalBytesPerLog)
 		for range 3 {
 			n.appendAll(1, large)
 		}

@@ -58,7 +58,7 @@ func TestTailsSurviveACrashAtEverySync(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := &heldRun{mem: vfs.NewMem(), dice: rand.New(rand.NewPCG(seed, 1)), luck: rand.New(rand.NewPCG(seed, 2))}
-				r.memory = budget.New(heldShare * 16 << 10 << (seed % 3))
+				r.memory = budget.New(bufferMemoryDivisor * 16 << 10 << (seed % 3))
 				r.node = newNode(t, r.mem, func(o *Options) { o.Budget = r.memory })
 				r.d.Simulate(Simulation{JournalBytes: 48 << 10})
 				r.host("t", idT, heldLogs, "internal.segment.bytes", "100000")
@@ -91,7 +91,7 @@ func (r *heldRun) run() {
 		synctest.Wait()
 		r.crash("a move")
 		r.compare(p)
-		check(r.t, "memory is bounded", r.memory.InUse() <= r.memory.Limit()/heldShare, true)
+		check(r.t, "memory is bounded", r.memory.InUse() <= r.memory.Limit()/bufferMemoryDivisor, true)
 	}
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -113,7 +113,7 @@ func (r *heldRun) appendSome() error {
 	for range 1 + r.dice.IntN(5) {
 		p, size := r.dice.IntN(heldLogs), r.dice.IntN(3000)
 		if r.dice.IntN(25) == 0 {
-			size += journalShare
+			size += journalBytesPerLog
 		}
 		replica, value := r.topics["t"][p], fmt.Sprint(r.dice.Uint64(), strings.Repeat("x", size))
 		if p%2 == 1 {
@@ -136,11 +136,11 @@ func (r *testReplica) follow(value string) error {
 	batch.SetBaseOffset(r.log.EndOffset())
 	batch.SetLeaderEpoch(0)
 	r.log.SetWriter(0, false)
-	if err := errors.Join(r.dir.Admit(len(batch)), r.BeforeWrite(true)); err != nil {
+	if err := errors.Join(r.dir.CheckFreeSpace(len(batch)), r.BeforeWrite(true)); err != nil {
 		return err
 	}
 	defer r.QueueSync()
-	_, err := r.log.Follow(0).Holding(r.dir.UnderLoad()).Append(batch, time.Now())
+	_, err := r.log.Follow(0).WithBuffering(r.dir.UnderLoad()).Append(batch, time.Now())
 	return err
 }
 
@@ -167,9 +167,9 @@ func (r *heldRun) fillDisk() {
 	}
 	time.Sleep(time.Second)
 	synctest.Wait()
-	check(r.t, "held on a full disk", r.d.Stats().Held, 0)
+	check(r.t, "held on a full disk", r.d.Stats().BufferedBytes, 0)
 	r.mem.SetCapacity(usage.Total)
-	time.Sleep(3 * FullProbe)
+	time.Sleep(3 * DiskFullRetryInterval)
 }
 
 // compare reads a log, and leaves a slow reader at its last record.
@@ -191,7 +191,7 @@ func (r *heldRun) crash(what string) {
 	for p, values := range r.twin {
 		c.flushed[p] = values[:min(len(values), int(r.log(p).log.Flushed()))]
 	}
-	if r.d.handles.Held() > 0 {
+	if r.d.handles.BufferedBytes() > 0 {
 		r.inTails++
 	}
 	c.disk = r.mem.CrashClone([]vfs.CrashOptions{{}, {All: true}, {Rand: r.luck}}[r.luck.IntN(3)])

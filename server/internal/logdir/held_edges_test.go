@@ -25,7 +25,7 @@ func TestATailWithoutSpace(t *testing.T) {
 		l := n.log(0)
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Err: syscall.ENOSPC, Path: "*.log"})
 		check(t, "follow", n.topics["t"][0].follow("b"), nil)
-		check(t, "held up to", l.log.HeldEnd(), 2)
+		check(t, "held up to", l.log.BufferedEndOffset(), 2)
 		_, _, err := l.log.OffsetForTimestamp(0, 2)
 		check(t, "an offset by time", err, nil)
 		_, _, err = l.log.MaxTimestampOffset(2)
@@ -39,7 +39,7 @@ func TestATailWithoutSpace(t *testing.T) {
 		check(t, "offline", n.d.Offline(), false)
 		fail.Clear()
 		check(t, "a truncation with space", l.log.TruncateTo(1), nil)
-		check(t, "held after it", l.log.HeldEnd(), 1)
+		check(t, "held after it", l.log.BufferedEndOffset(), 1)
 		n.wantAll(1, "a")
 	})
 }
@@ -93,7 +93,7 @@ func TestTailsOfAllDirectoriesShareTheirMemory(t *testing.T) {
 				n.appendAll(4, strings.Repeat("x", 8000))
 			}
 		}
-		if held := memory.InUse(); held == 0 || held > memory.Limit()/heldShare {
+		if held := memory.InUse(); held == 0 || held > memory.Limit()/bufferMemoryDivisor {
 			t.Errorf("the tails take %d bytes of %d", held, memory.Limit())
 		}
 	})
@@ -102,11 +102,11 @@ func TestTailsOfAllDirectoriesShareTheirMemory(t *testing.T) {
 // TestAGrownJournalShrinks when its disk fills.
 func TestAGrownJournalShrinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const logs, usual = 8, 2 * drainBytes
+		const logs, usual = 8, 2 * writeBackBytesPerLog
 		mem := vfs.NewMem()
 		n := newNode(t, mem, nil)
 		defer n.close()
-		n.d.journal.limit = usual
+		n.d.journal.usualHalfBytes = usual
 		n.host("t", idT, logs)
 		write := func() (size int64) {
 			for range 40 {
@@ -144,7 +144,7 @@ func TestASyncBesideADeletion(t *testing.T) {
 			n.log(0).log.Delete(time.Now())
 		})
 		time.Sleep(time.Second)
-		check(t, "open files", n.d.handles.Open(), 0)
+		check(t, "open files", n.d.handles.NumOpen(), 0)
 	})
 }
 
@@ -168,7 +168,7 @@ func TestAMoveAndAScrubSeeTheTail(t *testing.T) {
 		}
 		_, err = c.Finish()
 		check(t, "finish", err, nil)
-		check(t, "held", from.d.Stats().Held > 0, true)
+		check(t, "held", from.d.Stats().BufferedBytes > 0, true)
 		check(t, "scrub", from.log(0).log.Scrub(t.Context(), unlimited{}), nil)
 		after := newNode(t, target.CrashClone(vfs.CrashOptions{}), nil)
 		defer after.close()

@@ -36,13 +36,13 @@ func TestHeldAppends(t *testing.T) {
 			}
 		}
 		check(t, "written of a new log", size(0), one)
-		check(t, "held in memory", n.d.Stats().Held > 4*one, true)
+		check(t, "held in memory", n.d.Stats().BufferedBytes > 4*one, true)
 		check(t, "read", n.values(0), []string{"x", "x", "x"})
 		check(t, "written once it was read", size(0), one)
 		check(t, "written of the other", size(1), one)
 		time.Sleep(2 * time.Second)
 		check(t, "written after a while", size(1), 3*one)
-		check(t, "held in memory after a while", n.d.Stats().Held, int64(0))
+		check(t, "held in memory after a while", n.d.Stats().BufferedBytes, int64(0))
 	})
 }
 
@@ -185,7 +185,7 @@ func TestTailsHaveTheirSpaceReserved(t *testing.T) {
 					n.appendAll(partitions, value)
 					time.Sleep(110 * time.Millisecond)
 				}
-				check(t, "more is held than the reserve", n.d.Stats().Held > 2*n.d.config.ReserveBytes, then != "a small disk")
+				check(t, "more is held than the reserve", n.d.Stats().BufferedBytes > 2*n.d.config.ReserveBytes, then != "a small disk")
 				if strings.Contains(then, "kill") {
 					mem = killedWithReserves(t, mem)
 				}
@@ -199,10 +199,10 @@ func TestTailsHaveTheirSpaceReserved(t *testing.T) {
 					n.host("t", idT, partitions)
 				}
 				time.Sleep(time.Second)
-				check(t, "held", n.d.Stats().Held, 0)
+				check(t, "held", n.d.Stats().BufferedBytes, 0)
 				n.wantAll(partitions, values...)
 				n.close()
-				_, err := mem.Stat("d1/" + tailReserveFile)
+				_, err := mem.Stat("d1/" + bufferReserveFile)
 				check(t, "the second reserve is gone", err != nil, true)
 			})
 		})
@@ -212,7 +212,7 @@ func TestTailsHaveTheirSpaceReserved(t *testing.T) {
 // killedWithReserves is killed, with the blocks of the reserves, which a clone does not keep.
 func killedWithReserves(t *testing.T, mem *vfs.Mem) *vfs.Mem {
 	disk := killed(mem)
-	for _, name := range []string{"d1/" + reserveFile, "d1/" + tailReserveFile} {
+	for _, name := range []string{"d1/" + reserveFile, "d1/" + bufferReserveFile} {
 		f, err := mem.OpenFile(name, os.O_RDONLY, 0)
 		if err != nil {
 			t.Fatal(err)

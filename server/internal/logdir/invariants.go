@@ -19,11 +19,11 @@ func (d *Dir) assertRound(items []syncItem) {
 	}
 	var floors map[kafka.TopicIDPartition]int64
 	if invariants.Sometimes(8) {
-		floors = d.floor.stored()
+		floors = d.durableFloors.stored()
 	}
 	for i := range items {
 		it, l := &items[i], items[i].log
-		if it.err != nil || it.removed || d.floor.limitOf(l) != nil { // only such a log can be truncated during a round
+		if it.err != nil || it.removed || d.durableFloors.rewriteLimitOf(l) != nil { // only such a log can be truncated during a round
 			continue
 		}
 		err := l.log.CheckFlushed()
@@ -47,7 +47,7 @@ func (d *Dir) assertChanged(l *Log) {
 	if !invariants.Enabled {
 		return
 	}
-	if floor, end := d.floor.stored()[l.key()], l.log.EndOffset(); floor > end && !l.Removed() {
+	if floor, end := d.durableFloors.stored()[l.key()], l.log.EndOffset(); floor > end && !l.Removed() {
 		invariants.Check(fmt.Errorf("%s was truncated to %d, below its durable floor %d", l.name, end, floor))
 	}
 }

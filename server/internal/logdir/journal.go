@@ -22,7 +22,7 @@ import (
 // journal is the write-ahead log of a directory. It makes small appends to many logs durable with one fsync of one file,
 // instead of one fsync for each log. Each round of group commit copies the bytes that are not durable yet into the
 // journal. The logs themselves are fsynced later, together. Until then a log may not even have written small appends to
-// its segment, but buffer them in memory (segment.Holding).
+// its segment, but buffer them in memory (segment.AppendBufferConfig).
 //
 // The journal has two files, called halves. When one is full, writing switches to the other. A drain then fsyncs the logs that depend
 // on the full half, so that it can be reused (journal_drain.go). A log bypasses the journal and is fsynced directly when it has much
@@ -59,41 +59,41 @@ import (
 //
 // Only the goroutine that runs a round writes to the journal.
 type journal struct {
-	dir        *Dir
-	halves     [2]journalFile
-	current    int
-	run        uint64
-	next       uint32    // sequence of the next frame
-	uses       uint32    // counts the runs of this process; Log.journaled stores this count
-	buffer     []byte    // the frames of the round that is being written; aligned for direct I/O
-	switchedAt time.Time // when the run began
-	now        func() time.Time
+	dir          *Dir
+	halves       [2]journalFile
+	current      int
+	run          uint64
+	nextSequence uint32    // sequence of the next frame
+	useCount     uint32    // counts the runs of this process; Log.lastJournalUse stores this count
+	buffer       []byte    // the frames of the round that is being written; aligned for direct I/O
+	switchedAt   time.Time // when the run began
+	now          func() time.Time
 	// lastEarlierRun is the highest run of an earlier process that an end marker in the file of durable floors names. Every new run
 	// must be higher, or that marker would cancel it.
 	lastEarlierRun uint64
 	// recentRuns has the numbers of the last four runs (uses of a journal file), the newest first. In each of the two files, crash
 	// recovery finds one of the last two runs that used that file.
-	runs [4]uint64
-	// barred has the replicas that were removed, or whose files were rewritten, and that have an end marker for the current run. They
+	recentRuns [4]uint64
+	// excluded has the replicas that were removed, or whose files were rewritten, and that have an end marker for the current run. They
 	// cannot use the journal until the next run, because the marker would cancel their entries.
-	barred   map[kafka.TopicIDPartition]struct{}
-	kept     map[string]bool // the files with the entries of offline logs (journal_preserved.go)
-	limit    int64           // the usual size of a half: journalHalf, except in tests
-	maxLimit int64           // journalHalfMax, except in tests
-	cost     syncCost
+	excluded       map[kafka.TopicIDPartition]struct{}
+	preservedFiles map[string]bool // the files with the entries of offline logs (journal_preserved.go)
+	usualHalfBytes int64           // the usual size of a half: journalHalfBytes, except in tests
+	maxHalfBytes   int64           // maxJournalHalfBytes, except in tests
+	cost           syncCost
 	// currentHalfBytes is the number of bytes in the journal file that is being written. The background task that fsyncs the logs of
 	// the other file reads it to pace itself.
-	filled atomic.Int64
+	currentHalfBytes atomic.Int64
 	// frames counts the frames that were made durable, for tests.
 	frames atomic.Int64
 }
 
 // journalFile is one of the journal's two files, which are called halves.
 type journalFile struct {
-	path string
-	file vfs.File // nil until its first use
-	used int64    // bytes that the run has written
-	size int64    // of the file
+	path     string
+	file     vfs.File // nil until its first use
+	runBytes int64    // bytes that the run has written
+	size     int64    // of the file
 	// logs has the logs whose bytes the current run of this file may contain. They must be fsynced before the file is reused.
 	logs []*Log
 	// draining is true from when the file is full until those logs are fsynced.
@@ -101,38 +101,38 @@ type journalFile struct {
 }
 
 const (
-	journalMagic       = "MRJRNL\x00\x01"
-	journalFrameHeader = 32
-	journalEntryHeader = 50
-	journalSector      = vfs.DirectSector
-	journalEndBase     = -1
+	journalMagic        = "MRJRNL\x00\x01"
+	journalFrameHeader  = 32
+	journalEntryHeader  = 50
+	journalSector       = vfs.DirectSector
+	endMarkerBaseOffset = -1
 
-	// journalHalf is the usual size of each of the journal's two files. With many logs a file grows until it has drainBytes for the
+	// journalHalfBytes is the usual size of each of the journal's two files. With many logs a file grows until it has writeBackBytesPerLog for the
 	// average log, because small fsyncs cost several times as much CPU for each byte. A start after a crash lists all entries in
-	// memory, so a file grows at most to journalHalfMax, and to 1/journalMemoryShare of the directory's part of the memory budget.
-	journalHalf        = 32 << 20
-	drainBytes         = 128 << 10
-	journalHalfMax     = 128 << 20
-	journalMemoryShare = 8
-	// journalRound is the maximum number of bytes that one round writes to the journal, in frames of up to journalFrame bytes.
-	// journalShare is the maximum for one log; a log with more is fsynced directly. With journalMany logs or more, whose fsyncs would
-	// queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach journalBigShare.
-	journalRound    = 8 << 20
-	journalFrame    = 1 << 20
-	journalShare    = 32 << 10
-	journalBigShare = 128 << 10
-	journalMany     = 32
+	// memory, so a file grows at most to maxJournalHalfBytes, and to 1/journalMemoryShare of the directory's part of the memory budget.
+	journalHalfBytes     = 32 << 20
+	writeBackBytesPerLog = 128 << 10
+	maxJournalHalfBytes  = 128 << 20
+	journalMemoryShare   = 8
+	// maxJournalRoundBytes is the maximum number of bytes that one round writes to the journal, in frames of up to maxJournalFrameBytes bytes.
+	// journalBytesPerLog is the maximum for one log; a log with more is fsynced directly. With minLogsForCostModel logs or more, whose fsyncs would
+	// queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach maxJournalBytesPerLog.
+	maxJournalRoundBytes  = 8 << 20
+	maxJournalFrameBytes  = 1 << 20
+	journalBytesPerLog    = 32 << 10
+	maxJournalBytesPerLog = 128 << 10
+	minLogsForCostModel   = 32
 	// fullFrameBytes is the minimum size of a frame that is not the last of its round. Such a frame ends only because the entries of
-	// the next log do not fit, and those take at most journalBigShare bytes plus their headers.
-	fullFrameBytes = journalFrame - journalBigShare - 16<<10
+	// the next log do not fit, and those take at most maxJournalBytesPerLog bytes plus their headers.
+	fullFrameBytes = maxJournalFrameBytes - maxJournalBytesPerLog - 16<<10
 	// journalWriteMax is the maximum size of the write with which a round stores its appends, including the headers and the padding
 	// of its frames.
-	journalWriteMax = journalRound + (2+journalRound/fullFrameBytes)*(journalFrameHeader+journalSector)
+	journalWriteMax = maxJournalRoundBytes + (2+maxJournalRoundBytes/fullFrameBytes)*(journalFrameHeader+journalSector)
 	// journalExtent is the maximum number of zeros that are written after the last frame when a file of the journal grows, so that
 	// the next rounds need not make the file longer.
 	journalExtent = 128 << 10
-	// maxBarredTime is how old the current run must be before a new run is started for the sake of a log in journal.excluded.
-	maxBarredTime = 10 * time.Second
+	// maxExclusionTime is how old the current run must be before a new run is started for the sake of a log in journal.excluded.
+	maxExclusionTime = 10 * time.Second
 	// maxIdleBufferBytes is the size of the largest write buffer that an idle journal keeps.
 	maxIdleBufferBytes = 16 << 10
 )
@@ -142,7 +142,7 @@ var journalFiles = [2]string{"millrace-journal.0", "millrace-journal.1"}
 
 func (j *journal) init(d *Dir) {
 	j.now = time.Now
-	j.dir, j.limit, j.maxLimit = d, int64(invariants.Threshold(journalHalf, 64<<10)), journalHalfMax
+	j.dir, j.usualHalfBytes, j.maxHalfBytes = d, int64(invariants.Threshold(journalHalfBytes, 64<<10)), maxJournalHalfBytes
 	for i := range j.halves {
 		j.halves[i].path = d.File(journalFiles[i])
 	}
@@ -151,51 +151,51 @@ func (j *journal) init(d *Dir) {
 // choose marks the logs of a round that are flushed through the journal, in this round (chosenForJournal) or in the next
 // (overRoundLimit), and makes sure that the journal has the capacity for them. The other logs need a direct fsync.
 func (j *journal) choose(items []syncItem) {
-	share, small := int64(journalShare), 0
+	share, small := int64(journalBytesPerLog), 0
 	for i := range items {
-		if n, ok := items[i].flush.JournalBytes(); ok && n <= journalBigShare {
+		if n, ok := items[i].flush.JournalBytes(); ok && n <= maxJournalBytesPerLog {
 			small++
 		}
 	}
-	if small >= invariants.Threshold(journalMany, 1) {
-		share = min(journalBigShare, j.cost.breakEven())
+	if small >= invariants.Threshold(minLogsForCostModel, 1) {
+		share = min(maxJournalBytesPerLog, j.cost.breakEven())
 	}
-	total, turn := int64(0), false
+	total, startNewRun := int64(0), false
 	for i := range items {
 		it := &items[i]
 		n, ok := it.flush.JournalBytes()
-		if j.dir.floor.limitOf(it.log) != nil {
+		if j.dir.durableFloors.rewriteLimitOf(it.log) != nil {
 			continue
 		}
-		if _, barred := j.barred[it.log.key()]; barred {
-			turn = j.now().Sub(j.switchedAt) > maxBarredTime
+		if _, barred := j.excluded[it.log.key()]; barred {
+			startNewRun = j.now().Sub(j.switchedAt) > maxExclusionTime
 			continue
 		}
 		if !ok || n == 0 || n > int64(invariants.Threshold(int(share), 256)) {
 			continue
 		}
-		if n += it.entryHeaders(); total+n > int64(invariants.Threshold(journalRound, 2*journalBigShare)) {
-			it.postponed = true
+		if n += it.entryHeaders(); total+n > int64(invariants.Threshold(maxJournalRoundBytes, 2*maxJournalBytesPerLog)) {
+			it.overRoundLimit = true
 			continue
 		}
 		total += n
-		it.chosen = true
+		it.chosenForJournal = true
 	}
 	j.dir.sync.load.countRound(j.dir.uptime(), total)
 	frames := 2 + total/fullFrameBytes
-	if turn {
+	if startNewRun {
 		j.switchHalf()
 	}
 	if total > 0 && !j.ensureCapacity(total+frames*(journalFrameHeader+journalSector)) {
 		for i := range items {
-			items[i].chosen, items[i].postponed = false, false
+			items[i].chosenForJournal, items[i].overRoundLimit = false, false
 		}
 	}
 }
 
 // entryHeaders returns how many bytes the journal entries of an item take in addition to the bytes of its log.
 func (it *syncItem) entryHeaders() (n int64) {
-	for range it.flush.JournalRuns {
+	for range it.flush.JournalRanges {
 		n += int64(journalEntryHeader + len(it.log.name.Topic))
 	}
 	return n
@@ -207,26 +207,26 @@ func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector -
 // the other half when the current one is full enough to be drained. If the other half is not free yet, the current one
 // grows up to its maximum size.
 func (j *journal) ensureCapacity(n int64) bool {
-	current, largest := &j.halves[j.current], j.largest()
-	drainAt := min(max(j.limit, int64(len(current.logs))*drainBytes), largest)
-	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.switchHalf() && used > largest {
+	current, largest := &j.halves[j.current], j.allowedHalfBytes()
+	drainAt := min(max(j.usualHalfBytes, int64(len(current.logs))*writeBackBytesPerLog), largest)
+	if used := current.runBytes + n; (j.run == 0 || used > drainAt) && !j.switchHalf() && used > largest {
 		return false
 	}
 	h := &j.halves[j.current]
-	if grows := h.used + n - h.size; grows > 0 {
-		return j.dir.Admit(int(grows)) == nil
+	if grows := h.runBytes + n - h.size; grows > 0 {
+		return j.dir.CheckFreeSpace(int(grows)) == nil
 	}
 	return true
 }
 
-// largest returns the size to which a file of the journal may grow, given the memory budget and the free disk space.
-func (j *journal) largest() int64 {
-	for grown := min(j.maxLimit, j.dir.memory/journalMemoryShare); grown > j.limit; grown /= 2 {
-		if j.dir.space.affords(2 * grown) {
+// allowedHalfBytes returns the size to which a file of the journal may grow, given the memory budget and the free disk space.
+func (j *journal) allowedHalfBytes() int64 {
+	for grown := min(j.maxHalfBytes, j.dir.memoryBudgetBytes/journalMemoryShare); grown > j.usualHalfBytes; grown /= 2 {
+		if j.dir.space.hasSpaceForOptionalFile(2 * grown) {
 			return grown
 		}
 	}
-	return j.limit
+	return j.usualHalfBytes
 }
 
 // switchHalf continues the journal in its other file with a new run, and starts to fsync the logs that depend on the current file. It
@@ -237,12 +237,12 @@ func (j *journal) switchHalf() bool {
 		return false
 	}
 	j.current, j.switchedAt = 1-j.current, j.now()
-	j.run, j.next, j.uses = max(j.run+1, j.lastEarlierRun+1, uint64(time.Now().UnixNano())), 0, j.uses+1
-	other.used, other.logs = 0, other.logs[:0]
-	copy(j.runs[1:], j.runs[:])
-	j.runs[0] = j.run
-	clear(j.barred)
-	j.dir.floor.forgetEndsBefore(j.runs[len(j.runs)-1])
+	j.run, j.nextSequence, j.useCount = max(j.run+1, j.lastEarlierRun+1, uint64(time.Now().UnixNano())), 0, j.useCount+1
+	other.runBytes, other.logs = 0, other.logs[:0]
+	copy(j.recentRuns[1:], j.recentRuns[:])
+	j.recentRuns[0] = j.run
+	clear(j.excluded)
+	j.dir.durableFloors.forgetEndMarkersBefore(j.recentRuns[len(j.recentRuns)-1])
 	return true
 }
 
@@ -253,36 +253,36 @@ type endedReplica struct {
 	run uint64
 }
 
-// bar keeps logs from using the journal until it switches files, and writes end markers that cancel their journal entries. The files
+// excludeAndWriteEndMarkers keeps logs from using the journal until it switches files, and writes end markers that cancel their journal entries. The files
 // of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and only the file of
 // durable floors has them.
-func (j *journal) bar(logs ...*Log) error {
+func (j *journal) excludeAndWriteEndMarkers(logs ...*Log) error {
 	var ends []journalEntry
 	for _, l := range logs {
-		if j.keepOut(l) {
-			ends = append(ends, journalEntry{id: l.id, partition: l.name, base: journalEndBase})
+		if j.exclude(l) {
+			ends = append(ends, journalEntry{id: l.id, partition: l.name, base: endMarkerBaseOffset})
 		}
 	}
 	if len(ends) == 0 {
 		return nil
 	}
-	if err := j.writeEnds(ends); err != nil {
+	if err := j.writeEndMarkers(ends); err != nil {
 		return j.handleWriteError(nil, nil, err)
 	}
 	return nil
 }
 
-// keepOut keeps a log from using the journal until the journal switches files. It returns false if the log is kept out already.
-func (j *journal) keepOut(l *Log) bool {
-	if j.barred == nil {
-		j.barred = map[kafka.TopicIDPartition]struct{}{}
+// exclude keeps a log from using the journal until the journal switches files. It returns false if the log is kept out already.
+func (j *journal) exclude(l *Log) bool {
+	if j.excluded == nil {
+		j.excluded = map[kafka.TopicIDPartition]struct{}{}
 	}
-	_, barred := j.barred[l.key()]
-	j.barred[l.key()] = struct{}{}
+	_, barred := j.excluded[l.key()]
+	j.excluded[l.key()] = struct{}{}
 	return !barred
 }
 
-func (j *journal) writeEnds(ends []journalEntry) error {
+func (j *journal) writeEndMarkers(ends []journalEntry) error {
 	h := &j.halves[j.current]
 	if err := j.open(h); err != nil {
 		return err
@@ -296,15 +296,15 @@ func (j *journal) writeEnds(ends []journalEntry) error {
 	return w.finish()
 }
 
-// end writes the end markers of removed replicas, which cancel their entries in the journal and in the file of durable floors.
-func (j *journal) end(removed []removedReplica) error {
+// writeRemovalEndMarkers writes the end markers of removed replicas, which cancel their entries in the journal and in the file of durable floors.
+func (j *journal) writeRemovalEndMarkers(removed []removedReplica) error {
 	ended := make([]endedReplica, 0, len(removed))
 	var journaled []*Log
 	var kept []string
 	for _, g := range removed {
-		kept = append(kept, keptFile(g.key))
+		kept = append(kept, preservedFileName(g.key))
 		e := endedReplica{log: g.key}
-		if g.log != nil && g.log.journaled != 0 {
+		if g.log != nil && g.log.lastJournalUse != 0 {
 			journaled = append(journaled, g.log)
 			e.run = j.run
 		}
@@ -312,15 +312,15 @@ func (j *journal) end(removed []removedReplica) error {
 	}
 	// The logs are fsynced first, because their directories may be kept as stray logs, which must be complete after a crash. If that
 	// fails, as on a full disk, the removal still proceeds.
-	for i, err := range j.dir.syncFiles(journaled, j.dir.roundStep) {
+	for i, err := range j.dir.syncFiles(journaled, j.dir.unpacedStep) {
 		if err != nil { // no end marker in the journal: that one alone would leave the durable floor above the log's end
-			j.keepOut(journaled[i])
+			j.exclude(journaled[i])
 		}
 	}
-	if err := cmp.Or(j.bar(journaled...), j.dropKept(kept)); err != nil {
+	if err := cmp.Or(j.excludeAndWriteEndMarkers(journaled...), j.deletePreservedFiles(kept)); err != nil {
 		return err
 	}
-	return j.dir.floor.end(ended)
+	return j.dir.durableFloors.writeEndMarkers(ended)
 }
 
 // write makes the chosen items of a round durable, with one fsync. If the disk has no space for that, or a log cannot be read, the
@@ -332,7 +332,7 @@ func (j *journal) write(items []syncItem) error {
 	}
 	w := j.newFrameWriter(h)
 	for i := range items {
-		if it := &items[i]; it.chosen {
+		if it := &items[i]; it.chosenForJournal {
 			w.add(it)
 		}
 	}
@@ -344,7 +344,7 @@ func (j *journal) write(items []syncItem) error {
 			it.flush.MarkJournaled()
 			j.addToRun(h, it.log)
 			bytes, _ := it.flush.JournalBytes()
-			it.log.writeBackLater(bytes)
+			it.log.scheduleWriteBack(bytes)
 		}
 	}
 	return nil
@@ -352,9 +352,9 @@ func (j *journal) write(items []syncItem) error {
 
 // addToRun records that the current run may have bytes of a log, so that the drain of the half fsyncs that log.
 func (j *journal) addToRun(h *journalFile, l *Log) {
-	if l.journaled != j.uses {
-		l.journaled = j.uses
-		l.leaveToDrain()
+	if l.lastJournalUse != j.useCount {
+		l.lastJournalUse = j.useCount
+		l.resetWriteBackCount()
 		h.logs = append(h.logs, l)
 	}
 }

@@ -17,13 +17,13 @@ import (
 // batch in the journal (the write-ahead log) is compared with what the log has at the same offsets, in whichever segment.
 // A log that contradicts the journal is reported as damaged. The journal does not overwrite it, because a stale batch
 // that a crash has brought back cannot be told from a copy that the operator has restored. The log's entries are
-// preserved (journal_kept.go), so later starts report the same.
+// preserved (journal_preserved.go), so later starts report the same.
 
 var errContradicted = errors.New("the journal has other records at this offset")
 
-// compare returns a *commitlog.Damage if a log contradicts the journal. It skips a segment for the entries that matchesSegment has
+// compareWithLog returns a *commitlog.Damage if a log contradicts the journal. It skips a segment for the entries that matchesSegment has
 // already accepted for that segment.
-func (r *replay) compare(tp kafka.TopicPartition) error {
+func (r *replay) compareWithLog(tp kafka.TopicPartition) error {
 	if len(r.filesOf[tp]) == 0 {
 		return nil
 	}
@@ -34,11 +34,11 @@ func (r *replay) compare(tp kafka.TopicPartition) error {
 	for _, i := range r.filesOf[tp] {
 		file := r.files[i]
 		for at, base := range bases {
-			apart := base >= r.reaches[file] || at+1 < len(bases) && bases[at+1] <= file.base
+			apart := base >= r.segmentEndOffsets[file] || at+1 < len(bases) && bases[at+1] <= file.base
 			if apart || base == file.base && r.matched[i] {
 				continue
 			}
-			if err := r.compareSegment(r.runs[file], replayFile{tp, file.id, base}); err != nil {
+			if err := r.compareSegment(r.byteRanges[file], replayFile{tp, file.id, base}); err != nil {
 				return err
 			}
 		}
@@ -59,7 +59,7 @@ func (r *replay) segments(tp kafka.TopicPartition) (bases []int64, err error) {
 }
 
 // compareSegment compares the journal's batches with the segment's in offset order, as far as the segment can be read.
-func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
+func (r *replay) compareSegment(byteRanges []byteRange, file replayFile) error {
 	f, err := r.fs.OpenFile(r.name(file), os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
 	if err != nil {
 		return err
 	}
-	scanner, journal := segment.NewScanner(f, 0, size, segment.BatchWindow), journalBatches{replay: r, runs: runs}
+	scanner, journal := segment.NewScanner(f, 0, size, segment.BatchWindow), journalBatches{replay: r, byteRanges: byteRanges}
 	defer scanner.Close()
 	var have segment.Batch
 	want, err := journal.next()
@@ -94,7 +94,7 @@ func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
 			want, err = journal.next()
 		}
 	}
-	if err == io.EOF || segment.IsBad(err) {
+	if err == io.EOF || segment.IsBadBatch(err) {
 		return nil
 	}
 	return err
@@ -123,9 +123,9 @@ func contradicts(have, want record.Batch) bool {
 
 // journalBatches reads the batches of some journal entries, one at a time.
 type journalBatches struct {
-	replay *replay
-	runs   []replayRun
-	rest   []byte
+	replay     *replay
+	byteRanges []byteRange
+	rest       []byte
 }
 
 // next returns io.EOF after the last batch.
@@ -135,12 +135,12 @@ func (j *journalBatches) next() (record.Batch, error) {
 			j.rest = rest
 			return b, nil
 		}
-		if len(j.runs) == 0 {
+		if len(j.byteRanges) == 0 {
 			return nil, io.EOF
 		}
-		run := j.runs[0]
-		j.runs, j.rest = j.runs[1:], make([]byte, run.length)
-		if _, err := j.replay.sources[run.source].ReadAt(j.rest, run.at); err != nil {
+		span := j.byteRanges[0]
+		j.byteRanges, j.rest = j.byteRanges[1:], make([]byte, span.length)
+		if _, err := j.replay.sources[span.source].ReadAt(j.rest, span.at); err != nil {
 			return nil, err
 		}
 	}

@@ -134,7 +134,7 @@ func TestAStaleBatchOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, _ := plantStale(t, 2)
 		fail := vfs.NewFail(disk)
-		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: keptPrefix + "*", Err: syscall.ENOSPC})
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: preservedFilePrefix + "*", Err: syscall.ENOSPC})
 		d := New(Options{
 			Path: "d1", Handles: segment.NewHandles(fail, 16), Host: &node{}, Log: slog.New(slog.DiscardHandler),
 			Budget: budget.New(16 << 20), Config: testConfig(),
@@ -146,7 +146,7 @@ func TestAStaleBatchOnAFullDisk(t *testing.T) {
 		d.Stop()
 		disk = killed(disk)
 		startWithALogOffline(t, disk)
-		kept, _ := listKept(disk, "d1")
+		kept, _ := listPreservedFiles(disk, "d1")
 		check(t, "give up", disk.Remove("d1/"+kept[0]), nil)
 		n := newNode(t, disk, nil)
 		defer n.close()

@@ -32,7 +32,7 @@ const (
 // directory is stopping.
 func (j *journal) drain(h *journalFile) bool {
 	h.draining.Store(true)
-	j.filled.Store(0)
+	j.currentHalfBytes.Store(0)
 	if !j.dir.Go(func() { j.runDrain(h) }) {
 		h.draining.Store(false)
 		return false // the directory is stopping, and Close syncs every log
@@ -48,12 +48,12 @@ func (j *journal) runDrain(h *journalFile) {
 	switch {
 	case err == nil:
 		clear(h.logs)
-		j.free(h)
-	case commitlog.IsHeld(err), vfs.IsOutOfFiles(err): // no space for the buffered appends, or no file descriptor
-		if commitlog.IsHeld(err) {
+		j.releaseHalf(h)
+	case commitlog.IsDiskFullForBuffered(err), vfs.IsOutOfFiles(err): // no space for the buffered appends, or no file descriptor
+		if commitlog.IsDiskFullForBuffered(err) {
 			d.space.markFull(err)
 		}
-		d.After(FullProbe, func() { j.runDrain(h) })
+		d.After(DiskFullRetryInterval, func() { j.runDrain(h) })
 	default:
 		d.Fail(fmt.Errorf("fsync the segments of the journaled records: %w", err))
 	}
@@ -62,9 +62,9 @@ func (j *journal) runDrain(h *journalFile) {
 // stepFunc is called before each step of syncFiles, with the number of logs that are done. It returns how many logs the step takes.
 type stepFunc func(done int) (step int)
 
-// roundStep is the stepFunc for fsyncs that a round of group commit waits for. It does not pause, and reports progress to
+// unpacedStep is the stepFunc for fsyncs that a round of group commit waits for. It does not pause, and reports progress to
 // the stall watch.
-func (d *Dir) roundStep(int) int {
+func (d *Dir) unpacedStep(int) int {
 	d.stall.round.progress()
 	return drainStep
 }
@@ -80,7 +80,7 @@ func (j *journal) pacer(h *journalFile) stepFunc {
 	}
 	return func(done int) int {
 		step := lateDrainStep
-		if 2*j.filled.Load() <= h.used*int64(done+small)/int64(len(h.logs)) {
+		if 2*j.currentHalfBytes.Load() <= h.runBytes*int64(done+small)/int64(len(h.logs)) {
 			j.dir.pauseAfter(begun, drainPauseMax)
 			step = small
 		}
@@ -100,23 +100,23 @@ func (j *journal) pacer(h *journalFile) stepFunc {
 //
 // A run of at least half the usual size is safe, because no single round writes that much. The same truncation also shrinks a half
 // that has grown beyond what the disk can now spare.
-func (j *journal) free(h *journalFile) {
+func (j *journal) releaseHalf(h *journalFile) {
 	var err error
-	if h.used < j.limit/2 || h.size > j.largest() {
-		err = h.shorten(h.used)
+	if h.runBytes < j.usualHalfBytes/2 || h.size > j.allowedHalfBytes() {
+		err = h.truncate(h.runBytes)
 	}
 	switch {
 	case err == nil:
 		h.draining.Store(false)
 	case isFull(err):
-		j.dir.After(FullProbe, func() { j.free(h) })
+		j.dir.After(DiskFullRetryInterval, func() { j.releaseHalf(h) })
 	default:
 		j.dir.Fail(fmt.Errorf("truncate the write-ahead journal: %w", err))
 	}
 }
 
 // truncate durably truncates a journal file that no log depends on any more.
-func (h *journalFile) shorten(size int64) error {
+func (h *journalFile) truncate(size int64) error {
 	if h.file == nil {
 		return nil
 	}
@@ -129,21 +129,21 @@ func (h *journalFile) shorten(size int64) error {
 
 // syncJournaled fsyncs the logs and saves their durable floors (the offsets up to which they are fsynced), so that they no longer
 // depend on the journal.
-func (d *Dir) syncJournaled(parts []*Log, pace stepFunc) error {
-	floors := flushedOffsets(parts) // each is durable in the log or the journal, and the fsync below covers both
-	errs := d.syncFiles(parts, pace)
+func (d *Dir) syncJournaled(logs []*Log, pace stepFunc) error {
+	floors := flushedOffsets(logs) // each is durable in the log or the journal, and the fsync below covers both
+	errs := d.syncFiles(logs, pace)
 	notices := d.host.Notices()
 	defer notices.Deliver()
 	for i, err := range errs {
 		switch {
-		case err == nil || parts[i].Removed():
+		case err == nil || logs[i].Removed():
 		case d.affectsOneLog(err):
-			parts[i].lose(err, notices) // its durable floor shows what is missing
+			logs[i].markFilesLost(err, notices) // its durable floor shows what is missing
 		default:
 			return err
 		}
 	}
-	return d.saveFloors(parts, floors)
+	return d.saveDurableFloors(logs, floors)
 }
 
 // syncFiles fsyncs the bytes of the logs that are durable only in the journal, a few logs at a time. It returns the error

@@ -24,7 +24,7 @@ func TestJournalOfAnEarlierRelease(t *testing.T) {
 		check(t, f.Name, errors.Join(err, mem.MkdirAll(path.Dir(f.Name), 0o755), vfs.WriteFile(mem, f.Name, data)), nil)
 	}
 	state, err := InspectJournal(mem, "d1")
-	if err != nil || len(state.Lacks) != 2 {
+	if err != nil || len(state.BytesToReplay) != 2 {
 		t.Fatalf("the logs that need the journal: %v, %v", state, err)
 	}
 	n := newNode(t, mem, nil)

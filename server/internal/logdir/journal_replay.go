@@ -83,7 +83,7 @@ func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) 
 	if r, err = newReplay(fsys, dir, into); err != nil {
 		return nil, 0, err
 	}
-	if err = r.readKept(dir); err == nil {
+	if err = r.readPreservedFiles(dir); err == nil {
 		bad, err = r.readHalves(dir)
 	}
 	if err != nil {
@@ -94,14 +94,14 @@ func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) 
 }
 
 func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
-	floor, err := vfs.ReadFile(fsys, path.Join(dir, floorFile))
+	floor, err := vfs.ReadFile(fsys, path.Join(dir, durableFloorFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	return &replay{
-		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
-		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
-		reaches: map[replayFile]int64{}, filesOf: map[kafka.TopicPartition][]int{},
+		fs: fsys, dir: into, cancelledJournalRuns: parseEndMarkers(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
+		byteRanges: map[replayFile][]byteRange{}, logEndOffsets: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
+		segmentEndOffsets: map[replayFile]int64{}, filesOf: map[kafka.TopicPartition][]int{},
 	}, nil
 }
 
@@ -118,7 +118,7 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 			return 0, err
 		}
 		r.sources = append(r.sources, f)
-		if err := r.readEnds(f); err != nil {
+		if err := r.readEndMarkers(f); err != nil {
 			return 0, err
 		}
 		if s := scanFrames(f, int32(len(r.sources)-1)); s.next() {
@@ -136,7 +136,7 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 	newest := scans[len(scans)-1]
 	newest.missing.skipped(int(newest.frame.sequence), 0, newest.at)
 	for _, s := range scans {
-		if err := r.takeAll(s, r.ended); err != nil {
+		if err := r.addEntries(s, r.cancelledJournalRuns); err != nil {
 			return 0, err
 		}
 		r.lostFrames = r.lostFrames || s.missing.corrupt+s.missing.torn > 0
@@ -144,36 +144,36 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 	bad = newest.missing.corrupt
 	// If the newest run has nearly filled its half, the journal may have switched to the older half just before the crash. A torn
 	// write can then have overwritten any frames there, so they do not count as corrupt.
-	if older := scans[0]; older != newest && newest.end+journalWriteMax < journalHalf {
+	if older := scans[0]; older != newest && newest.end+journalWriteMax < journalHalfBytes {
 		bad += older.missing.corrupt + older.missing.torn
 	}
 	return bad, nil
 }
 
-// readEnds adds the end markers in one journal file to those from the file of durable floors. An end marker cancels the entries of a
+// readEndMarkers adds the end markers in one journal file to those from the file of durable floors. An end marker cancels the entries of a
 // log that was removed or rewritten. Reading them is a separate pass, because a marker follows the entries that it cancels. A marker
 // also cancels itself, so it is not replayed.
-func (r *replay) readEnds(f vfs.File) error {
+func (r *replay) readEndMarkers(f vfs.File) error {
 	s := scanFrames(f, 0)
 	for s.next() {
 		for _, e := range s.frame.entries {
-			if e.base == journalEndBase {
-				r.ended[e.key()] = max(r.ended[e.key()], s.frame.run)
+			if e.base == endMarkerBaseOffset {
+				r.cancelledJournalRuns[e.key()] = max(r.cancelledJournalRuns[e.key()], s.frame.run)
 			}
 		}
 	}
 	return s.err
 }
 
-// takeAll adds the entries from the scanner's current frame on to the replay, except the cancelled ones. The map has, for each
+// addEntries adds the entries from the scanner's current frame on to the replay, except the cancelled ones. The map has, for each
 // removed or rewritten replica, the last run whose entries are cancelled.
-func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint64) error {
+func (r *replay) addEntries(s *frameScanner, ended map[kafka.TopicIDPartition]uint64) error {
 	for more := true; more; more = s.next() {
 		for _, e := range s.frame.entries {
 			if run, over := ended[e.key()]; over && s.frame.run <= run {
 				continue
 			}
-			if err := r.take(s, e); err != nil {
+			if err := r.addEntry(s, e); err != nil {
 				return err
 			}
 		}
@@ -253,9 +253,9 @@ func (s *frameScanner) next() bool {
 func (s *frameScanner) peek() []byte {
 	b, err := s.in.Peek(journalFrameHeader)
 	if err == nil && string(b[:8]) == journalMagic {
-		size := journalFrameHeader + int(min(binary.BigEndian.Uint32(b[24:]), journalFrame))
+		size := journalFrameHeader + int(min(binary.BigEndian.Uint32(b[24:]), maxJournalFrameBytes))
 		if size > s.in.Size() {
-			s.buffer(journalFrameHeader + journalFrame)
+			s.buffer(journalFrameHeader + maxJournalFrameBytes)
 		}
 		b, err = s.in.Peek(size)
 	}
@@ -271,7 +271,7 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 		return f, 0, false
 	}
 	n := binary.BigEndian.Uint32(b[24:])
-	if n > journalFrame || int(n) > len(b)-journalFrameHeader {
+	if n > maxJournalFrameBytes || int(n) > len(b)-journalFrameHeader {
 		return f, 0, false
 	}
 	b = b[:journalFrameHeader+int(n)]
@@ -303,20 +303,20 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 
 // replay is the state of one replay of the journal. It collects the entries by segment file, and apply then writes them.
 type replay struct {
-	fs          vfs.FS
-	dir         string
-	ids         map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
-	files       []replayFile                           // in the order of their first entry
-	matched     []bool                                 // for each of files, whether matchesSegment has accepted it
-	filesOf     map[kafka.TopicPartition][]int         // indexes into files
-	displaced   []replayFile                           // not in files, because their directory has another topic id
-	runs        map[replayFile][]replayRun
-	sources     []vfs.File // the journal's two files, and the files of journal_preserved.go
-	missingDirs []kafka.TopicPartition
-	ended       map[kafka.TopicIDPartition]uint64 // the end markers, as in durableFloor.cancelledJournalRuns
+	fs                   vfs.FS
+	dir                  string
+	ids                  map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
+	files                []replayFile                           // in the order of their first entry
+	matched              []bool                                 // for each of files, whether matchesSegment has accepted it
+	filesOf              map[kafka.TopicPartition][]int         // indexes into files
+	withOtherTopicID     []replayFile                           // not in files, because their directory has another topic id
+	byteRanges           map[replayFile][]byteRange
+	sources              []vfs.File // the journal's two files, and the files of journal_preserved.go
+	missingDirs          []kafka.TopicPartition
+	cancelledJournalRuns map[kafka.TopicIDPartition]uint64 // the end markers, as in durableFloor.cancelledJournalRuns
 	// logEndOffsets has the highest flushed offset that the entries of each log record.
-	ends    map[kafka.TopicIDPartition]int64
-	reaches map[replayFile]int64 // the log's end at the last entry of each file
+	logEndOffsets     map[kafka.TopicIDPartition]int64
+	segmentEndOffsets map[replayFile]int64 // the log's end at the last entry of each file
 
 	// lostFrames is true if frames are missing before an intact frame. The entries may then leave holes in a segment.
 	lostFrames bool
@@ -325,7 +325,7 @@ type replay struct {
 
 // byteRange locates the bytes of one journal entry: they belong at position in their segment, and are stored at the position at of
 // the file replay.sources[source]. There may be millions.
-type replayRun struct {
+type byteRange struct {
 	position, at int64
 	length       int32
 	source       int32
@@ -338,9 +338,9 @@ type replayFile struct {
 	base      int64
 }
 
-// take adds an entry of the scanner's current frame to the replay. If the partition's directory has another topic id, the entry is
+// addEntry adds an entry of the scanner's current frame to the replay. If the partition's directory has another topic id, the entry is
 // not written to it, and its file is listed in withOtherTopicID.
-func (r *replay) take(s *frameScanner, e journalEntry) error {
+func (r *replay) addEntry(s *frameScanner, e journalEntry) error {
 	log := e.key()
 	id, known := r.ids[e.partition]
 	if !known {
@@ -357,17 +357,17 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 	}
 	f := replayFile{e.partition, e.id, e.base}
 	switch {
-	case r.runs[f] != nil:
+	case r.byteRanges[f] != nil:
 	case id != e.id:
-		r.displaced = append(r.displaced, f)
+		r.withOtherTopicID = append(r.withOtherTopicID, f)
 	default:
 		r.filesOf[e.partition] = append(r.filesOf[e.partition], len(r.files))
 		r.files, r.matched = append(r.files, f), append(r.matched, false)
 	}
-	run := replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
-	r.runs[f] = append(r.runs[f], run)
-	r.ends[log] = max(r.ends[log], e.end)
-	r.reaches[f] = max(r.reaches[f], e.end)
+	span := byteRange{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
+	r.byteRanges[f] = append(r.byteRanges[f], span)
+	r.logEndOffsets[log] = max(r.logEndOffsets[log], e.end)
+	r.segmentEndOffsets[f] = max(r.segmentEndOffsets[f], e.end)
 	return nil
 }
 
@@ -392,7 +392,7 @@ func (r *replay) applyFile(i int) (written int64, err error) {
 	}
 	defer f.Close()
 	r.matched[i] = true
-	written, err = r.differing(f, file, func(b []byte, position int64) error {
+	written, err = r.forEachDifferingEntry(f, file, func(b []byte, position int64) error {
 		_, err := f.WriteAt(b, position)
 		return err
 	})
@@ -427,11 +427,11 @@ func (r *replay) name(file replayFile) string {
 	return path.Join(r.dir, file.partition.String(), segment.FileName(file.base, segment.LogSuffix))
 }
 
-// differing calls do for each journal entry whose bytes differ from those in the segment file, and returns the total size
+// forEachDifferingEntry calls do for each journal entry whose bytes differ from those in the segment file, and returns the total size
 // of these entries.
-func (r *replay) differing(f vfs.File, file replayFile, do func(b []byte, position int64) error) (n int64, err error) {
+func (r *replay) forEachDifferingEntry(f vfs.File, file replayFile, do func(b []byte, position int64) error) (n int64, err error) {
 	var there, want []byte
-	for _, e := range r.runs[file] {
+	for _, e := range r.byteRanges[file] {
 		want = slices.Grow(want[:0], int(e.length))[:e.length]
 		if _, err := r.sources[e.source].ReadAt(want, e.at); err != nil {
 			return n, err

@@ -31,7 +31,7 @@ func (r *replay) matchesSegment(f vfs.File, file replayFile) (bool, error) {
 	}
 	walk := batchWalk{file: f, size: info.Size()}
 	fits, end, last := true, info.Size(), int64(-1)
-	_, err = r.differing(f, file, func(want []byte, position int64) error {
+	_, err = r.forEachDifferingEntry(f, file, func(want []byte, position int64) error {
 		other, err := walk.hasOther(want, position)
 		fits = fits && !other && (position <= end || r.lostFrames)
 		end, last = max(end, position+int64(len(want))), max(last, lastBaseOffset(want))
@@ -68,7 +68,7 @@ func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 		if w.at += n; w.at <= position {
 			continue
 		}
-		if other, err := w.isOther(want, at); other || err != nil && !segment.IsBad(err) {
+		if other, err := w.isOther(want, at); other || err != nil && !segment.IsBadBatch(err) {
 			return other, err
 		}
 	}

@@ -161,7 +161,7 @@ func TestAFlippedBitMakesNoOtherCopy(t *testing.T) {
 	for _, value := range rounds(3) {
 		n.appendAll(1, value)
 	}
-	check(t, "write", n.log(0).log.WriteHeld(), nil)
+	check(t, "write", n.log(0).log.WriteBuffered(), nil)
 	disk := killed(mem)
 	n.close()
 	whole, _ := vfs.ReadFile(disk, firstSegment)

@@ -85,7 +85,7 @@ func TestManySmallAppendsAreOneSync(t *testing.T) {
 		}
 		check(t, "other syncs, but for the directory's of a new journal", others.Load(), 1)
 		// A large append goes to its log alone.
-		check(t, "large", n.append("t", 0, strings.Repeat("x", journalShare)), nil)
+		check(t, "large", n.append("t", 0, strings.Repeat("x", journalBytesPerLog)), nil)
 		check(t, "logs synced for a large append", logs.Load(), 1)
 		check(t, "the journal", journals.Load(), made)
 	})
@@ -440,12 +440,12 @@ func TestTornFrameOverShortRuns(t *testing.T) {
 		}
 		for range 6 { // each begins a run of one frame
 			cut(1)
-			time.Sleep(2 * maxBarredTime)
+			time.Sleep(2 * maxExclusionTime)
 			check(t, "append", n.append("t", 1, "direct"), nil)
 			synctest.Wait()
 			check(t, "append", n.append("t", 1, "journaled"), nil)
 		}
-		check(t, "rewrite the floor", n.d.CompactFloor(), nil)
+		check(t, "rewrite the floor", n.d.RewriteDurableFloorFile(), nil)
 		disk, name, data := n.crashed(mem)
 		data[100] ^= 1
 		check(t, "tear", vfs.WriteFileAtomic(disk, name, data), nil)

@@ -51,7 +51,7 @@ func (w *wipeProgress) step(j *journal) error {
 	case j.halves[other].draining.Load():
 		return nil
 	}
-	if err := j.halves[other].shorten(0); err != nil {
+	if err := j.halves[other].truncate(0); err != nil {
 		if !isFull(err) {
 			j.dir.Fail(fmt.Errorf("empty the write-ahead journal: %w", err))
 		}

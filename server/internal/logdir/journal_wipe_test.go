@@ -19,7 +19,7 @@ func TestAWipeEmptiesTheJournalAndLosesNoRecord(t *testing.T) {
 			mem := vfs.NewMem()
 			n := newNode(t, mem, nil)
 			defer n.close()
-			n.d.journal.limit, n.d.journal.maxLimit = 16<<10, 16<<10
+			n.d.journal.usualHalfBytes, n.d.journal.maxHalfBytes = 16<<10, 16<<10
 			n.host("t", idT, 1)
 			var want []string
 			write := func(value string, count int) {
@@ -61,7 +61,7 @@ func TestRemainsAreThoseOfOneTopic(t *testing.T) {
 			check(t, name, mem.MkdirAll(d.File(name), 0o755), nil)
 		}
 	}
-	check(t, "a kept file", vfs.WriteFile(mem, d.File(keptFile(kafka.TopicIDPartition{TopicID: idT})), nil), nil)
+	check(t, "a kept file", vfs.WriteFile(mem, d.File(preservedFileName(kafka.TopicIDPartition{TopicID: idT})), nil), nil)
 	for _, c := range []struct {
 		topic string
 		id    kafka.TopicID

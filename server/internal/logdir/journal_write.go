@@ -11,7 +11,7 @@ import (
 
 // frameWriter writes the appends of one round (a group commit) to the journal, the directory's write-ahead log. It packs them into
 // frames, which are checksummed blocks of entries (journal.go has the format). It builds all frames in the journal's buffer and
-// writes them with one call, so that the round pays the volume's latency only once. A frame has at most journalFrame bytes, because
+// writes them with one call, so that the round pays the volume's latency only once. A frame has at most maxJournalFrameBytes bytes, because
 // crash recovery in every release skips a larger one.
 //
 // The journal's write position advances only when the frames are durable. After an error the next round writes at the same position.
@@ -27,7 +27,7 @@ type frameWriter struct {
 
 func (j *journal) newFrameWriter(h *journalFile) frameWriter {
 	j.buffer = j.buffer[:0]
-	return frameWriter{j: j, half: h, sequence: j.next}
+	return frameWriter{j: j, half: h, sequence: j.nextSequence}
 }
 
 // add copies the unflushed bytes of one log into a single frame, and marks the item as journaled. If the bytes cannot be read, it
@@ -37,9 +37,9 @@ func (w *frameWriter) add(it *syncItem) {
 	n, _ := it.flush.JournalBytes()
 	w.reserve(n + it.entryHeaders())
 	before, entries := len(j.buffer), uint32(0)
-	for part, run := range it.flush.JournalRuns {
+	for part, span := range it.flush.JournalRanges {
 		var err error
-		if j.buffer, err = appendJournalEntry(j.buffer, it, part, run); err != nil {
+		if j.buffer, err = appendJournalEntry(j.buffer, it, part, span); err != nil {
 			j.buffer = j.buffer[:before]
 			return
 		}
@@ -52,7 +52,7 @@ func (w *frameWriter) add(it *syncItem) {
 // reserve provides space for n bytes of entries, in the current frame or in a new one.
 func (w *frameWriter) reserve(n int64) {
 	j := w.j
-	if int64(len(j.buffer)-w.begin)+n > journalFrame {
+	if int64(len(j.buffer)-w.begin)+n > maxJournalFrameBytes {
 		w.seal()
 	}
 	j.grow(journalFrameHeader + int(n))
@@ -87,11 +87,11 @@ func (w *frameWriter) finish() error {
 		return err
 	}
 	j.dir.stall.round.progress()
-	j.frames.Add(int64(w.sequence - j.next))
-	j.next = w.sequence
-	h.used += int64(len(j.buffer))
-	h.size = max(h.size, h.used)
-	j.filled.Store(h.used)
+	j.frames.Add(int64(w.sequence - j.nextSequence))
+	j.nextSequence = w.sequence
+	h.runBytes += int64(len(j.buffer))
+	h.size = max(h.size, h.runBytes)
+	j.currentHalfBytes.Store(h.runBytes)
 	return nil
 }
 
@@ -99,11 +99,11 @@ func (w *frameWriter) finish() error {
 // no separate fsync (vfs.WriteAndSync).
 func (w *frameWriter) writeAndSync() error {
 	h, frames := w.half, w.j.buffer
-	end := h.used + int64(len(frames))
+	end := h.runBytes + int64(len(frames))
 	if end <= h.size {
-		return vfs.WriteAndSync(h.file, frames, h.used)
+		return vfs.WriteAndSync(h.file, frames, h.runBytes)
 	}
-	if _, err := h.file.WriteAt(frames, h.used); err != nil {
+	if _, err := h.file.WriteAt(frames, h.runBytes); err != nil {
 		return err
 	}
 	w.j.dir.stall.round.progress()
@@ -118,8 +118,8 @@ func (w *frameWriter) writeAndSync() error {
 // not avoid that.
 func (w *frameWriter) extend(end int64) error {
 	h := w.half
-	step := min(journalExtent, sectors(w.j.limit/256))
-	if end-h.used > step/2 || w.j.dir.Admit(int(step)) != nil {
+	step := min(journalExtent, sectors(w.j.usualHalfBytes/256))
+	if end-h.runBytes > step/2 || w.j.dir.CheckFreeSpace(int(step)) != nil {
 		return nil
 	}
 	_, err := h.file.WriteAt(zeroExtent()[:step], end)
@@ -145,12 +145,12 @@ func (j *journal) grow(n int) {
 // zeros fill the header of a frame before it is sealed, and the space after a frame.
 var zeros [journalSector]byte
 
-func appendJournalEntry(b []byte, it *syncItem, part int, run commitlog.Run) ([]byte, error) {
-	e := journalEntry{id: it.log.id, partition: it.log.name, base: run.Base, position: run.Position, end: it.flush.End()}
-	b = e.appendHeader(b, run.Length)
+func appendJournalEntry(b []byte, it *syncItem, part int, span commitlog.JournalRange) ([]byte, error) {
+	e := journalEntry{id: it.log.id, partition: it.log.name, base: span.Base, position: span.Position, end: it.flush.End()}
+	b = e.appendHeader(b, span.Length)
 	at := len(b)
-	b = b[:at+run.Length]
-	return b, it.flush.ReadRun(part, run, b[at:])
+	b = b[:at+span.Length]
+	return b, it.flush.ReadJournalRange(part, span, b[at:])
 }
 
 // appendHeader appends the header of a journal entry, including the topic name. The caller appends the entry's length bytes of data.

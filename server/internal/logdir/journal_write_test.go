@@ -12,9 +12,9 @@ import (
 )
 
 // A record of largeValue in each of largeRoundLogs logs makes a round of three frames.
-const largeRoundLogs = journalMany + 8
+const largeRoundLogs = minLogsForCostModel + 8
 
-var largeValue = strings.Repeat("x", journalFrame/16)
+var largeValue = strings.Repeat("x", maxJournalFrameBytes/16)
 
 // nodeBeforeLargeRound returns a node whose logs have one small record each, and whose journal takes large appends.
 func nodeBeforeLargeRound(t *testing.T, fsys vfs.FS) *node {
@@ -106,7 +106,7 @@ func halfOf(run uint64, sizes ...int) (data []byte) {
 }
 
 func TestWhichMissingFramesAreCorrupt(t *testing.T) {
-	fullHalf := slices.Repeat([]int{full}, journalHalf/full)
+	fullHalf := slices.Repeat([]int{full}, journalHalfBytes/full)
 	for name, c := range map[string]struct {
 		older, newest []int
 		corrupt       int

@@ -20,7 +20,7 @@ type acknowledged struct {
 	forgettable int
 	// The records below start were deleted. Those from kept up to end must be there.
 	start, kept, end int
-	floored          int // the records below this offset are older than floorSyncDelay
+	floored          int // the records below this offset are older than durableFloorSyncDelay
 	compacted        int // below this offset, a later record with the same key may replace one
 	// former is set while the log begins anew, until that is acknowledged. It may then be empty, or have records of former.
 	former *acknowledged
@@ -163,6 +163,6 @@ func (l *life) serve(disk *vfs.Mem) served {
 	s.killed = killed(disk)
 	n.d.Stop()
 	s.said += fmt.Sprintln(n.d.Close(), n.logs)
-	s.damage = n.d.damage.Load()
+	s.damage = n.d.damageCount.Load()
 	return s
 }

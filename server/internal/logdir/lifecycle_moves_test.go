@@ -36,7 +36,7 @@ func (l *life) move() {
 	case 8:
 		l.reboot([]stopKind{byKill, byPowerCut, byClose}[l.dice.IntN(3)])
 	case 9, 10:
-		l.append(tp, journalShare)
+		l.append(tp, journalBytesPerLog)
 	default:
 		l.append(tp, l.dice.IntN(2000))
 	}
@@ -86,7 +86,7 @@ func (l *life) appendAs(tp kafka.TopicPartition, kind batchKind, producer int64,
 			l.t.Errorf("an append to %s gets no answer\n%s", tp, l.node.logs)
 			return false
 		}
-		l.timers.run(FullProbe)
+		l.timers.run(DiskFullRetryInterval)
 	}
 	err := <-done
 	if err != nil && !errors.Is(err, kafka.KafkaStorageError) && !isFull(err) {
@@ -162,7 +162,7 @@ func (l *life) restartAt(tp kafka.TopicPartition, at int) {
 			return err
 		}
 		a.former = &acknowledged{} // the records are gone, but the start may be the old one
-		err := r.SaveRestart()
+		err := r.SaveStartOffsetAfterReset()
 		if err == nil && r.Online() {
 			a.former = nil
 		}
@@ -190,7 +190,7 @@ func (l *life) deleteBelow(tp kafka.TopicPartition, offset int) {
 func (l *life) saveStart(r *testReplica) {
 	a := l.logs[r.name]
 	a.kept = int(r.log.StartOffset())
-	r.dir.SaveStartsAsync(func(err error) {
+	r.dir.SaveLogStartOffsetsAsync(func(err error) {
 		if l.ok("save the start", err) {
 			a.start = a.kept
 		}
@@ -205,12 +205,12 @@ func (l *life) compact(tp kafka.TopicPartition) {
 	generation := r.log.TruncationGeneration()
 	done, err := r.log.Clean(l.t.Context(), commitlog.CleanOptions{
 		FirstDirty: r.FirstDirty(), Limit: r.log.LastStable(r.HighWatermark()), Now: time.Now(), BufferBytes: 4 << 10,
-		PrepareRewrite: func() (func(), error) { return r.PrepareRewrite(KeepAll) },
+		PrepareRewrite: func() (func(), error) { return r.PrepareRewrite(KeepAllRecords) },
 		BeforeReplace: func(loss commitlog.Removals) error {
-			r.ChangeBasis(func(b CompactionBasis) CompactionBasis {
-				return CompactionBasis{Epoch: l.epoch, Offset: max(b.Offset, loss.Decided)}
+			r.UpdateCompactionBasis(func(b CompactionBasis) CompactionBasis {
+				return CompactionBasis{Epoch: l.epoch, Offset: max(b.Offset, loss.TxnsDecidedTo)}
 			})
-			return r.dir.SaveBases()
+			return r.dir.SaveCompactionBases()
 		},
 	})
 	if err == nil {
@@ -328,7 +328,7 @@ func (l *life) remove(tp kafka.TopicPartition) {
 
 func (l *life) awaitRemoval(log *Log) {
 	log.dir.Queue(func() {}).Wait()
-	if !log.dir.Offline() && log.dir.floor.isEnding(log.key()) {
+	if !log.dir.Offline() && log.dir.durableFloors.hasPendingEndMarker(log.key()) {
 		l.unrecorded = log
 	}
 }
@@ -336,7 +336,7 @@ func (l *life) awaitRemoval(log *Log) {
 // giveUpUnrecorded is the exception "An unrecorded removal" of doc.go. If it applies now, the model gets another topic of that name.
 func (l *life) giveUpUnrecorded(model *life) bool {
 	log := l.unrecorded
-	if log == nil || log.dir != l.node.d || !log.dir.floor.hasPendingEnds.Load() {
+	if log == nil || log.dir != l.node.d || !log.dir.durableFloors.hasPendingEndMarkers.Load() {
 		return false
 	}
 	if topic := model.topic(log.name); topic.ID == log.id {

@@ -118,7 +118,7 @@ func (l *life) drawBatch(a *acknowledged, size int) (batchKind, int64) {
 // compareState compares what a log derives from its batches with the model. values are its records, which compare has accepted.
 // The log may have forgotten the producers of the batches below forgettable. The error is that of a file call.
 func (a *acknowledged) compareState(log *commitlog.Log, values []string, forgettable int) (got outcome, why string, err error) {
-	epochs, err := log.History()
+	epochs, err := log.EpochHistory()
 	if err != nil {
 		return refused, "", err
 	}

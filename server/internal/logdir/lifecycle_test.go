@@ -160,7 +160,7 @@ func (l *life) start(n *node) error {
 	Set{n.d}.Start()
 	if tp := (kafka.TopicPartition{Topic: l.away}); l.away != "" {
 		l.away = ""
-		if log := n.d.NewLog(tp, l.topic(tp).ID); !n.d.Offline() && n.d.floor.isEnding(log.key()) {
+		if log := n.d.NewLog(tp, l.topic(tp).ID); !n.d.Offline() && n.d.durableFloors.hasPendingEndMarker(log.key()) {
 			l.unrecorded = log
 		}
 		l.create(tp)
@@ -228,7 +228,7 @@ func (l *life) healthy() bool { return l.offline() == nil }
 
 // end ends the process. After a kill, what it has not synced can still be lost in a later power cut.
 func (l *life) end(how stopKind) {
-	if damage := l.node.d.damage.Load(); damage > 0 {
+	if damage := l.node.d.damageCount.Load(); damage > 0 {
 		l.t.Errorf("the node reports damage\n%s", l.node.logs)
 	}
 	if l.loaded {

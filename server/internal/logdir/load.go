@@ -66,15 +66,15 @@ func (d *Dir) readLoadState() (*loadState, error) {
 	if err := d.space.prepare(); err != nil {
 		return nil, err
 	}
-	if err := d.loadStamp(); err != nil {
+	if err := d.loadLastUsedTimestamp(); err != nil {
 		return nil, err
 	}
-	floor, floors, bad, err := openFloor(d.fs, d.Path)
+	floor, floors, bad, err := readDurableFloorFile(d.fs, d.Path)
 	if err != nil {
 		return nil, fmt.Errorf("read the flushed-offset checkpoint of %s: %w", d.Path, err)
 	}
 	if bad > 0 {
-		d.damage.Add(int64(bad))
+		d.damageCount.Add(int64(bad))
 		d.log.Warn("ignoring corrupt entries of the flushed-offset checkpoint, so log recovery may mistake corruption in those logs for "+
 			"an incomplete write; check the disk, and run `millrace cluster verify`", "dir", d.Path, "entries", bad)
 	}
@@ -83,9 +83,9 @@ func (d *Dir) readLoadState() (*loadState, error) {
 			"dir", d.Path, "entries", floor.torn)
 	}
 	floor.retryOnFDLimit = d.RetryOnFDLimit
-	d.startsSaved = floor.savesStarts
-	d.unused = !HasFloor(d.fs, d.Path) && !FromKafka(d.fs, d.Path)
-	n := &loadState{floor: floor, floors: floors, journal: &replay{}}
+	d.startOffsetsSavedBeforeDeletion = floor.savesStarts
+	d.neverUsed = !HasDurableFloorFile(d.fs, d.Path) && !FromKafka(d.fs, d.Path)
+	n := &loadState{durableFloorFile: floor, durableFloors: floors, journal: &replay{}}
 	if err := d.readCheckpoints(n); err != nil {
 		n.journal.close()
 		return nil, err
@@ -96,23 +96,23 @@ func (d *Dir) readLoadState() (*loadState, error) {
 // load is the second phase of a start. It opens the logs, rewrites the file of durable floors (the offsets up to which the logs are
 // fsynced), and deletes the journal.
 func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafka.TopicPartition]*Log, error) {
-	floor, floors := n.floor, n.floors
+	floor, floors := n.durableFloorFile, n.durableFloors
 	found, err := d.openLogs(ctx, n, p)
 	n.journal.close()
 	if err != nil {
 		return nil, err
 	}
 	if d.clean {
-		clear(floor.cached)
+		clear(floor.cacheMarks)
 	}
-	d.mayLackTail = sortedKeys(floor.cached)
+	d.mayLackTail = sortedKeys(floor.cacheMarks)
 	d.noteMissing(floors, found)
-	if err := d.journal.keepMissing(); err != nil {
+	if err := d.journal.preserveEntriesOfOfflineLogs(); err != nil {
 		return nil, err
 	}
 	// This must precede the new durable floors. A log from Apache Kafka may begin above its saved start offset, which counts as
 	// damage once the log has a durable floor.
-	if err := d.saveFoundStarts(found, n.starts); err != nil {
+	if err := d.saveFoundStarts(found, n.logStartOffsets); err != nil {
 		return nil, err
 	}
 	// The new file lists the logs that were found, and those that are missing. Logs without a topic id get no entry, since they would
@@ -121,23 +121,23 @@ func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafk
 		return floor.rewrite(func(b []byte) []byte {
 			b = appendFound(b, found, floors)
 			for log, floor := range d.missing {
-				b = appendFloor(b, log.TopicID, log.Partition, floor)
+				b = appendDurableFloor(b, log.TopicID, log.Partition, floor)
 			}
 			return d.appendUnopened(b)
 		})
 	})
 	if err == nil {
-		err = removeJournal(d.fs, d.Path) // its records are now in the logs, or in the files of journal_kept.go
+		err = removeJournal(d.fs, d.Path) // its records are now in the logs, or in the files of journal_preserved.go
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, run := range floor.ended {
+	for _, run := range floor.cancelledJournalRuns {
 		d.journal.lastEarlierRun = max(d.journal.lastEarlierRun, run)
 	}
-	floor.ended = nil // the journal whose entries they cancel is deleted
+	floor.cancelledJournalRuns = nil // the journal whose entries they cancel is deleted
 	floor.withReserve = d.WithReserve
-	d.floor = floor
+	d.durableFloors = floor
 	return found, nil
 }
 
@@ -152,9 +152,9 @@ func appendFound(b []byte, found map[kafka.TopicPartition]*Log, before map[kafka
 		switch {
 		case l.log == nil, l.id.IsZero():
 		case holders[l.key()] > 1:
-			b = appendFloor(b, l.id, tp.Partition, before[l.key()])
+			b = appendDurableFloor(b, l.id, tp.Partition, before[l.key()])
 		case l.log.Flushed() > l.log.StartOffset():
-			b = appendFloor(b, l.id, tp.Partition, l.log.Flushed())
+			b = appendDurableFloor(b, l.id, tp.Partition, l.log.Flushed())
 		}
 	}
 	return b
@@ -181,8 +181,8 @@ func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err er
 		if r, bad, err = replayJournal(d.fs, d.Path, d.Path, d.log); err != nil {
 			return err
 		}
-		d.damage.Add(int64(bad))
-		for log, end := range r.ends {
+		d.damageCount.Add(int64(bad))
+		for log, end := range r.logEndOffsets {
 			floors[log] = max(floors[log], end)
 		}
 		return nil
@@ -192,63 +192,63 @@ func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err er
 
 // readCheckpoints reads the manifest or replays the journal, reads the checkpoint files, and lists the directory.
 func (d *Dir) readCheckpoints(n *loadState) (err error) {
-	if n.closed, err = d.takeManifest(); err != nil {
+	if n.inManifest, err = d.takeManifest(); err != nil {
 		return err
 	}
-	if n.highs, err = d.readCheckpoint(highWatermarkFile, "high watermarks begin at the start of their logs and rise with what is flushed"); err != nil {
+	if n.highWatermarks, err = d.readCheckpoint(highWatermarkFile, "high watermarks begin at the start of their logs and rise with what is flushed"); err != nil {
 		return err
 	}
-	if d.cleaned.offsets, err = d.readCheckpoint(compactedFile, "gaps in the logs of a topic that is no longer compacted will be reported as damage"); err != nil {
+	if d.cleanerOffsets.offsets, err = d.readCheckpoint(compactedFile, "gaps in the logs of a topic that is no longer compacted will be reported as damage"); err != nil {
 		return err
 	}
-	if err := d.loadBases(); err != nil {
+	if err := d.loadCompactionBases(); err != nil {
 		return err
 	}
-	if n.closed != nil {
+	if n.inManifest != nil {
 		d.fromManifest = true
-		n.points = map[kafka.TopicPartition]int64{}
-		n.starts, d.startsCurrent, _ = readStarts(d.fs, d.Path) // saveFoundStarts corrects them from the manifest
+		n.recoveryPoints = map[kafka.TopicPartition]int64{}
+		n.logStartOffsets, d.startOffsetFilesCurrent, _ = readStarts(d.fs, d.Path) // saveFoundStarts corrects them from the manifest
 		return d.compareManifest(n)
 	}
 	if !d.clean {
-		journal, err := d.replay(n.floors)
+		journal, err := d.replay(n.durableFloors)
 		if err != nil {
 			return err
 		}
 		n.journal = journal
 	}
-	if n.points, err = d.readCheckpoint(recoveryPointFile, "the logs of the directory are read from their beginning"); err != nil {
+	if n.recoveryPoints, err = d.readCheckpoint(recoveryPointFile, "the logs of the directory are read from their beginning"); err != nil {
 		return err
 	}
 	// An unreadable log-start-offset-checkpoint is an error, because only this file says which records that are still in a segment
 	// were deleted by DeleteRecords. Without it clients would read them again, although they may have been deleted for legal reasons.
 	// Kafka lets them come back; here the directory stays offline until the operator decides.
-	if n.starts, d.startsCurrent, err = readStarts(d.fs, d.Path); err != nil {
+	if n.logStartOffsets, d.startOffsetFilesCurrent, err = readStarts(d.fs, d.Path); err != nil {
 		return err
 	}
 	if _, err := d.fs.Stat(d.File(startOffsetFile)); err != nil {
-		d.startsSaved = false // the operator has removed it
+		d.startOffsetsSavedBeforeDeletion = false // the operator has removed it
 	}
-	n.listed, err = d.list()
+	n.notInManifest, err = d.list()
 	return err
 }
 
 // openLogs opens the logs of the directory: those of the manifest without touching their files, and the others one by one.
 func (d *Dir) openLogs(ctx context.Context, n *loadState, p *loadProgress) (map[kafka.TopicPartition]*Log, error) {
-	p.found(len(n.closed) + len(n.listed))
-	found := d.openCold(n.closed, p)
+	p.found(len(n.inManifest) + len(n.notInManifest))
+	found := d.openFromManifest(n.inManifest, p)
 	if err := d.openEach(ctx, n, found, p); err != nil {
 		return nil, err
 	}
 	for tp, l := range found {
-		l.savedHigh = n.highs[tp]
+		l.savedHighWatermark = n.highWatermarks[tp]
 	}
-	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.points)), maps.Keys(n.starts)) {
+	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.recoveryPoints)), maps.Keys(n.logStartOffsets)) {
 		if _, there := found[tp]; !there {
-			d.forgetName(tp)
+			d.dropFromCheckpoints(tp)
 		}
 	}
-	d.startsFound = n.starts
+	d.loadedStartOffsets = n.logStartOffsets
 	return found, flushRecovered(found)
 }
 
@@ -269,7 +269,7 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	err = d.fs.Remove(d.File(manifestFile))
 	if err == nil && !d.clean {
 		// A manifest without its marker means that another program, Apache Kafka, has run since the clean shutdown that wrote it.
-		d.startsSaved = false
+		d.startOffsetsSavedBeforeDeletion = false
 		err = d.fs.SyncDir(d.Path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -283,25 +283,25 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 
 // loadState is what the files of a directory say about its logs, before the logs are opened.
 type loadState struct {
-	floors  map[kafka.TopicIDPartition]int64 // the durable floors, raised by the journal's entries
-	points  map[kafka.TopicPartition]int64   // recovery points
-	starts  Starts
-	highs   map[kafka.TopicPartition]int64
-	floor   *durableFloor
-	journal *replay // empty after a clean stop
+	durableFloors    map[kafka.TopicIDPartition]int64 // the durable floors, raised by the journal's entries
+	recoveryPoints   map[kafka.TopicPartition]int64   // recovery points
+	logStartOffsets  LogStartOffsets
+	highWatermarks   map[kafka.TopicPartition]int64
+	durableFloorFile *durableFloor
+	journal          *replay // empty after a clean stop
 
 	// inManifest has the logs that the manifest, the summary of the last clean shutdown, describes. notInManifest has the other logs
 	// that have a directory, which must be opened one by one.
-	closed []manifestEntry
-	listed []kafka.TopicPartition
-	// absent are the entries of the manifest that have no directory.
-	absent map[kafka.TopicPartition]manifestEntry
+	inManifest    []manifestEntry
+	notInManifest []kafka.TopicPartition
+	// withoutDirectory are the entries of the manifest that have no directory.
+	withoutDirectory map[kafka.TopicPartition]manifestEntry
 }
 
 // openEach opens the logs of n.notInManifest, and adds them to the map found. It opens several at a time, and stops at the first
 // disk error.
 func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicPartition]*Log, p *loadProgress) error {
-	tps := n.listed
+	tps := n.notInManifest
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var mu sync.Mutex
@@ -318,11 +318,11 @@ func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicP
 		defer mu.Unlock()
 		found[tp] = l
 		if l.log == nil {
-			d.noteUnopened(l.key(), n.floors[l.key()])
-			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the durable floor
+			d.noteUnopened(l.key(), n.durableFloors[l.key()])
+			if point, known := n.recoveryPoints[tp]; known { // it has no checksum, so it must not become the durable floor
 				d.recoveryPoints.keep(tp, l.id, point)
 			}
-			if start, known := n.starts[tp]; known {
+			if start, known := n.logStartOffsets[tp]; known {
 				d.logStarts.keep(tp, start.id, start.offset)
 			}
 		}
@@ -355,8 +355,8 @@ func flushOne(l *commitlog.Log) error {
 	return err
 }
 
-// openCold creates the Log values from the summaries that the last clean shutdown has saved, without opening any of their files.
-func (d *Dir) openCold(entries []manifestEntry, p *loadProgress) map[kafka.TopicPartition]*Log {
+// openFromManifest creates the Log values from the summaries that the last clean shutdown has saved, without opening any of their files.
+func (d *Dir) openFromManifest(entries []manifestEntry, p *loadProgress) map[kafka.TopicPartition]*Log {
 	found := make(map[kafka.TopicPartition]*Log, len(entries))
 	for i := range entries {
 		e := &entries[i]
@@ -375,7 +375,7 @@ func (d *Dir) openCold(entries []manifestEntry, p *loadProgress) map[kafka.Topic
 func (d *Dir) options(tp kafka.TopicPartition, id kafka.TopicID) commitlog.Options {
 	return commitlog.Options{
 		FS: d.fs, Dir: d.File(tp.String()), Partition: tp, TopicID: id, Config: d.host.DefaultLogConfig(),
-		Handles: d.handles, Log: d.log, Compacted: d.cleaned.of(tp), StartOffset: -1, SavesStart: true, Clean: d.clean, ProducerIDExpiration: d.producerExpiration,
+		Handles: d.handles, Log: d.log, Compacted: d.cleanerOffsets.of(tp), StartOffset: -1, SavesStart: true, Clean: d.clean, ProducerIDExpiration: d.producerExpiration,
 	}
 }
 
@@ -393,15 +393,15 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 			"check the disk", "partition", tp, "err", err)
 	}
 	o := d.options(tp, id)
-	o.RecoveryPoint, o.PolicyUnknown = n.points[tp], true
+	o.RecoveryPoint, o.PolicyUnknown = n.recoveryPoints[tp], true
 	o.Progress = d.recovery.scanned
-	floor, ours := n.floors[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}]
-	o.Floor, o.StartSaved = max(floor, o.RecoveryPoint), ours && d.startsSaved
-	d.inferCompacted(&o, o.Floor)
-	if start, ok := n.starts.Of(tp, id); ok {
+	floor, ours := n.durableFloors[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}]
+	o.DurableFloor, o.StartSaved = max(floor, o.RecoveryPoint), ours && d.startOffsetsSavedBeforeDeletion
+	d.inferCompacted(&o, o.DurableFloor)
+	if start, ok := n.logStartOffsets.Of(tp, id); ok {
 		o.StartOffset = start
 	}
-	if err = n.journal.compare(tp); err == nil { // first, since recovery truncates what follows a stale batch
+	if err = n.journal.compareWithLog(tp); err == nil { // first, since recovery truncates what follows a stale batch
 		err = d.WithReserve(func() (err error) {
 			l.log, err = commitlog.Open(o, time.Now())
 			return err
@@ -412,8 +412,8 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 		return l, nil
 	case errors.Is(err, commitlog.ErrDamaged):
 		l.log = nil
-		d.damage.Add(1)
-		d.log.Error(damageAdvice, "partition", tp, "dir", o.Dir, "floor", o.Floor, "err", err)
+		d.damageCount.Add(1)
+		d.log.Error(damageAdvice, "partition", tp, "dir", o.Dir, "floor", o.DurableFloor, "err", err)
 		return l, nil
 	}
 	l.log = nil
@@ -489,7 +489,7 @@ func (d *Dir) appendUnopened(b []byte) []byte {
 	d.unopenedMu.Lock()
 	defer d.unopenedMu.Unlock()
 	for log, floor := range d.unopened {
-		b = appendFloor(b, log.TopicID, log.Partition, floor)
+		b = appendDurableFloor(b, log.TopicID, log.Partition, floor)
 	}
 	return b
 }

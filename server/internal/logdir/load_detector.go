@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// loadDetector detects whether a directory is under load. Only then do logs buffer small appends in memory (segment.Holding),
+// loadDetector detects whether a directory is under load. Only then do logs buffer small appends in memory (segment.AppendBufferConfig),
 // relying on the journal, the directory's write-ahead log. Otherwise appends are written to their segments at once, so that the
 // segment files of a quiet node show everything that it stores. The times count from Dir.createdAt.
 type loadDetector struct {

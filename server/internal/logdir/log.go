@@ -34,45 +34,45 @@ type Log struct {
 	id   kafka.TopicID
 	// log is nil if it could not be opened or created.
 	log *commitlog.Log
-	// owner is set by Attach. Until then savedHigh is the high watermark.
-	owner     Owner
-	savedHigh int64
+	// owner is set by Attach. Until then savedHighWatermark is the high watermark.
+	owner              Owner
+	savedHighWatermark int64
 
 	// basis is the compaction basis, which records what compaction has removed. It is nil if nothing was removed
 	// (compaction_basis.go).
 	basis atomic.Pointer[CompactionBasis]
 
-	// pointSize is the size of the log when its recovery point last moved.
-	pointSize atomic.Int64
+	// sizeAtRecoveryPoint is the size of the log when its recovery point last moved.
+	sizeAtRecoveryPoint atomic.Int64
 	// flushedAt is the time of the last flush, in milliseconds since New; for flush.ms.
 	flushedAt atomic.Int64
-	// unwritten counts the bytes that went to the journal (the write-ahead log) since the background writer last wrote this log back.
+	// bytesToWriteBack counts the bytes that went to the journal (the write-ahead log) since the background writer last wrote this log back.
 	// Guarded by backgroundWriter.mu.
-	unwritten int64
+	bytesToWriteBack int64
 	// lastJournalUse is the value that journal.useCount had when bytes of this log last went to the journal (the write-ahead log),
 	// or 0. Only the goroutine that runs a round of group commit uses it.
-	journaled uint32
-	// directSync is the number of the last direct sync (an fsync of segment files) that included this log. Only the
+	lastJournalUse uint32
+	// lastDirectSync is the number of the last direct sync (an fsync of segment files) that included this log. Only the
 	// goroutine that runs a round uses it.
-	directSync uint32
-	damage     atomic.Int32
-	removed    atomic.Bool
+	lastDirectSync uint32
+	damage         atomic.Int32
+	removed        atomic.Bool
 	// endMarkerHandled is true once a group commit has handled the log's removal, by cancelling its entries in the journal and the
 	// durable floor.
-	ended atomic.Bool
+	endMarkerHandled atomic.Bool
 	// dirty is true while the log is queued for a later round of group commit.
 	dirty atomic.Bool
-	// floorQueued is true while the log waits for its durable floor, the offset up to which it is fsynced, to be written
+	// durableFloorQueued is true while the log waits for its durable floor, the offset up to which it is fsynced, to be written
 	// (durable_floor_queue.go).
-	floorQueued atomic.Bool
-	// cached is true while the log has a cache mark, because it may have records that were acknowledged from the page
+	durableFloorQueued atomic.Bool
+	// hasCacheMark is true while the log has a cache mark, because it may have records that were acknowledged from the page
 	// cache (cache_mark.go).
-	cached atomic.Bool
-	// restartUnsaved is true if the log was emptied and has restarted at another offset, and saving that start offset has failed
-	// (SaveRestart).
-	restartUnsaved atomic.Bool
-	// touched is set by Touch and cleared by CoolIfIdle. usedSincePoints is set by a flush and cleared by Checkpoint.
-	touched, usedSincePoints atomic.Bool
+	hasCacheMark atomic.Bool
+	// resetStartOffsetUnsaved is true if the log was emptied and has restarted at another offset, and saving that start offset has failed
+	// (SaveStartOffsetAfterReset).
+	resetStartOffsetUnsaved atomic.Bool
+	// touched is set by Touch and cleared by UnloadIfIdle. flushedSinceCheckpoint is set by a flush and cleared by Checkpoint.
+	touched, flushedSinceCheckpoint atomic.Bool
 	// unreadableID is true if partition.metadata exists and cannot be parsed.
 	unreadableID bool
 }
@@ -116,11 +116,11 @@ func (l *Log) Owner() Owner { return l.owner }
 func (l *Log) Records() *commitlog.Log { return l.log }
 
 // SavedHighWatermark returns the high watermark that the log had when it was loaded or copied.
-func (l *Log) SavedHighWatermark() int64 { return l.savedHigh }
+func (l *Log) SavedHighWatermark() int64 { return l.savedHighWatermark }
 
 func (l *Log) highWatermark() int64 {
 	if l.owner == nil {
-		return l.savedHigh
+		return l.savedHighWatermark
 	}
 	return l.owner.HighWatermark()
 }
@@ -134,33 +134,33 @@ func (l *Log) unflushed() bool { return l.log.Flushed() < l.log.EndOffset() }
 // Removed reports whether Remove was called.
 func (l *Log) Removed() bool { return l.removed.Load() }
 
-// Lost reports whether files of the log were removed while it was open.
-func (l *Log) Lost() bool { return l.damage.Load() == damageLost }
+// FilesLost reports whether files of the log were removed while it was open.
+func (l *Log) FilesLost() bool { return l.damage.Load() == damageLost }
 
 // Online reports whether the log is open, has its files, and lies in a directory that works.
-func (l *Log) Online() bool { return l.log != nil && !l.dir.offline.Load() && !l.Lost() }
+func (l *Log) Online() bool { return l.log != nil && !l.dir.offline.Load() && !l.FilesLost() }
 
 // Usable reports whether the log is online, and no damage was reported for it with ReportDamage.
 func (l *Log) Usable() bool { return l.Online() && l.damage.Load() == damageNone }
 
 // OfflineError is the KAFKA_STORAGE_ERROR for a log that is not online.
 func (l *Log) OfflineError() error {
-	if !l.dir.Offline() && (l.log == nil || l.Lost()) {
+	if !l.dir.Offline() && (l.log == nil || l.FilesLost()) {
 		return kafka.KafkaStorageError.Errorf("partition %s is offline: its log in the directory %s is corrupt or could not be "+
 			"created; see the broker's log", l.name, l.dir.Path)
 	}
 	return kafka.KafkaStorageError.Errorf("partition %s is offline: the log directory %s failed, see the log of the broker", l.name, l.dir.Path)
 }
 
-// Touch records that the log is in use, so that the next CoolIfIdle leaves its files open.
+// Touch records that the log is in use, so that the next UnloadIfIdle leaves its files open.
 func (l *Log) Touch() {
 	if !l.touched.Load() {
 		l.touched.Store(true)
 	}
 }
 
-// CoolIfIdle closes the files and frees the memory of a log that was not touched since the last call.
-func (l *Log) CoolIfIdle() {
+// UnloadIfIdle closes the files and frees the memory of a log that was not touched since the last call.
+func (l *Log) UnloadIfIdle() {
 	if !l.touched.Swap(false) && !l.dirty.Load() {
 		l.log.Cool()
 	}
@@ -168,13 +168,13 @@ func (l *Log) CoolIfIdle() {
 
 // BeforeWrite must precede every append. durable says whether its acknowledgement will wait for the disk.
 func (l *Log) BeforeWrite(durable bool) error {
-	if l.restartUnsaved.Load() {
-		if err := l.SaveRestart(); err != nil {
+	if l.resetStartOffsetUnsaved.Load() {
+		if err := l.SaveStartOffsetAfterReset(); err != nil {
 			return fmt.Errorf("save the new start of %s: %w: %w", l.name, err, kafka.KafkaStorageError)
 		}
 	}
-	if !durable && !l.cached.Load() {
-		if err := l.beginCached(); err != nil {
+	if !durable && !l.hasCacheMark.Load() {
+		if err := l.setCacheMark(); err != nil {
 			return err
 		}
 	}
@@ -193,7 +193,7 @@ func (l *Log) WriteFailed(err error) error {
 	case IsDiskFailure(err):
 		l.dir.Fail(err)
 	case errors.Is(err, commitlog.ErrDamaged) && l.log.Err() != nil:
-		l.loseNow(err)
+		l.markFilesLostAndNotify(err)
 	default:
 		return nil
 	}
@@ -210,7 +210,7 @@ func (l *Log) RetentionFailed(err error) {
 	case IsDiskFailure(err):
 		l.dir.Fail(err)
 	case l.dir.affectsOneLog(err) && l.log.Err() != nil:
-		l.loseNow(err)
+		l.markFilesLostAndNotify(err)
 	default:
 		l.dir.log.Warn("retention of a log failed to delete old segments; will retry. Check the disk", "partition", l.name, "err", err)
 	}
@@ -225,8 +225,8 @@ func (l *Log) ReportDamage(err error) {
 	}
 }
 
-// lose takes a log offline whose files were removed. The other logs of the directory are not affected.
-func (l *Log) lose(err error, notices Notices) {
+// markFilesLost takes a log offline whose files were removed. The other logs of the directory are not affected.
+func (l *Log) markFilesLost(err error, notices Notices) {
 	switch l.damage.Swap(damageLost) {
 	case damageLost:
 		return
@@ -237,9 +237,9 @@ func (l *Log) lose(err error, notices Notices) {
 	notices.Lost(l)
 }
 
-func (l *Log) loseNow(err error) {
+func (l *Log) markFilesLostAndNotify(err error) {
 	notices := l.dir.host.Notices()
-	l.lose(err, notices)
+	l.markFilesLost(err, notices)
 	notices.Deliver()
 }
 

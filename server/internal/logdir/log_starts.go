@@ -36,12 +36,12 @@ type startsVersion struct {
 	Sum  uint32
 }
 
-// Starts are the saved log start offsets of a directory.
-type Starts map[kafka.TopicPartition]savedOffset
+// LogStartOffsets are the saved log start offsets of a directory.
+type LogStartOffsets map[kafka.TopicPartition]savedOffset
 
 // Of returns the saved start offset of a log, but never one that was saved for another topic id. If either id is unknown,
 // the name decides.
-func (s Starts) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, known bool) {
+func (s LogStartOffsets) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, known bool) {
 	e, known := s[tp]
 	if e.id != id && !e.id.IsZero() && !id.IsZero() {
 		return 0, false
@@ -50,7 +50,7 @@ func (s Starts) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, know
 }
 
 // readStarts reads and verifies the log start offsets. current is false if the files should be written again.
-func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error) {
+func readStarts(fsys vfs.FS, dir string) (starts LogStartOffsets, current bool, err error) {
 	name := path.Join(dir, startOffsetFile)
 	info, statErr := fsys.Stat(name)
 	text, err := vfs.ReadFile(fsys, name)
@@ -73,7 +73,7 @@ func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error
 	if slices.ContainsFunc(versions, func(v startsVersion) bool { return v.Time == found.Time }) {
 		return nil, false, fmt.Errorf("%s does not match its checksum in %s: %s", name, startsFile, startsAdvice)
 	}
-	starts = make(Starts, len(entries))
+	starts = make(LogStartOffsets, len(entries))
 	for _, e := range entries {
 		starts[e.Partition] = savedOffset{name: e.Partition, offset: e.Offset}
 	}
@@ -84,7 +84,7 @@ const startsAdvice = "it says which records were deleted; put a copy in its plac
 	"kafka-delete-records deleted and that are still in a segment"
 
 // parseStarts parses the content of startsFile. It returns nil if that is corrupt.
-func parseStarts(data []byte) ([]startsVersion, Starts) {
+func parseStarts(data []byte) ([]startsVersion, LogStartOffsets) {
 	const header, idSize = 5, len(kafka.TopicID{})
 	if len(data) < header || binary.BigEndian.Uint32(data) != crc32.Checksum(data[4:], castagnoli) {
 		return nil, nil
@@ -99,7 +99,7 @@ func parseStarts(data []byte) ([]startsVersion, Starts) {
 	if err != nil || len(ids) != idSize*len(entries) {
 		return nil, nil
 	}
-	starts := make(Starts, len(entries))
+	starts := make(LogStartOffsets, len(entries))
 	for i, e := range entries {
 		starts[e.Partition] = savedOffset{e.Partition, kafka.TopicID(ids[i*idSize:]), e.Offset}
 	}
@@ -122,7 +122,7 @@ func formatStarts(versions []startsVersion, text []byte, entries []savedOffset) 
 func (d *Dir) writeStarts(entries []savedOffset) error {
 	text := commitlog.FormatCheckpoint(withoutIDs(entries))
 	err := vfs.WriteFileAtomicAfter(d.fs, d.File(startOffsetFile), text, func(tmp string) error {
-		err := d.bindStarts(tmp, text, entries)
+		err := d.writeStartsFile(tmp, text, entries)
 		if !isFull(err) && !vfs.IsOutOfFiles(err) {
 			return err
 		}
@@ -140,9 +140,9 @@ func (d *Dir) writeStarts(entries []savedOffset) error {
 	return nil
 }
 
-// bindStarts writes startsFile for the new checkpoint in the file tmp. A directory that never had a log start offset to
+// writeStartsFile writes startsFile for the new checkpoint in the file tmp. A directory that never had a log start offset to
 // save needs none.
-func (d *Dir) bindStarts(tmp string, text []byte, entries []savedOffset) error {
+func (d *Dir) writeStartsFile(tmp string, text []byte, entries []savedOffset) error {
 	old, err := vfs.ReadFile(d.fs, d.File(startsFile))
 	if errors.Is(err, fs.ErrNotExist) && len(entries) == 0 {
 		return nil

@@ -36,7 +36,7 @@ func nodeWithAStart(t *testing.T, disk vfs.FS) *node {
 
 func (n *node) startAt(offset int64) {
 	check(n.t, "move the start", n.log(0).log.AdvanceStart(offset), nil)
-	_, err := n.d.SaveStarts()
+	_, err := n.d.SaveLogStartOffsets()
 	check(n.t, "save the start", err, nil)
 }
 
@@ -90,7 +90,7 @@ func TestEachRunOfFailedSavesIsLoggedOnce(t *testing.T) {
 	for run := 1; run <= 2; run++ {
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Times: failures, Err: syscall.EMFILE})
 		for attempt := range failures + 1 {
-			_, err := n.d.SaveStarts()
+			_, err := n.d.SaveLogStartOffsets()
 			check(t, "failed", err != nil, attempt < failures)
 		}
 		check(t, "warnings", strings.Count(n.logs.String(), "a checkpoint could not be written"), run)
@@ -115,7 +115,7 @@ func TestNameIsReusedDuringASave(t *testing.T) {
 		case <-time.After(100 * time.Millisecond): // it waits for this save
 		}
 	}})
-	n.d.SaveStarts()
+	n.d.SaveLogStartOffsets()
 	<-created
 	n.appendAll(1, "new")
 	after := newNode(t, killed(mem), nil)

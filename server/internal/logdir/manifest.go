@@ -147,8 +147,8 @@ func (d *Dir) closeLogs(now time.Time) error {
 	var logs []*commitlog.Log
 	var lost []byte // the durable floor entries of the logs that have lost files
 	for _, l := range d.Logs() {
-		if l.Lost() {
-			lost = appendFloor(lost, l.id, l.name.Partition, l.log.Flushed())
+		if l.FilesLost() {
+			lost = appendDurableFloor(lost, l.id, l.name.Partition, l.log.Flushed())
 			d.noteUnopened(l.key(), l.log.Flushed())
 			l.log.Close(now) // its error was logged when the log was lost
 			continue
@@ -175,7 +175,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 	for i, err := range errs {
 		if e := &entries[i]; err != nil && d.affectsOneLog(err) {
 			d.log.Error(lostAdvice, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
-			lost = appendFloor(lost, e.id, e.partition.Partition, logs[i].Flushed())
+			lost = appendDurableFloor(lost, e.id, e.partition.Partition, logs[i].Flushed())
 			d.noteUnopened(kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}, logs[i].Flushed())
 			errs[i] = nil
 		}
@@ -184,7 +184,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return err
 	}
 	// This precedes the deletion of the journal, which may be the only other record of how far these logs were flushed.
-	if err := errors.Join(d.floor.append(func([]byte) []byte { return lost }), d.floor.sync()); err != nil {
+	if err := errors.Join(d.durableFloors.append(func([]byte) []byte { return lost }), d.durableFloors.sync()); err != nil {
 		return err
 	}
 	if err := d.journal.close(true); err != nil {

@@ -242,9 +242,9 @@ func (r *testReplica) writeBatch(batch []byte, o commitlog.AppendOptions) <-chan
 		return done
 	}
 	var info commitlog.AppendInfo
-	err := cmp.Or(r.dir.Admit(len(batch)), r.BeforeWrite(true))
+	err := cmp.Or(r.dir.CheckFreeSpace(len(batch)), r.BeforeWrite(true))
 	if err == nil {
-		o.Hold = r.dir.UnderLoad()
+		o.MayBuffer = r.dir.UnderLoad()
 		info, err = r.log.Append(batch, o, time.Now())
 	}
 	if info.Duplicate {

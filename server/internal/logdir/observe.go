@@ -45,14 +45,14 @@ func (d *Dir) Failure() error {
 }
 
 // Damage returns how often corrupt or missing records were found in the directory (Stats.Damage).
-func (d *Dir) Damage() int64 { return d.damage.Load() }
+func (d *Dir) Damage() int64 { return d.damageCount.Load() }
 
 // Syncs returns the histogram of fsync durations (Stats.Syncs).
-func (d *Dir) Syncs() Latency { return d.sync.took.read() }
+func (d *Dir) Syncs() Latency { return d.sync.syncLatency.read() }
 
 // Jobs reports whether jobs of Queue are pending or running. position is a progress counter, which rises with each
 // finished job and each created log.
-func (d *Dir) Jobs() (position int64, due bool) {
+func (d *Dir) Jobs() (position int64, busy bool) {
 	f := &d.fileJobs
 	f.mu.Lock()
 	defer f.mu.Unlock()

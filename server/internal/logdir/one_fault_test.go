@@ -96,7 +96,7 @@ func live(t *testing.T, seed uint64) *life {
 		l.earlier = append(l.earlier, killed(l.disk))
 	}
 	if seed%4 != 3 {
-		l.pause(floorSyncDelay)
+		l.pause(durableFloorSyncDelay)
 	}
 	l.end(l.stop)
 	maps.DeleteFunc(l.logs, func(_ kafka.TopicPartition, a *acknowledged) bool { return len(a.values) == 0 }) // nothing was promised

@@ -83,7 +83,7 @@ func checkLogs(disk vfs.FS) error {
 	err := offline.Check(context.Background(), []string{"d1"}, offline.CheckOptions{FS: disk}, func(c offline.Checked) {
 		damage = errors.Join(damage, c.CannotSay)
 		for _, f := range c.Findings {
-			if f.Severity == commitlog.Damaged.String() {
+			if f.Severity == commitlog.SeverityDamaged.String() {
 				damage = errors.Join(damage, fmt.Errorf("%s: %s", f.Path, f.Problem))
 			}
 		}

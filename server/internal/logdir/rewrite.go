@@ -62,20 +62,20 @@ func (d *Dir) awaitRound() bool { return d.betweenRounds(func() error { return n
 
 // rewriteLimit limits the offsets that may be saved for a log while its files are being truncated or replaced.
 type rewriteLimit struct {
-	keep     int64         // the maximum durable floor and recovery point; if negative, none is saved
-	released bool          // the rewrite is over, and a later group commit drops the limit
-	done     chan struct{} // closed by release
+	maxOffset int64         // the maximum durable floor and recovery point; if negative, none is saved
+	released  bool          // the rewrite is over, and a later group commit drops the limit
+	done      chan struct{} // closed by release
 }
 
-// KeepAll is the argument of PrepareRewrite when files are replaced and no record is truncated.
-const KeepAll = math.MaxInt64
+// KeepAllRecords is the argument of PrepareRewrite when files are replaced and no record is truncated.
+const KeepAllRecords = math.MaxInt64
 
 // PrepareRewrite must precede a truncation or replacement of the log's files. It cancels the log's entries in the journal and the
 // durable floor, which would be wrong afterwards. The caller calls the returned function release when the change is done or
 // abandoned.
 //
-// The argument keep is the target offset of a truncation, or KeepAll. It is negative for a log that is emptied and restarts at
-// another offset. In that case the caller must call SaveRestart before release.
+// The argument keep is the target offset of a truncation, or KeepAllRecords. It is negative for a log that is emptied and restarts at
+// another offset. In that case the caller must call SaveStartOffsetAfterReset before release.
 //
 // PrepareRewrite waits if another change of the log's files is in progress. After an error the files must not be changed.
 func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
@@ -99,7 +99,7 @@ func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 		return nil, d.handleRewriteError(l, err)
 	}
 	for err = errChanging; err == errChanging; {
-		if h := d.floor.limitOf(l); h != nil {
+		if h := d.durableFloors.rewriteLimitOf(l); h != nil {
 			<-h.done
 		}
 		err = d.betweenRounds(func() error { return d.prepareRewriteNow(l, keep) })
@@ -112,15 +112,15 @@ func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 	}
 	release = func() {
 		if emptied && l.log.StartOffset() < start {
-			l.SaveRestart()
+			l.SaveStartOffsetAfterReset()
 		}
 		d.assertChanged(l)
-		d.floor.release(l)
+		d.durableFloors.release(l)
 	}
 	if keep < l.log.RecoveryPoint() {
 		err := d.saveRecoveryPointsNow()
 		if err == nil { // the records that replace the truncated ones are not compacted
-			err = d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
+			err = d.updateCleanerOffsets(func(offsets map[kafka.TopicPartition]int64) {
 				if offsets[l.name] > keep {
 					offsets[l.name] = max(keep, 0)
 				}
@@ -134,19 +134,19 @@ func (l *Log) PrepareRewrite(keep int64) (release func(), err error) {
 	return release, nil
 }
 
-// SaveRestart saves the start offset of a log that was emptied and has restarted at another offset. After an error,
+// SaveStartOffsetAfterReset saves the start offset of a log that was emptied and has restarted at another offset. After an error,
 // BeforeWrite retries it before the next append. Otherwise a crash would bring the old start offset back, which would
 // hide the new records below it.
-func (l *Log) SaveRestart() error {
-	_, err := l.dir.SaveStarts()
-	l.restartUnsaved.Store(err != nil)
+func (l *Log) SaveStartOffsetAfterReset() error {
+	_, err := l.dir.SaveLogStartOffsets()
+	l.resetStartOffsetUnsaved.Store(err != nil)
 	return err
 }
 
 // handleRewriteError wraps an error of PrepareRewrite, and takes the directory offline if the disk has failed.
 func (d *Dir) handleRewriteError(l *Log, err error) error {
 	err = fmt.Errorf("flush the journaled records of %s to its segments: %w", l.name, err)
-	if !isFull(err) && !commitlog.IsHeld(err) && !vfs.IsOutOfFiles(err) && !d.affectsOneLog(err) && !d.Offline() {
+	if !isFull(err) && !commitlog.IsDiskFullForBuffered(err) && !vfs.IsOutOfFiles(err) && !d.affectsOneLog(err) && !d.Offline() {
 		d.Fail(err)
 	}
 	return err
@@ -160,7 +160,7 @@ func (s *syncer) submit(l syncerTask) bool {
 		return false
 	}
 	s.tasks = append(s.tasks, l)
-	s.floorDue = true
+	s.fullRoundRequested = true
 	s.start()
 	return true
 }
@@ -184,19 +184,19 @@ func (d *Dir) prepareRewriteNow(l *Log, keep int64) error {
 	if !l.Online() {
 		return l.OfflineError()
 	}
-	if err := d.syncJournaled([]*Log{l}, d.roundStep); err != nil {
+	if err := d.syncJournaled([]*Log{l}, d.unpacedStep); err != nil {
 		return err
 	}
 	if !l.Online() { // it was found to have lost files
 		return l.OfflineError()
 	}
-	if l.journaled == 0 {
-		return d.floor.beginRewrite(l, keep, 0)
+	if l.lastJournalUse == 0 {
+		return d.durableFloors.beginRewrite(l, keep, 0)
 	}
 	// The log stays out of the journal for the rest of this run, because the end marker would also cancel its later entries in the
 	// run. That must come first, since even a failed write may store the marker.
-	if err := d.journal.bar(l); err != nil {
+	if err := d.journal.excludeAndWriteEndMarkers(l); err != nil {
 		return err
 	}
-	return d.floor.beginRewrite(l, keep, d.journal.run)
+	return d.durableFloors.beginRewrite(l, keep, d.journal.run)
 }

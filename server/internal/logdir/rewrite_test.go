@@ -82,7 +82,7 @@ func (r *cutRun) run(seed uint64, settle func(p *Log, keep int64) (func(), error
 	}
 	r.clone("settled")
 	d.Checkpoint() // and a round, a checkpoint and a new floor in between
-	if err := d.CompactFloor(); err != nil {
+	if err := d.RewriteDurableFloorFile(); err != nil {
 		r.t.Fatal(err)
 	}
 	r.clone("before the cut")
@@ -172,9 +172,9 @@ func TestTruncationWithoutSettlingIsFound(t *testing.T) {
 	for name, settle := range map[string]func(p *Log, keep int64) (func(), error){
 		"nothing": func(*Log, int64) (func(), error) { return func() {}, nil },
 		"the journal": func(p *Log, _ int64) (func(), error) {
-			return func() {}, p.dir.syncJournaled([]*Log{p}, p.dir.roundStep)
+			return func() {}, p.dir.syncJournaled([]*Log{p}, p.dir.unpacedStep)
 		},
-		"no bound": func(p *Log, _ int64) (func(), error) { return p.PrepareRewrite(KeepAll) },
+		"no bound": func(p *Log, _ int64) (func(), error) { return p.PrepareRewrite(KeepAllRecords) },
 	} {
 		found := false
 		for seed := uint64(0); seed < 12 && !found; seed++ {
@@ -242,8 +242,8 @@ func TestSettlingFails(t *testing.T) {
 		check(t, "append", n.append("t", 0, fmt.Sprint(i)), nil)
 	}
 	p := n.log(0)
-	time.Sleep(2 * floorSyncDelay) // the last floor is on the disk
-	rule := &vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + floorFile + "*", Err: syscall.ENOSPC}
+	time.Sleep(2 * durableFloorSyncDelay) // the last floor is on the disk
+	rule := &vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + durableFloorFile + "*", Err: syscall.ENOSPC}
 	fail.Add(rule)
 	_, err := p.PrepareRewrite(1)
 	if !errors.Is(err, syscall.ENOSPC) {
@@ -255,7 +255,7 @@ func TestSettlingFails(t *testing.T) {
 	var over atomic.Bool
 	second := make(chan func())
 	go func() {
-		release, err := p.PrepareRewrite(KeepAll)
+		release, err := p.PrepareRewrite(KeepAllRecords)
 		check(t, "again", err, nil)
 		check(t, "the first is over", over.Load(), true)
 		second <- release
@@ -265,7 +265,7 @@ func TestSettlingFails(t *testing.T) {
 	release()
 	(<-second)()
 	n.d.Fail(errors.New("broken"))
-	_, err = p.PrepareRewrite(KeepAll)
+	_, err = p.PrepareRewrite(KeepAllRecords)
 	check(t, "offline", kafka.CodeOf(err), kafka.KafkaStorageError)
 }
 
@@ -286,12 +286,12 @@ func TestSettledLogsReturnToTheJournal(t *testing.T) {
 		}
 		append()
 		check(t, "at first", append(), true)
-		release, err := n.log(0).PrepareRewrite(KeepAll)
+		release, err := n.log(0).PrepareRewrite(KeepAllRecords)
 		check(t, "settle", err, nil)
 		check(t, "while its files change", append(), false)
 		release()
 		check(t, "in the same run", append(), false)
-		time.Sleep(maxBarredTime + time.Second)
+		time.Sleep(maxExclusionTime + time.Second)
 		append() // this begins the new run
 		check(t, "later", append(), true)
 		disk := mem.CrashClone(vfs.CrashOptions{})
@@ -356,7 +356,7 @@ func TestTruncationAtAStartInsideABatch(t *testing.T) {
 		l := n.log(0)
 		_, err := l.log.Append(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
 		check(t, "append", errors.Join(err, n.append("t", 0, "old"), l.log.AdvanceStart(3)), nil)
-		_, err = n.d.SaveStarts()
+		_, err = n.d.SaveLogStartOffsets()
 		check(t, "save the start", err, nil)
 
 		release, err := l.PrepareRewrite(3)
@@ -390,7 +390,7 @@ func TestTruncationInsideABatch(t *testing.T) {
 			l := n.log(0)
 			_, err := l.log.Append(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
 			check(t, "append", errors.Join(err, n.append("t", 0, "old"), l.log.AdvanceStart(start)), nil)
-			_, err = n.d.SaveStarts()
+			_, err = n.d.SaveLogStartOffsets()
 			check(t, "save the start", err, nil)
 
 			release, err := l.PrepareRewrite(4)
@@ -431,7 +431,7 @@ func TestACutOutlastsTheFloor(t *testing.T) {
 				check(t, "append", n.append("t", 0, "A"), nil)
 
 				disk := killed(mem)
-				check(t, "lose the floor", disk.Remove("d1/"+floorFile), nil)
+				check(t, "lose the floor", disk.Remove("d1/"+durableFloorFile), nil)
 				after := newNode(t, disk, nil)
 				defer after.close()
 				after.host("t", idT, 1)

@@ -25,19 +25,19 @@ func HasJournal(fsys vfs.FS, dir string) bool {
 	})
 }
 
-// KeptJournal returns the path of the file that preserves the journal entries of a damaged or missing log (journal_kept.go), or "" if
+// PreservedJournalFile returns the path of the file that preserves the journal entries of a damaged or missing log (journal_preserved.go), or "" if
 // there is none.
-func KeptJournal(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
-	name := path.Join(dir, keptFile(log))
+func PreservedJournalFile(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
+	name := path.Join(dir, preservedFileName(log))
 	if _, err := fsys.Stat(name); err != nil {
 		return ""
 	}
 	return name
 }
 
-// ForgetSummary removes a log from the manifest, the summary of all logs at the last clean shutdown, so that the next start reads the
+// RemoveFromManifest removes a log from the manifest, the summary of all logs at the last clean shutdown, so that the next start reads the
 // log's files.
-func ForgetSummary(fsys vfs.FS, dir string, tp kafka.TopicPartition) error {
+func RemoveFromManifest(fsys vfs.FS, dir string, tp kafka.TopicPartition) error {
 	epoch, clean, err := commitlog.ReadCleanShutdown(fsys, dir)
 	if err != nil || !clean {
 		return err
@@ -64,8 +64,8 @@ func ReadSizes(fsys vfs.FS, dir string) map[kafka.TopicPartition]int64 {
 	return sizes
 }
 
-// SetStart replaces the saved log start offset of a log.
-func SetStart(fsys vfs.FS, dir string, tp kafka.TopicPartition, id kafka.TopicID, offset int64) error {
+// SetLogStartOffset replaces the saved log start offset of a log.
+func SetLogStartOffset(fsys vfs.FS, dir string, tp kafka.TopicPartition, id kafka.TopicID, offset int64) error {
 	starts, _, err := readStarts(fsys, dir)
 	if err != nil {
 		return err

@@ -36,11 +36,11 @@ type startup struct {
 	cleanEpoch int64
 	// fromManifest is true if the logs were loaded from their summaries in the manifest, without opening their files.
 	fromManifest bool
-	// unused is true if no broker has run on the directory before.
-	unused bool
-	// startsSaved is true if log start offsets were always saved before segments were deleted, for as long as the directory was in
+	// neverUsed is true if no broker has run on the directory before.
+	neverUsed bool
+	// startOffsetsSavedBeforeDeletion is true if log start offsets were always saved before segments were deleted, for as long as the directory was in
 	// use. Only then does a log that begins above its saved start offset prove that segments were lost.
-	startsSaved bool
+	startOffsetsSavedBeforeDeletion bool
 	// mayLackTail has the replicas that had a cache mark at an unclean shutdown. They may have lost records that were acknowledged
 	// from the page cache (cache_mark.go).
 	mayLackTail []kafka.TopicIDPartition
@@ -48,12 +48,12 @@ type startup struct {
 	partialCopies []partialCopy
 
 	// The remaining fields are used until Start. found has the logs that no replica has claimed yet. missing has the logs that have
-	// no directory, each with its durable floor (the offset up to which it was fsynced). startsFound has the saved log start offsets.
-	found       map[kafka.TopicPartition]*Log
-	missing     map[kafka.TopicIDPartition]int64
-	startsFound Starts
-	// startsCurrent is false if Load must write the log start offsets even if none has changed.
-	startsCurrent bool
+	// no directory, each with its durable floor (the offset up to which it was fsynced). loadedStartOffsets has the saved log start offsets.
+	found              map[kafka.TopicPartition]*Log
+	missing            map[kafka.TopicIDPartition]int64
+	loadedStartOffsets LogStartOffsets
+	// startOffsetFilesCurrent is false if Load must write the log start offsets even if none has changed.
+	startOffsetFilesCurrent bool
 }
 
 // Load opens all directories in parallel, and recovers from an unclean stop. report may be nil; it is called from several
@@ -62,23 +62,23 @@ type startup struct {
 func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 	p := &loadProgress{report: report}
 	errs := make([]error, len(s))
-	notes := make([]*loadState, len(s))
+	states := make([]*loadState, len(s))
 	var all sync.WaitGroup
 	for i, d := range s {
-		d.memory /= int64(len(s))
-		all.Go(func() { notes[i], errs[i] = d.readLoadState() })
+		d.memoryBudgetBytes /= int64(len(s))
+		all.Go(func() { states[i], errs[i] = d.readLoadState() })
 	}
 	all.Wait()
 	for i, d := range s {
 		if errs[i] == nil {
-			errs[i] = d.takeMoved(notes[i], s, notes)
+			errs[i] = d.adoptMovedLogs(states[i], s, states)
 		}
 	}
 	for i, d := range s {
 		if errs[i] == nil {
-			all.Go(func() { d.found, errs[i] = d.load(ctx, notes[i], p) })
-		} else if notes[i] != nil {
-			notes[i].journal.close()
+			all.Go(func() { d.found, errs[i] = d.load(ctx, states[i], p) })
+		} else if states[i] != nil {
+			states[i].journal.close()
 		}
 	}
 	all.Wait()
@@ -174,7 +174,7 @@ func (s Set) PreviousBrokerEpoch() int64 {
 // StoppedCleanly reports whether all directories were shut down cleanly, except those that were added since. Use it only for
 // messages. The controller gets the stricter PreviousBrokerEpoch, because a directory that was emptied looks like a new one.
 func (s Set) StoppedCleanly() bool {
-	return slices.DeleteFunc(slices.Clone(s), func(d *Dir) bool { return d.unused }).PreviousBrokerEpoch() >= 0
+	return slices.DeleteFunc(slices.Clone(s), func(d *Dir) bool { return d.neverUsed }).PreviousBrokerEpoch() >= 0
 }
 
 // MayLackTail returns the replicas that may lack acknowledged records. They have acknowledged records from the page cache
@@ -196,7 +196,7 @@ func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.C
 			delete(l.dir.found, tp)
 			return l.dir.offlineMissingLog(tp, id, floor), true
 		}
-		l.takeID(id)
+		l.assignTopicID(id)
 	}
 	if l == nil || l.id != id { // a log of another incarnation of the topic becomes a stray
 		for _, d := range s {
@@ -217,16 +217,16 @@ func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.C
 		if _, known := d.missing[key]; known { // the log had no id, or the operator moved it to another directory
 			delete(d.missing, key)
 			if d != l.dir {
-				d.sync.end(key, nil)
+				d.sync.requestEndMarker(key, nil)
 			}
 		}
 	}
 	return l, l.configure(config)
 }
 
-// takeID gives a topic id to a log that has none: it is from before topic ids (KIP-516), or a crash tore its partition.metadata
+// assignTopicID gives a topic id to a log that has none: it is from before topic ids (KIP-516), or a crash tore its partition.metadata
 // before anything was acknowledged. If the id cannot be written, the log stays without one.
-func (l *Log) takeID(id kafka.TopicID) {
+func (l *Log) assignTopicID(id kafka.TopicID) {
 	d := l.dir
 	if l.log == nil {
 		floor := d.forgetUnopened(l.key())
@@ -252,10 +252,10 @@ func (d *Dir) offlineMissingLog(tp kafka.TopicPartition, id kafka.TopicID, floor
 		other.renameAsStray()
 	}
 	l := d.NewLog(tp, id)
-	l.claimBasis()
+	l.restoreCompactionBasis()
 	delete(d.missing, l.key())
 	d.noteUnopened(l.key(), floor)
-	if start, known := d.startsFound.Of(tp, id); known {
+	if start, known := d.loadedStartOffsets.Of(tp, id); known {
 		d.logStarts.keep(tp, id, start)
 	}
 	d.CountDamage()
@@ -268,19 +268,19 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	d := l.dir
 	if l.log != nil {
 		l.log.SetConfig(config)
-		l.log.DropUntieredPast()
+		l.log.DropEpochsBelowStartUnlessTiered()
 		l.validateGaps()
 	}
-	l.claimBasis()
-	l.cached.Store(d.floor != nil && d.floor.isMarked(l.key()))
+	l.restoreCompactionBasis()
+	l.hasCacheMark.Store(d.durableFloors != nil && d.durableFloors.hasCacheMark(l.key()))
 	if l.log == nil {
-		d.highWatermarks.keep(l.name, l.id, l.savedHigh)
+		d.highWatermarks.keep(l.name, l.id, l.savedHighWatermark)
 		return true
 	}
-	if damaged = l.log.RefuseHoles(); damaged {
+	if damaged = l.log.RefuseReadsOfHoles(); damaged {
 		d.CountDamage()
 	}
-	l.savedHigh = min(max(l.savedHigh, l.log.StartOffset()), l.log.EndOffset())
+	l.savedHighWatermark = min(max(l.savedHighWatermark, l.log.StartOffset()), l.log.EndOffset())
 	return damaged
 }
 
@@ -309,31 +309,31 @@ func (l *Log) validateGaps() {
 	}
 }
 
-// sweepAfter is the delay of runSkippedStartupWork, after a start that has loaded the logs from the manifest without opening them.
-const sweepAfter = 5 * time.Second
+// skippedStartupWorkDelay is the delay of runSkippedStartupWork, after a start that has loaded the logs from the manifest without opening them.
+const skippedStartupWorkDelay = 5 * time.Second
 
 // Start ends the startup after the last Claim, and starts the timers. It renames the unclaimed logs as stray logs, and forgets the
 // missing logs that no replica has claimed. Their replicas were deleted or reassigned while the node was down.
 func (s Set) Start() {
 	for _, d := range s {
 		for _, l := range d.found {
-			l.endStray() // for all logs first, so that they share one group commit
+			l.requestStrayEndMarker() // for all logs first, so that they share one group commit
 		}
 		for _, l := range d.found {
 			l.renameAsStray()
 		}
 		for _, key := range sortedKeys(d.missing) {
-			d.sync.end(key, nil)
+			d.sync.requestEndMarker(key, nil)
 		}
-		d.found, d.missing, d.startsFound = nil, nil, nil
+		d.found, d.missing, d.loadedStartOffsets = nil, nil, nil
 		if d.Offline() {
 			continue
 		}
 		if d.fromManifest {
-			d.After(sweepAfter, d.sweep)
+			d.After(skippedStartupWorkDelay, d.runSkippedStartupWork)
 		}
 		if every := d.config.FlushSchedulerInterval; every < never {
-			d.After(every, d.flushOld)
+			d.After(every, d.enforceFlushMs)
 		}
 	}
 }
@@ -341,9 +341,9 @@ func (s Set) Start() {
 // never is the shortest interval that turns a timer off. A longer delay would overflow.
 const never = 100 * 365 * 24 * time.Hour
 
-// sweep does the work that a start from the manifest has skipped. It deletes the directories that an earlier process left to be
+// runSkippedStartupWork does the work that a start from the manifest has skipped. It deletes the directories that an earlier process left to be
 // deleted, and compares the segment files of each log with the manifest.
-func (d *Dir) sweep() {
+func (d *Dir) runSkippedStartupWork() {
 	if _, err := d.list(); err != nil {
 		d.log.Warn("the log directory could not be listed; check the disk and the directory's permissions", "dir", d.Path, "err", err)
 	}
@@ -353,14 +353,14 @@ func (d *Dir) sweep() {
 	d.compareSegments()
 }
 
-// endStray prepares a log that no replica has claimed for its rename. It makes the next group commit cancel the entries of that log
+// requestStrayEndMarker prepares a log that no replica has claimed for its rename. It makes the next group commit cancel the entries of that log
 // in the file of durable floors and in the journal (the write-ahead log). Further calls do nothing.
-func (l *Log) endStray() {
+func (l *Log) requestStrayEndMarker() {
 	if l.log == nil {
 		l.dir.forgetUnopened(l.key())
 	}
 	if !l.id.IsZero() && !l.removed.Swap(true) {
-		l.dir.sync.end(l.key(), l)
+		l.dir.sync.requestEndMarker(l.key(), l)
 	}
 }
 
@@ -372,9 +372,9 @@ func (l *Log) renameAsStray() {
 	if d.Offline() {
 		return
 	}
-	l.endStray()
-	if l.Removed() && !l.ended.Load() {
-		l.awaitEnd()
+	l.requestStrayEndMarker()
+	if l.Removed() && !l.endMarkerHandled.Load() {
+		l.awaitEndMarker()
 	}
 	if d.Offline() {
 		return
@@ -391,12 +391,12 @@ func (l *Log) renameAsStray() {
 		d.Fail(fmt.Errorf("rename %s as a stray log: %w", from, err))
 		return
 	}
-	d.forgetName(l.name)
+	d.dropFromCheckpoints(l.name)
 	if err != nil {
 		return // the directory was gone already
 	}
 	if !l.id.IsZero() {
-		l.forgetBasis(true)
+		l.dropCompactionBasis(true)
 	}
 	d.sync.dirChanged()
 	d.log.Warn("renamed a stray log, whose partition is not assigned to this broker; delete the directory when nothing in it is needed",

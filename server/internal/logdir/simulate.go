@@ -56,7 +56,7 @@ func (d *Dir) uptime() time.Duration {
 	if d.tasks.uptime != nil {
 		return d.tasks.uptime()
 	}
-	return time.Since(d.begun)
+	return time.Since(d.createdAt)
 }
 
 // Simulate applies s. Call it before the first append, or before Load if s.After is set.
@@ -65,7 +65,7 @@ func (d *Dir) Simulate(s Simulation) {
 		d.tasks.simAfter = s.After
 	}
 	if s.Now != nil {
-		d.journal.now, d.stamp.now = s.Now, s.Now
+		d.journal.now, d.lastUsed.now = s.Now, s.Now
 		begun := s.Now()
 		d.tasks.uptime = func() time.Duration { return s.Now().Sub(begun) }
 	}
@@ -73,7 +73,7 @@ func (d *Dir) Simulate(s Simulation) {
 		d.tasks.volume = s.Volume
 	}
 	if s.JournalBytes > 0 {
-		d.journal.limit, d.journal.maxLimit = s.JournalBytes, s.JournalBytes
+		d.journal.usualHalfBytes, d.journal.maxHalfBytes = s.JournalBytes, s.JournalBytes
 	}
 	if s.AlwaysUnderLoad {
 		d.sync.load.always = true
@@ -106,18 +106,18 @@ func (s *syncer) runNow() {
 		s.running = true
 		s.active++
 	}
-	s.turns++ // cancels the round that scheduleSimulated has scheduled
+	s.simulatedRounds++ // cancels the round that scheduleSimulated has scheduled
 	s.mu.Unlock()
 	s.run()
 }
 
 // scheduleSimulated schedules the next round in the simulator, instead of starting a goroutine. The caller holds mu.
 func (s *syncer) scheduleSimulated() {
-	s.turns++
-	turn := s.turns
+	s.simulatedRounds++
+	turn := s.simulatedRounds
 	s.dir.tasks.simAfter(0, func() {
 		s.mu.Lock()
-		due := s.running && s.turns == turn
+		due := s.running && s.simulatedRounds == turn
 		s.mu.Unlock()
 		if due {
 			s.run()

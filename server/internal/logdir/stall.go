@@ -51,7 +51,7 @@ type syncWatch struct {
 	stall *stallWatch
 	begun time.Time
 	// lastProgress is the time of the last progress, counted from Dir.createdAt.
-	moved atomic.Int64
+	lastProgress atomic.Int64
 
 	// Guarded by stallWatch.mu.
 	timer *time.Timer
@@ -82,7 +82,7 @@ func (w *syncWatch) start() {
 }
 
 // progress records that a write or an fsync of the watched operation has returned, which restarts the stall timeout.
-func (w *syncWatch) progress() { w.moved.Store(int64(time.Since(w.stall.dir.begun))) }
+func (w *syncWatch) progress() { w.lastProgress.Store(int64(time.Since(w.stall.dir.createdAt))) }
 
 // report runs when the timer fires. It reports a hang if there was no progress for the whole timeout, and otherwise sets the timer
 // again.
@@ -94,7 +94,7 @@ func (w *syncWatch) report() {
 	}
 	d := w.stall.dir
 	limit := d.config.SyncStallTimeout
-	if still := time.Since(d.begun) - time.Duration(w.moved.Load()); still < limit {
+	if still := time.Since(d.createdAt) - time.Duration(w.lastProgress.Load()); still < limit {
 		w.timer.Reset(limit - still)
 		return
 	}
@@ -135,8 +135,8 @@ const writeChecks = 5
 
 // writeSeen is a write that a check found in progress, and when it was first found.
 type writeSeen struct {
-	which uint32
-	since time.Time
+	sequence uint32
+	since    time.Time
 }
 
 // watchWrites is called before a write. It schedules a check unless one is scheduled.
@@ -155,13 +155,13 @@ func (w *stallWatch) checkWrites() {
 	var seen map[*Log]writeSeen
 	var oldest *Log
 	for _, l := range d.Logs() {
-		which, under := l.log.Writing()
-		if !under {
+		sequence, inProgress := l.log.Writing()
+		if !inProgress {
 			continue
 		}
 		s := x.seen[l]
-		if s.which != which {
-			s = writeSeen{which, now}
+		if s.sequence != sequence {
+			s = writeSeen{sequence, now}
 		}
 		if seen == nil {
 			seen = map[*Log]writeSeen{}

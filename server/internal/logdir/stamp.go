@@ -16,14 +16,14 @@ import (
 // Terms:
 //   - The reserve is a file that only occupies space; WithReserve deletes it when a write finds the disk full (free_space.go).
 
-// stampFile records when the directory was last in use: one line with a time in milliseconds, which only rises. It is written
+// lastUsedTimestampFile records when the directory was last in use: one line with a time in milliseconds, which only rises. It is written
 // whenever changed high watermarks are saved. The broker reports the timestamp to the controller, which can then detect that the
 // directory was restored from an older copy, such as a disk snapshot. The directory id cannot show that, because the copy has the
 // same id.
-const stampFile = "millrace-stamp"
+const lastUsedTimestampFile = "millrace-stamp"
 
-// stamp is the content of stampFile.
-type stamp struct {
+// lastUsedTimestamp is the content of lastUsedTimestampFile.
+type lastUsedTimestamp struct {
 	mu sync.Mutex // held while the file is written
 	// saved is the timestamp that is durable on the disk, or 0. Only this value is reported: if a crash could undo a reported
 	// timestamp, the directory itself would look like an older copy.
@@ -31,45 +31,45 @@ type stamp struct {
 	now   func() time.Time
 }
 
-// Stamp returns the last timestamp that was saved in the directory, or 0 if it has none. The controller uses it to detect an older
+// LastUsedTimestamp returns the last timestamp that was saved in the directory, or 0 if it has none. The controller uses it to detect an older
 // copy of the directory.
-func (d *Dir) Stamp() int64 { return d.stamp.saved.Load() }
+func (d *Dir) LastUsedTimestamp() int64 { return d.lastUsed.saved.Load() }
 
-// loadStamp reads stampFile. A malformed timestamp counts as 0, the oldest, so that the controller does not assume that the replicas
+// loadLastUsedTimestamp reads lastUsedTimestampFile. A malformed timestamp counts as 0, the oldest, so that the controller does not assume that the replicas
 // here are complete.
-func (d *Dir) loadStamp() error {
-	text, err := vfs.ReadFile(d.fs, d.File(stampFile))
+func (d *Dir) loadLastUsedTimestamp() error {
+	text, err := vfs.ReadFile(d.fs, d.File(lastUsedTimestampFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read %s: %w", d.File(stampFile), err)
+		return fmt.Errorf("read %s: %w", d.File(lastUsedTimestampFile), err)
 	}
 	ms, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil || ms < 0 {
 		d.log.Warn("the timestamp file of a log directory is corrupt. The broker cannot rule out that the directory was restored from "+
-			"an older disk snapshot. Its replicas must catch up before they rejoin the ISR. Check the disk", "file", d.File(stampFile))
+			"an older disk snapshot. Its replicas must catch up before they rejoin the ISR. Check the disk", "file", d.File(lastUsedTimestampFile))
 		return nil
 	}
-	d.stamp.saved.Store(ms)
+	d.lastUsed.saved.Store(ms)
 	return nil
 }
 
-// RaiseStamp durably saves a higher timestamp in the directory, so that it differs from all copies made so far. After a failure the
+// AdvanceLastUsedTimestamp durably saves a higher timestamp in the directory, so that it differs from all copies made so far. After a failure the
 // old one stays.
-func (d *Dir) RaiseStamp() {
-	s := &d.stamp
+func (d *Dir) AdvanceLastUsedTimestamp() {
+	s := &d.lastUsed
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.Offline() {
 		return
 	}
 	next := max(s.saved.Load()+1, s.now().UnixMilli()) // the clock may have been set back
-	err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(stampFile), fmt.Appendln(nil, next)) })
+	err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(lastUsedTimestampFile), fmt.Appendln(nil, next)) })
 	switch {
 	case err == nil:
 		s.saved.Store(next)
 	case !isFull(err) && !vfs.IsOutOfFiles(err):
-		d.Fail(fmt.Errorf("write %s: %w", d.File(stampFile), err))
+		d.Fail(fmt.Errorf("write %s: %w", d.File(lastUsedTimestampFile), err))
 	}
 }

@@ -21,9 +21,9 @@ import (
 //   - "A start" is a startup of the broker.
 //   - The manifest is the summary of all logs that a clean shutdown writes (manifest.go).
 
-// ReadFloors returns the durable floor of each log, by topic id. That is the offset up to which the log is known to be fsynced.
-func ReadFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, error) {
-	_, floors, _, err := openFloor(fsys, dir)
+// ReadDurableFloors returns the durable floor of each log, by topic id. That is the offset up to which the log is known to be fsynced.
+func ReadDurableFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, error) {
+	_, floors, _, err := readDurableFloorFile(fsys, dir)
 	return floors, err
 }
 
@@ -32,11 +32,11 @@ func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64
 	return readOffsets(fsys, path.Join(dir, recoveryPointFile))
 }
 
-// ReadStarts returns the log start offsets in log-start-offset-checkpoint. The result complete is true if the broker has always
+// ReadLogStartOffsets returns the log start offsets in log-start-offset-checkpoint. The result complete is true if the broker has always
 // saved a new start offset before it deleted the segments below that offset. Only then does a log that begins above its saved start
 // offset prove that segments were lost.
-func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err error) {
-	floor, _, _, err := openFloor(fsys, dir)
+func ReadLogStartOffsets(fsys vfs.FS, dir string) (starts LogStartOffsets, complete bool, err error) {
+	floor, _, _, err := readDurableFloorFile(fsys, dir)
 	if err != nil {
 		return nil, false, err
 	}
@@ -59,9 +59,9 @@ func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, err
 	return readOffsets(fsys, path.Join(dir, compactedFile))
 }
 
-// ReadBasis returns the compaction basis of a log, which records what compaction has removed. The result is zero if the log has none
+// ReadCompactionBasis returns the compaction basis of a log, which records what compaction has removed. The result is zero if the log has none
 // or the file cannot be read.
-func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBasis {
+func ReadCompactionBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBasis {
 	text, _ := vfs.ReadFile(fsys, path.Join(dir, basisFile))
 	for line := range strings.Lines(string(text)) {
 		if of, basis, ok := parseBasis(line); ok && of == log {
@@ -75,12 +75,12 @@ func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBa
 // the file millrace-durable-floor.
 func FromKafka(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, recoveryPointFile))
-	return err == nil && !HasFloor(fsys, dir)
+	return err == nil && !HasDurableFloorFile(fsys, dir)
 }
 
-// HasFloor reports whether a log directory has the file of durable floors, which only Millrace writes.
-func HasFloor(fsys vfs.FS, dir string) bool {
-	_, err := fsys.Stat(path.Join(dir, floorFile))
+// HasDurableFloorFile reports whether a log directory has the file of durable floors, which only Millrace writes.
+func HasDurableFloorFile(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(path.Join(dir, durableFloorFile))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
@@ -97,10 +97,10 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 
 // JournalState is what the next start will find in the journal, the directory's write-ahead log.
 type JournalState struct {
-	// Lacks has, by file name, how many bytes the start will copy from the journal into each segment.
-	Lacks map[string]int64
-	// Completes has, for each log, the range of offsets that the next startup will copy from the journal.
-	Completes map[kafka.TopicPartition]commitlog.Offsets
+	// BytesToReplay has, by file name, how many bytes the start will copy from the journal into each segment.
+	BytesToReplay map[string]int64
+	// OffsetsToReplay has, for each log, the range of offsets that the next startup will copy from the journal.
+	OffsetsToReplay map[kafka.TopicPartition]commitlog.Offsets
 	// MissingLogs has the logs that have journal entries but no directory. A log may be listed twice.
 	MissingLogs []kafka.TopicPartition
 	// Mismatched has the segment files that do not match their journal entries, or that are missing although they lie above the log
@@ -108,8 +108,8 @@ type JournalState struct {
 	Mismatched []string
 	// Contradicted has the logs whose records differ from the journal's at the same offset.
 	Contradicted map[kafka.TopicPartition]*commitlog.Damage
-	// Ends has the offset that each log must reach.
-	Ends map[kafka.TopicIDPartition]int64
+	// RequiredEndOffsets has the offset that each log must reach.
+	RequiredEndOffsets map[kafka.TopicIDPartition]int64
 	// BadFrames counts the corrupt frames (blocks of entries). It omits those that a crash may have torn (journal_missing.go).
 	BadFrames int
 }
@@ -122,8 +122,8 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	}
 	defer r.close()
 	starts, _, _ := readStarts(fsys, dir) // without them nothing explains a missing segment
-	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]commitlog.Offsets{}
-	var unfit []string
+	bytesToReplay, offsetsToReplay := map[string]int64{}, map[kafka.TopicPartition]commitlog.Offsets{}
+	var mismatched []string
 	for i, file := range r.files {
 		if r.isMissing(file.partition) {
 			continue
@@ -135,19 +135,19 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		if f == nil {
 			id, _ := commitlog.ReadPartitionMetadata(fsys, path.Dir(r.name(file)))
 			start, _ := starts.Of(file.partition, id)
-			if _, err := fsys.Stat(r.name(file)); err == nil || r.reaches[file] > start {
-				unfit = append(unfit, r.name(file))
+			if _, err := fsys.Stat(r.name(file)); err == nil || r.segmentEndOffsets[file] > start {
+				mismatched = append(mismatched, r.name(file))
 			}
 			continue
 		}
 		r.matched[i] = true
-		n, err := r.differing(f, file, func(batches []byte, _ int64) error {
-			offsets, known := completes[file.partition]
+		n, err := r.forEachDifferingEntry(f, file, func(batches []byte, _ int64) error {
+			offsets, known := offsetsToReplay[file.partition]
 			if first, _, err := record.Split(batches); !known && err == nil {
 				offsets.From = first.BaseOffset
 			}
-			offsets.To = max(offsets.To, r.reaches[file])
-			completes[file.partition] = offsets
+			offsets.To = max(offsets.To, r.segmentEndOffsets[file])
+			offsetsToReplay[file.partition] = offsets
 			return nil
 		})
 		f.Close()
@@ -155,12 +155,12 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			return JournalState{}, err
 		}
 		if n > 0 {
-			lacks[r.name(file)] = n
+			bytesToReplay[r.name(file)] = n
 		}
 	}
 	contradicted := map[kafka.TopicPartition]*commitlog.Damage{}
 	for tp := range r.filesOf {
-		err := r.compare(tp)
+		err := r.compareWithLog(tp)
 		if damage, ok := errors.AsType[*commitlog.Damage](err); ok {
 			contradicted[tp] = damage
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -168,6 +168,6 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		}
 	}
 	return JournalState{
-		Lacks: lacks, Completes: completes, MissingLogs: r.missingDirs, Mismatched: unfit, Contradicted: contradicted, Ends: r.ends, BadFrames: bad,
+		BytesToReplay: bytesToReplay, OffsetsToReplay: offsetsToReplay, MissingLogs: r.missingDirs, Mismatched: mismatched, Contradicted: contradicted, RequiredEndOffsets: r.logEndOffsets, BadFrames: bad,
 	}, nil
 }

@@ -36,8 +36,8 @@ type StrayState struct {
 // order, a log whose fsync has failed would be closed, and would seem to have nothing to fsync. The journal would then drop records
 // that the durable floor still lists as fsynced.
 func (l *Log) CloseAsStray(firstDirty int64) (StrayState, error) {
-	if !l.ended.Load() {
-		l.awaitEnd() // Rename handles a directory that has failed meanwhile
+	if !l.endMarkerHandled.Load() {
+		l.awaitEndMarker() // Rename handles a directory that has failed meanwhile
 	}
 	summary, err := l.log.Close(time.Now())
 	s := StrayState{Start: summary.StartOffset, End: summary.EndOffset, High: l.highWatermark(), FirstDirty: firstDirty, Basis: l.Basis()}
@@ -50,11 +50,11 @@ func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.C
 	d := l.dir
 	// After an error the caller would start with an empty log. So RestoreStray waits for file descriptors and for disk space,
 	// including the space to cancel the entries of the previous log.
-	for err := l.awaitEnd(); err != nil; err = l.awaitEnd() {
+	for err := l.awaitEndMarker(); err != nil; err = l.awaitEndMarker() {
 		if !d.Active() {
 			return err
 		}
-		time.Sleep(FullProbe)
+		time.Sleep(DiskFullRetryInterval)
 	}
 	o := d.options(l.name, l.id)
 	o.Dir, o.Config, o.Clean, o.Compacted = d.File(subdirectory), config, true, max(s.FirstDirty, s.Basis.Offset)
@@ -69,7 +69,7 @@ func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.C
 	}
 	err := d.RetryOnFDLimit(take)
 	for isFull(err) && l.log == nil && d.Active() {
-		time.Sleep(FullProbe)
+		time.Sleep(DiskFullRetryInterval)
 		err = d.RetryOnFDLimit(take)
 	}
 	if err != nil {
@@ -85,14 +85,14 @@ func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.C
 	return nil
 }
 
-// awaitEnd waits until the durable floor and the journal have cancelled the entries of the replica's removed log. Otherwise a start
+// awaitEndMarker waits until the durable floor and the journal have cancelled the entries of the replica's removed log. Otherwise a start
 // after a crash would replay that log's bytes into its successor.
-func (l *Log) awaitEnd() error {
+func (l *Log) awaitEndMarker() error {
 	d := l.dir
 	if !d.awaitRound() {
 		return errStopping
 	}
-	if d.Offline() || d.floor.isEnding(l.key()) {
+	if d.Offline() || d.durableFloors.hasPendingEndMarker(l.key()) {
 		return fmt.Errorf("the flushed-offset checkpoint of %s cannot be written: %w", d.Path, kafka.KafkaStorageError)
 	}
 	return nil
@@ -105,13 +105,13 @@ var errStopping = errors.New("the broker is stopping")
 func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, rename func() error) error {
 	d := l.dir
 	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
-	if err := d.RetryOnFDLimit(func() error { return d.freeNames([]*Log{l}) }); err != nil {
+	if err := d.RetryOnFDLimit(func() error { return d.prepareNamesForReuse([]*Log{l}) }); err != nil {
 		return err
 	}
-	l.ChangeBasis(func(CompactionBasis) CompactionBasis { return s.Basis })
-	err := d.saveBasesNow()
+	l.UpdateCompactionBasis(func(CompactionBasis) CompactionBasis { return s.Basis })
+	err := d.saveCompactionBasesNow()
 	if err == nil && s.FirstDirty > 0 {
-		err = d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { offsets[l.name] = s.FirstDirty })
+		err = d.updateCleanerOffsets(func(offsets map[kafka.TopicPartition]int64) { offsets[l.name] = s.FirstDirty })
 	}
 	if err != nil {
 		return err
@@ -132,6 +132,6 @@ func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, r
 	o := d.options(l.name, l.id)
 	o.Config, o.Clean = config, true
 	l.log = commitlog.OpenCold(o, summary)
-	l.savedHigh = min(max(s.High, summary.StartOffset), summary.EndOffset)
+	l.savedHighWatermark = min(max(s.High, summary.StartOffset), summary.EndOffset)
 	return d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) })
 }

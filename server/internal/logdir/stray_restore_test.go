@@ -19,8 +19,8 @@ func TestRecallWaitsForTheFloor(t *testing.T) {
 		n.host("t", idT, 1)
 		check(t, "append", n.append("t", 0, "a"), nil)
 
-		disk.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: floorFile + "*", Err: syscall.ENOSPC})
-		time.AfterFunc(3*FullProbe, disk.Clear)
+		disk.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: durableFloorFile + "*", Err: syscall.ENOSPC})
+		time.AfterFunc(3*DiskFullRetryInterval, disk.Clear)
 		old := n.log(0)
 		name, next := commitlog.StrayDirName(old.name), n.d.NewLog(old.name, idT)
 		var shelved StrayState

@@ -52,7 +52,7 @@ func (l *Log) saveSlice(dir string, from int64) (next int64, more bool, err erro
 		return from, false, err
 	}
 	defer s.Range.Release()
-	if err := l.dir.Admit(s.Range.Len()); err != nil {
+	if err := l.dir.CheckFreeSpace(s.Range.Len()); err != nil {
 		return from, false, err
 	}
 	f, err := l.dir.fs.OpenFile(path.Join(dir, segment.FileName(from, segment.LogSuffix)), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)

@@ -31,30 +31,30 @@ type syncer struct {
 	dirty, spare []*Log
 	// awaitingDirectSync has the dirty logs that wait for the running fsync of segment files (the direct sync) to end. The work in
 	// the fields removed, tasks and fullRoundRequested also waits for that.
-	deferred []*Log
+	awaitingDirectSync []*Log
 	// awaitingResources has the logs whose flush is retried after a pause, because disk space or a file descriptor was lacking
 	// (retryAfterShortage).
-	retries []*Log
+	awaitingResources []*Log
 	// removed has the replicas whose entries in the journal and the durable floor the next full round cancels.
 	removed []removedReplica
 	// tasks has the functions that the next full round runs before it flushes any log (betweenRounds).
 	tasks []syncerTask
 	// running is true while a goroutine runs rounds or is about to.
-	running bool
-	turns   int // counts the rounds that were handed to the simulator
+	running         bool
+	simulatedRounds int // counts the rounds that were handed to the simulator
 	// fullRoundRequested requests a group commit even if no log is dirty. That round does the work in the fields removed and tasks,
 	// and fsyncs the last entries in the file of durable floors.
-	floorDue bool
-	closed   bool
+	fullRoundRequested bool
+	closed             bool
 	// active counts the goroutines that are running a round or a direct sync, or are still sending its responses. goroutineExited is
 	// signalled when one of them exits.
-	active int
-	ended  sync.Cond
+	active          int
+	goroutineExited sync.Cond
 
-	// waits is true while dirty has logs for which no round was started. StartSync checks it first.
-	waits atomic.Bool
-	// dirDue is true if a partition's directory was created or renamed, and the log directory has not been fsynced since.
-	dirDue atomic.Bool
+	// hasQueuedLogs is true while dirty has logs for which no round was started. StartSync checks it first.
+	hasQueuedLogs atomic.Bool
+	// dirSyncPending is true if a partition's directory was created or renamed, and the log directory has not been fsynced since.
+	dirSyncPending atomic.Bool
 	// dirChanges counts those creations and renames. purgeable is 1 more than the number of them that Purge has made durable, or 0 if
 	// Purge has not fsynced the directory yet.
 	dirChanges, purgeable atomic.Int64
@@ -68,12 +68,12 @@ type syncer struct {
 
 	load loadDetector
 
-	idle *time.Timer
-	// armed is true while idleTimer is set. releaseDue is true while the journal's write buffer waits to be freed. Guarded by mu.
-	armed, releaseDue bool
+	idleTimer *time.Timer
+	// armed is true while idleTimer is set. bufferReleasePending is true while the journal's write buffer waits to be freed. Guarded by mu.
+	armed, bufferReleasePending bool
 	// Counters, for metrics and tests.
 	roundsDone, logsSynced atomic.Int64
-	took                   latency // Stats.Syncs
+	syncLatency            latency // Stats.Syncs
 }
 
 // removedReplica is a replica that was deleted or moved away. log is nil if this process never used its log.
@@ -84,13 +84,13 @@ type removedReplica struct {
 
 func (s *syncer) init(d *Dir) {
 	s.dir = d
-	s.ended.L = &s.mu
+	s.goroutineExited.L = &s.mu
 	s.runner = s.run
 	s.direct.init(d)
 }
 
-// floorSyncDelay is how long the last durable floor entries of a burst of appends may wait for their fsync.
-const floorSyncDelay = 50 * time.Millisecond
+// durableFloorSyncDelay is how long the last durable floor entries of a burst of appends may wait for their fsync.
+const durableFloorSyncDelay = 50 * time.Millisecond
 
 // QueueSync queues the log for the next round of group commit. Call StartSync after the last log of a request.
 func (l *Log) QueueSync() {
@@ -101,7 +101,7 @@ func (l *Log) QueueSync() {
 	s.mu.Lock()
 	s.dirty = append(s.dirty, l)
 	s.mu.Unlock()
-	s.waits.Store(true)
+	s.hasQueuedLogs.Store(true)
 }
 
 // SyncNow has a round of group commit flush the log, and waits for that. The log's flushed offset tells whether the flush
@@ -120,32 +120,32 @@ func (l *Log) SyncNow() {
 // disk.
 func (l *Log) SyncEventually() { l.dir.recoveryPointMoved() }
 
-// flushOld flushes the logs that have unflushed records and were last flushed more than flush.ms ago.
-func (d *Dir) flushOld() {
+// enforceFlushMs flushes the logs that have unflushed records and were last flushed more than flush.ms ago.
+func (d *Dir) enforceFlushMs() {
 	now := d.uptime().Milliseconds()
 	for _, l := range d.Logs() {
-		if now-l.flushedAt.Load() >= l.owner.LogConfig().FlushMs && l.unflushed() && !l.Lost() {
+		if now-l.flushedAt.Load() >= l.owner.LogConfig().FlushMs && l.unflushed() && !l.FilesLost() {
 			l.QueueSync()
 		}
 	}
 	d.StartSync()
 	if every := d.config.FlushSchedulerInterval; every > 0 { // with 0 it runs once, as in Kafka
-		d.After(every, d.flushOld)
+		d.After(every, d.enforceFlushMs)
 	}
 }
 
-// retryLater queues a log for a round again after a pause, when disk space or a file descriptor may be available. All such logs share
+// retryAfterShortage queues a log for a round again after a pause, when disk space or a file descriptor may be available. All such logs share
 // one timer, however many rounds fail meanwhile. A nil log just requests a round.
-func (s *syncer) retryLater(l *Log) {
+func (s *syncer) retryAfterShortage(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.retries = append(s.retries, l); len(s.retries) > 1 {
+	if s.awaitingResources = append(s.awaitingResources, l); len(s.awaitingResources) > 1 {
 		return
 	}
-	s.dir.After(FullProbe, func() {
+	s.dir.After(DiskFullRetryInterval, func() {
 		s.mu.Lock()
-		refused := s.retries
-		s.retries = nil
+		refused := s.awaitingResources
+		s.awaitingResources = nil
 		s.mu.Unlock()
 		for _, l := range refused {
 			if l != nil {
@@ -154,7 +154,7 @@ func (s *syncer) retryLater(l *Log) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.floorDue = true
+		s.fullRoundRequested = true
 		s.start()
 	})
 }
@@ -163,25 +163,25 @@ func (s *syncer) retryLater(l *Log) {
 // next round when it ends.
 func (d *Dir) StartSync() {
 	s := &d.sync
-	if !s.waits.Load() {
+	if !s.hasQueuedLogs.Load() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits.Store(false)
+	s.hasQueuedLogs.Store(false)
 	s.start()
 }
 
-// end makes the next full round write the end marker of a removed replica. The marker cancels its entries in the durable floor and
+// requestEndMarker makes the next full round write the end marker of a removed replica. The marker cancels its entries in the durable floor and
 // the journal, so that they do not apply to a replica that comes back under the same topic id. l may be nil.
-func (s *syncer) end(log kafka.TopicIDPartition, l *Log) {
+func (s *syncer) requestEndMarker(log kafka.TopicIDPartition, l *Log) {
 	if s.dir.Offline() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.removed = append(s.removed, removedReplica{log, l})
-	s.floorDue = true
+	s.fullRoundRequested = true
 	s.start()
 }
 
@@ -204,7 +204,7 @@ func (s *syncer) hasWork() bool {
 	if s.direct.state == directRunning {
 		return len(s.dirty) > 0 && len(s.removed) == 0
 	}
-	return len(s.dirty) > 0 || len(s.deferred) > 0 || s.floorDue
+	return len(s.dirty) > 0 || len(s.awaitingDirectSync) > 0 || s.fullRoundRequested
 }
 
 // nextRound removes the queued work from the syncer, and returns it as the next group commit. During a direct sync it takes only the
@@ -212,15 +212,15 @@ func (s *syncer) hasWork() bool {
 func (s *syncer) nextRound() (r round) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits.Store(false)
+	s.hasQueuedLogs.Store(false)
 	if s.direct.state == directRunning {
 		r.kind = journalOnly
 	} else {
 		r.removed, s.removed = s.removed, nil
 		r.tasks, s.tasks = s.tasks, nil
-		r.floorDue, s.floorDue = s.floorDue, false
-		s.dirty = slices.Insert(s.dirty, 0, s.deferred...)
-		s.deferred = slices.Delete(s.deferred, 0, len(s.deferred))
+		r.syncDurableFloors, s.fullRoundRequested = s.fullRoundRequested, false
+		s.dirty = slices.Insert(s.dirty, 0, s.awaitingDirectSync...)
+		s.awaitingDirectSync = slices.Delete(s.awaitingDirectSync, 0, len(s.awaitingDirectSync))
 	}
 	if len(s.removed) == 0 { // an end marker must precede any acknowledgement for a replica that has come back
 		r.logs = s.dirty
@@ -234,8 +234,8 @@ func (s *syncer) run() {
 	r := s.nextRound()
 	notices := s.dir.host.Notices()
 	if r.kind == fullRound { // no flush is in progress
-		s.endAll(r.removed)
-		s.dir.floor.forgetReleased()
+		s.writeEndMarkers(r.removed)
+		s.dir.durableFloors.dropReleasedRewriteLimits()
 		s.runTasks(r.tasks)
 	}
 	s.flush(r, notices)
@@ -255,40 +255,40 @@ func (s *syncer) respondAndExit(notices Notices) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active--
-	s.ended.Broadcast()
+	s.goroutineExited.Broadcast()
 }
 
-// endAll writes the end markers of the removed replicas, after which their directories may be renamed. It schedules another round if
+// writeEndMarkers writes the end markers of the removed replicas, after which their directories may be renamed. It schedules another round if
 // the disk had no space for the markers.
-func (s *syncer) endAll(removed []removedReplica) {
-	if len(removed) == 0 && !s.dir.floor.hasPendingEnds.Load() || s.dir.Offline() {
+func (s *syncer) writeEndMarkers(removed []removedReplica) {
+	if len(removed) == 0 && !s.dir.durableFloors.hasPendingEndMarkers.Load() || s.dir.Offline() {
 		return
 	}
 	s.dir.stall.round.start()
-	err := s.dir.journal.end(removed)
+	err := s.dir.journal.writeRemovalEndMarkers(removed)
 	s.dir.stall.round.stop()
 	if err != nil {
 		s.dir.Fail(err)
 	}
 	for _, g := range removed {
 		if g.log != nil {
-			g.log.ended.Store(true)
+			g.log.endMarkerHandled.Store(true)
 		}
 	}
-	if s.dir.floor.hasPendingEnds.Load() && !s.dir.Offline() {
-		s.retryLater(nil)
+	if s.dir.durableFloors.hasPendingEndMarkers.Load() && !s.dir.Offline() {
+		s.retryAfterShortage(nil)
 	}
 }
 
 // syncFloorLater schedules an fsync of the durable floor entries that were just written, in case no direct sync follows
 // and fsyncs them.
 func (s *syncer) syncFloorLater() {
-	if !s.dir.floor.unsynced() {
+	if !s.dir.durableFloors.unsynced() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.arm()
+	s.armIdleTimer()
 }
 
 // releaseBufferLater schedules a round that frees the journal's large write buffer, if the directory is idle by then.
@@ -298,44 +298,44 @@ func (s *syncer) releaseBufferLater() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.releaseDue = true
-	s.arm()
+	s.bufferReleasePending = true
+	s.armIdleTimer()
 }
 
-// arm schedules a call of onIdleTimer after floorSyncDelay, unless one is scheduled. The caller holds mu.
-func (s *syncer) arm() {
+// armIdleTimer schedules a call of onIdleTimer after durableFloorSyncDelay, unless one is scheduled. The caller holds mu.
+func (s *syncer) armIdleTimer() {
 	if s.closed || s.armed {
 		return
 	}
 	s.armed = true
 	if after := s.dir.tasks.simAfter; after != nil {
-		after(floorSyncDelay, s.overdue)
+		after(durableFloorSyncDelay, s.onIdleTimer)
 		return
 	}
-	if s.idle == nil {
-		s.idle = time.AfterFunc(floorSyncDelay, s.overdue)
+	if s.idleTimer == nil {
+		s.idleTimer = time.AfterFunc(durableFloorSyncDelay, s.onIdleTimer)
 		return
 	}
-	s.idle.Reset(floorSyncDelay)
+	s.idleTimer.Reset(durableFloorSyncDelay)
 }
 
 // dirChanged records that a partition's directory was created or renamed, and schedules an fsync of the log directory.
 func (s *syncer) dirChanged() {
-	s.dirDue.Store(true)
+	s.dirSyncPending.Store(true)
 	s.dirChanges.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.arm()
+	s.armIdleTimer()
 }
 
-// overdue starts a round if work is still waiting: an fsync of the durable floors or of the log directory, or freeing the
+// onIdleTimer starts a round if work is still waiting: an fsync of the durable floors or of the log directory, or freeing the
 // journal's buffer.
-func (s *syncer) overdue() {
+func (s *syncer) onIdleTimer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.armed = false
-	if s.dir.floor.unsynced() || s.dirDue.Load() || s.releaseDue {
-		s.floorDue, s.releaseDue = true, false
+	if s.dir.durableFloors.unsynced() || s.dirSyncPending.Load() || s.bufferReleasePending {
+		s.fullRoundRequested, s.bufferReleasePending = true, false
 		s.start()
 	}
 }
@@ -344,13 +344,13 @@ func (s *syncer) overdue() {
 func (s *syncer) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.floorDue = true
+	s.fullRoundRequested = true
 	s.start()
 	for s.active > 0 || s.running {
-		s.ended.Wait()
+		s.goroutineExited.Wait()
 	}
 	s.closed = true
-	if s.idle != nil {
-		s.idle.Stop()
+	if s.idleTimer != nil {
+		s.idleTimer.Stop()
 	}
 }

@@ -40,9 +40,9 @@ const (
 	costDecay = 0.95
 	// costSamples is how many samples an estimate needs.
 	costSamples = 4
-	// minJournalShare is the size up to which the journal is always cheaper, because a direct fsync also writes a partial
+	// minJournalBytesPerLog is the size up to which the journal is always cheaper, because a direct fsync also writes a partial
 	// block and the file's metadata.
-	minJournalShare = 16 << 10
+	minJournalBytesPerLog = 16 << 10
 )
 
 // roundLoad is what a round has made durable: the bytes through the journal, and the bytes and the number of the direct fsyncs.
@@ -69,7 +69,7 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.bytes += float64(2*load.journaledBytes + load.directBytes)
-	c.syncs += float64(1+load.directSyncs) + float64(load.journaledBytes)/drainBytes
+	c.syncs += float64(1+load.directSyncs) + float64(load.journaledBytes)/writeBackBytesPerLog
 	c.busy += took
 	if c.busy < costPeriod {
 		return
@@ -86,16 +86,16 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 }
 
 // breakEven returns the size at which an append costs the same through the journal as with a direct fsync. A direct fsync costs
-// perSync. The journal costs the bytes once more, and a later write for each drainBytes of them. The result is journalShare as long
+// perSync. The journal costs the bytes once more, and a later write for each writeBackBytesPerLog of them. The result is journalBytesPerLog as long
 // as the samples are too few or too similar to separate the two costs.
 func (c *syncCost) breakEven() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	determinant := c.bytesBytes*c.syncsSyncs - c.bytesSyncs*c.bytesSyncs
 	if c.samples < costSamples || determinant <= c.bytesBytes*c.syncsSyncs/1000 {
-		return journalShare
+		return journalBytesPerLog
 	}
 	perByte := max(c.sumBytes*c.syncsSyncs-c.sumSyncs*c.bytesSyncs, 0) / determinant
 	perSync := max(c.sumSyncs*c.bytesBytes-c.sumBytes*c.bytesSyncs, 0) / determinant
-	return max(int64(perSync/(perByte+perSync/drainBytes)), minJournalShare)
+	return max(int64(perSync/(perByte+perSync/writeBackBytesPerLog)), minJournalBytesPerLog)
 }

@@ -41,10 +41,10 @@ func TestTheVolumeDecidesWhatIsWrittenTwice(t *testing.T) {
 			n := newNode(t, vfs.NewMem(), nil)
 			defer n.close()
 			n.d.journal.cost.costSums = c.cost
-			n.host("t", idT, journalMany)
-			n.appendAll(journalMany, "new files")
+			n.host("t", idT, minLogsForCostModel)
+			n.appendAll(minLogsForCostModel, "new files")
 			synctest.Wait()
-			n.appendAll(journalMany, strings.Repeat("x", c.kib<<10))
+			n.appendAll(minLogsForCostModel, strings.Repeat("x", c.kib<<10))
 			check(t, name, n.d.journal.frames.Load() > 0, c.wantJournaled)
 		})
 	}

@@ -19,15 +19,15 @@ import (
 type directSync struct {
 	dir *Dir
 	// Guarded by syncer.mu.
-	state directState
-	ended time.Time
-	// number counts the direct syncs, for Log.directSync. Only rounds use it.
+	state   directState
+	endedAt time.Time
+	// number counts the direct syncs, for Log.lastDirectSync. Only rounds use it.
 	number uint32
 
 	// A full round sets these fields. From then on, the goroutine of the direct sync owns them.
-	items    []syncItem
-	floorDue bool
-	floorErr error
+	items             []syncItem
+	syncDurableFloors bool
+	floorErr          error
 
 	// next is the next job for the helper goroutines: the index of an item, or floorJob for the fsync of the durable floors.
 	next    atomic.Int32
@@ -61,18 +61,18 @@ func (x *directSync) init(d *Dir) {
 
 // start begins to fsync the items that were not chosen for the journal. With syncDurableFloors it fsyncs the file of durable floors
 // even if there are no such items. The caller is a full round, that is, a group commit that began while no direct sync was running.
-func (x *directSync) start(items []syncItem, floorDue bool) {
+func (x *directSync) start(items []syncItem, syncDurableFloors bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++
 	for _, it := range items {
-		if !it.chosen {
-			it.log.directSync = x.number
+		if !it.chosenForJournal {
+			it.log.lastDirectSync = x.number
 			it.flush.Progress = x.progress
 			x.items = append(x.items, it)
 		}
 	}
-	x.floorDue = (floorDue || len(x.items) > 0) && d.floor.unsynced()
-	if len(x.items) == 0 && !x.floorDue {
+	x.syncDurableFloors = (syncDurableFloors || len(x.items) > 0) && d.durableFloors.unsynced()
+	if len(x.items) == 0 && !x.syncDurableFloors {
 		return
 	}
 	s.mu.Lock()
@@ -101,7 +101,7 @@ func (x *directSync) run() {
 
 	s.mu.Lock()
 	x.state = directIdle
-	x.ended = time.Now()
+	x.endedAt = time.Now()
 	s.start()
 	s.mu.Unlock()
 	s.respondAndExit(notices)
@@ -116,7 +116,7 @@ func (x *directSync) syncAll() error {
 		}
 	}
 	first := 0
-	if x.floorDue {
+	if x.syncDurableFloors {
 		first = floorJob
 	}
 	x.floorErr = nil
@@ -135,7 +135,7 @@ func (x *directSync) work() {
 	for {
 		switch job := int(x.next.Add(1)) - 1; {
 		case job == floorJob:
-			x.floorErr = x.dir.floor.sync()
+			x.floorErr = x.dir.durableFloors.sync()
 		case job < len(x.items):
 			x.items[job].err = x.items[job].flush.Sync()
 		default:

@@ -21,9 +21,9 @@ type round struct {
 	kind roundKind
 	logs []*Log
 	// Only a full round has the remaining fields, which it takes from syncer.removed, syncer.tasks and syncer.fullRoundRequested.
-	removed  []removedReplica
-	tasks    []syncerTask
-	floorDue bool
+	removed           []removedReplica
+	tasks             []syncerTask
+	syncDurableFloors bool
 }
 
 type roundKind uint8
@@ -43,18 +43,18 @@ type syncItem struct {
 	err   error
 	// chosenForJournal is true if the flush is to go through the journal (the write-ahead log). journaled is true once its bytes are
 	// written there; the log's own files are fsynced later.
-	chosen, journaled bool
-	// postponed is true if the flush exceeds the journal's limit for this round, and waits for the next one.
-	postponed bool
+	chosenForJournal, journaled bool
+	// overRoundLimit is true if the flush exceeds the journal's limit for this round, and waits for the next one.
+	overRoundLimit bool
 	// durable is true if the topic had durability=disk when the flush began.
 	durable bool
 	// removed is true if the log was deleted while its files were being fsynced, so that the error of the fsync is ignored.
 	removed bool
 	// lost is true if err says that files of the log were removed from outside the broker. That affects only this log.
 	lost bool
-	// retry is true if the disk had no space for the log's buffered appends, or no file descriptor was left. The flush is
+	// lacksResources is true if the disk had no space for the log's buffered appends, or no file descriptor was left. The flush is
 	// retried later.
-	retry bool
+	lacksResources bool
 }
 
 // flush makes the small appends of a round durable in the journal, and passes the other logs to a direct sync or a later round.
@@ -66,17 +66,17 @@ func (s *syncer) flush(r round, notices Notices) {
 		d.journal.releaseBuffer()
 	}
 	d.journal.choose(items)
-	items = s.postpone(items, r.kind)
+	items = s.requeueWaitingItems(items, r.kind)
 	if len(items) > 0 || r.kind == fullRound {
 		s.roundsDone.Add(1)
 	}
-	err := s.syncNames()
+	err := s.syncDirIfChanged()
 	// skipSyncs is a deliberate bug, with which the simulator is tested (Simulation.SkipSyncs).
 	if err == nil && !(planted.Enabled && s.skipSyncs) {
 		if r.kind == fullRound {
-			s.direct.start(items, r.floorDue)
+			s.direct.start(items, r.syncDurableFloors)
 		}
-		items = slices.DeleteFunc(items, func(it syncItem) bool { return !it.chosen })
+		items = slices.DeleteFunc(items, func(it syncItem) bool { return !it.chosenForJournal })
 		err = s.writeJournal(items)
 	}
 	err = s.endFlushes(items, err, notices)
@@ -91,8 +91,8 @@ func (s *syncer) flush(r round, notices Notices) {
 func (s *syncer) beginFlushes(r round) []syncItem {
 	d, items := s.dir, s.items[:0]
 	for _, l := range r.logs {
-		if r.kind == journalOnly && l.directSync == s.direct.number {
-			s.deferLog(l)
+		if r.kind == journalOnly && l.lastDirectSync == s.direct.number {
+			s.queueAfterDirectSync(l)
 			continue
 		}
 		// Cleared before the flush begins, so that a later append queues another round.
@@ -101,14 +101,14 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 		if l.Removed() {
 			continue
 		}
-		if d.floor.isEnding(l.key()) { // the end marker of the replica's previous log is not durable yet
-			s.retryLater(l)
+		if d.durableFloors.hasPendingEndMarker(l.key()) { // the end marker of the replica's previous log is not durable yet
+			s.retryAfterShortage(l)
 			continue
 		}
 		if f, ok := l.log.BeginFlush(); ok {
 			items = append(items, syncItem{log: l, flush: f, durable: durable})
 		} else if durable && l.log.Flushed() == l.log.EndOffset() {
-			if err := l.endCached(); err != nil {
+			if err := l.clearCacheMark(); err != nil {
 				d.Fail(err)
 			}
 		}
@@ -116,27 +116,27 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 	return items
 }
 
-// deferLog queues a dirty log for the first round after the running direct sync.
-func (s *syncer) deferLog(l *Log) {
+// queueAfterDirectSync queues a dirty log for the first round after the running direct sync.
+func (s *syncer) queueAfterDirectSync(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deferred = append(s.deferred, l)
+	s.awaitingDirectSync = append(s.awaitingDirectSync, l)
 }
 
-// postpone queues the items that must wait for a later round, and returns the others. The items that exceed the journal's limit for
+// requeueWaitingItems queues the items that must wait for a later round, and returns the others. The items that exceed the journal's limit for
 // one round go to the front of the next round. They are not fsynced directly, because hundreds of small fsyncs would take so long
 // that their logs would exceed the limit again.
-func (s *syncer) postpone(items []syncItem, kind roundKind) []syncItem {
+func (s *syncer) requeueWaitingItems(items []syncItem, kind roundKind) []syncItem {
 	var next []*Log
 	items = slices.DeleteFunc(items, func(it syncItem) bool {
 		switch {
-		case it.chosen, kind == fullRound && !it.postponed:
+		case it.chosenForJournal, kind == fullRound && !it.overRoundLimit:
 			return false
 		case it.log.dirty.Swap(true): // an append has queued it again
-		case it.postponed:
+		case it.overRoundLimit:
 			next = append(next, it.log)
 		default:
-			s.deferLog(it.log)
+			s.queueAfterDirectSync(it.log)
 		}
 		return true
 	})
@@ -148,10 +148,10 @@ func (s *syncer) postpone(items []syncItem, kind roundKind) []syncItem {
 	return items
 }
 
-// syncNames fsyncs the log directory if a partition's directory was created or renamed in it, because a start finds the
+// syncDirIfChanged fsyncs the log directory if a partition's directory was created or renamed in it, because a start finds the
 // logs by their names.
-func (s *syncer) syncNames() error {
-	if !s.dirDue.Swap(false) {
+func (s *syncer) syncDirIfChanged() error {
+	if !s.dirSyncPending.Swap(false) {
 		return nil
 	}
 	err := s.dir.fs.SyncDir(s.dir.Path)
@@ -161,7 +161,7 @@ func (s *syncer) syncNames() error {
 		return nil
 	}
 	if err != nil {
-		s.dirDue.Store(true)
+		s.dirSyncPending.Store(true)
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func (s *syncer) writeJournal(items []syncItem) error {
 // that direct sync records itself.
 func (s *syncer) observeJournal(items []syncItem, begun time.Time) {
 	s.mu.Lock()
-	state, ended := s.direct.state, s.direct.ended
+	state, ended := s.direct.state, s.direct.endedAt
 	s.mu.Unlock()
 	switch {
 	case state == directRunning:
@@ -206,7 +206,7 @@ func (s *syncer) observeJournal(items []syncItem, begun time.Time) {
 func (s *syncer) observe(items []syncItem, begun time.Time) {
 	load := loadOf(items)
 	took := s.dir.syncTime(begun, load)
-	s.took.observe(took)
+	s.syncLatency.observe(took)
 	s.dir.journal.cost.observe(load, took)
 }
 
@@ -219,8 +219,8 @@ func (d *Dir) classifyErrors(items []syncItem) error {
 			it.err, it.removed = nil, true
 		case d.affectsOneLog(it.err):
 			it.lost = true
-		case commitlog.IsHeld(it.err), vfs.IsOutOfFiles(it.err): // no space for the buffered appends, or no file descriptor
-			it.retry = true
+		case commitlog.IsDiskFullForBuffered(it.err), vfs.IsOutOfFiles(it.err): // no space for the buffered appends, or no file descriptor
+			it.lacksResources = true
 		default:
 			return it.err
 		}
@@ -237,34 +237,34 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 	for i := range items {
 		it := &items[i]
 		if err != nil {
-			it.err, it.lost, it.retry = err, false, false
+			it.err, it.lost, it.lacksResources = err, false, false
 		}
 		it.log.log.EndFlush(it.flush, it.err)
 		if it.lost {
-			it.log.lose(commitlog.DamageOf(it.err), notices)
+			it.log.markFilesLost(commitlog.DamageOf(it.err), notices)
 		}
-		if it.retry {
-			if commitlog.IsHeld(it.err) {
+		if it.lacksResources {
+			if commitlog.IsDiskFullForBuffered(it.err) {
 				d.space.markFull(it.err)
 			}
-			s.retryLater(it.log)
+			s.retryAfterShortage(it.log)
 		}
 		if it.err != nil || it.removed {
 			continue
 		}
 		if it.journaled {
-			it.log.queueFloor()
+			it.log.queueDurableFloor()
 		}
 		it.log.flushedAt.Store(now)
-		it.log.usedSincePoints.Store(true)
+		it.log.flushedSinceCheckpoint.Store(true)
 		if it.durable {
-			err = errors.Join(err, it.log.endCached())
+			err = errors.Join(err, it.log.clearCacheMark())
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return d.floor.write(items) // this write can hang too, and waits for an fsync while the file is rewritten
+	return d.durableFloors.write(items) // this write can hang too, and waits for an fsync while the file is rewritten
 }
 
 // syncedDirectly reports whether an ended flush has made the log's own files durable.

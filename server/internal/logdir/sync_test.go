@@ -24,9 +24,9 @@ func TestWhatAJournaledAppendWaitsFor(t *testing.T) {
 			n.appendAll(2, "b")
 			time.Sleep(time.Second)
 			fail.Add(&vfs.Rule{Ops: vfs.OpSync | vfs.OpSyncDir, Path: slow, Hook: delay(time.Second), Times: 1})
-			n.d.sync.dirDue.Store(slow == "d1")
+			n.d.sync.dirSyncPending.Store(slow == "d1")
 			begun := time.Now()
-			large := n.topics["t"][1].write(strings.Repeat("x", journalShare))
+			large := n.topics["t"][1].write(strings.Repeat("x", journalBytesPerLog))
 			check(t, "small", n.append("t", 0, "c/0"), nil)
 			small, disk := time.Since(begun), mem.CrashClone(vfs.CrashOptions{})
 			check(t, "large", <-large, nil)
@@ -67,14 +67,14 @@ func TestALongRoundDoesNotHang(t *testing.T) {
 
 // TestDrainsGoBySize: a half grows with the number of its logs, as far as the memory and the disk allow.
 func TestDrainsGoBySize(t *testing.T) {
-	const usual = 2 * drainBytes
+	const usual = 2 * writeBackBytesPerLog
 	for name, c := range map[string]struct {
 		logs       int
 		disk, want int64
 		draining   bool
 	}{
 		"one log":               {1, 1 << 30, usual, false},
-		"some logs":             {8, 1 << 30, 8 * drainBytes, false},
+		"some logs":             {8, 1 << 30, 8 * writeBackBytesPerLog, false},
 		"many logs":             {24, 1 << 30, 16 << 20 / journalMemoryShare, false},
 		"a small disk":          {8, 8 << 20, usual, false},
 		"a medium disk":         {8, 24 << 20, 2 * usual, false},
@@ -86,7 +86,7 @@ func TestDrainsGoBySize(t *testing.T) {
 			fail := vfs.NewFail(mem)
 			n := newNode(t, fail, nil)
 			defer n.close()
-			n.d.journal.limit = usual
+			n.d.journal.usualHalfBytes = usual
 			n.host("t", idT, c.logs)
 			n.appendAll(c.logs, "new files")
 			n.appendAll(c.logs, "a new run")
@@ -97,7 +97,7 @@ func TestDrainsGoBySize(t *testing.T) {
 				n.appendAll(c.logs, strings.Repeat("x", 2000))
 				synctest.Wait()
 			}
-			if used := n.d.journal.halves[1].used; used > c.want || used < c.want*9/10 {
+			if used := n.d.journal.halves[1].runBytes; used > c.want || used < c.want*9/10 {
 				t.Errorf("%s: logs were synced after %d bytes, want %d", name, used, c.want)
 			}
 		})
@@ -128,7 +128,7 @@ func TestSmallRoundsOverwrite(t *testing.T) {
 // TestMoreThanARoundTakes is left to the next round, and is not acknowledged before it.
 func TestMoreThanARoundTakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const logs = journalRound / (30 << 10)
+		const logs = maxJournalRoundBytes / (30 << 10)
 		mem := vfs.NewMem()
 		fail := vfs.NewFail(mem)
 		n := newNode(t, fail, nil)
@@ -153,7 +153,7 @@ func TestMoreThanARoundTakes(t *testing.T) {
 
 // TestDuringADirectSync: appends arrive while the fsync of a large one takes a second. What is acknowledged survives a power loss.
 func TestDuringADirectSync(t *testing.T) {
-	large := strings.Repeat("x", journalShare)
+	large := strings.Repeat("x", journalBytesPerLog)
 	for name, c := range map[string]struct {
 		partition int
 		value     string
@@ -162,7 +162,7 @@ func TestDuringADirectSync(t *testing.T) {
 	}{
 		"a small append":           {0, "c", func(*Dir) {}, 0},
 		"behind a waiting Settle":  {0, "c", func(d *Dir) { go d.awaitRound() }, 0},
-		"behind a removed replica": {0, "c", func(d *Dir) { d.sync.end(kafka.TopicIDPartition{TopicID: idT, Partition: 2}, nil) }, time.Second},
+		"behind a removed replica": {0, "c", func(d *Dir) { d.sync.requestEndMarker(kafka.TopicIDPartition{TopicID: idT, Partition: 2}, nil) }, time.Second},
 		"a large append":           {0, large, func(*Dir) {}, time.Second},
 		"to the same log":          {1, "c", func(*Dir) {}, time.Second},
 	} {
@@ -195,7 +195,7 @@ func nodeInDirectSync(t *testing.T, fsys vfs.FS, duration time.Duration) *node {
 	n.appendAll(2, "b")
 	time.Sleep(time.Second)
 	fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-1/*.log", Hook: delay(duration), Times: 1})
-	n.topics["t"][1].write(strings.Repeat("x", journalShare))
+	n.topics["t"][1].write(strings.Repeat("x", journalBytesPerLog))
 	n.d.StartSync()
 	synctest.Wait()
 	return n

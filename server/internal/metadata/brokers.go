@@ -35,15 +35,15 @@ func ConvertStamps[To, From stampType](from []From) (to []To) {
 }
 
 func (d *Delta) setBroker(b *Broker) {
-	d.ownBrokers()
+	d.copyBrokersOnWrite()
 	d.next.brokers.ReplaceOrInsert(b)
-	touch(&d.touched.brokers, b.ID)
+	markTouched(&d.touched.brokers, b.ID)
 }
 
-// ownBrokers gives the delta its own copy-on-write tree of brokers before the first change, so that the base image stays as it is.
-func (d *Delta) ownBrokers() {
-	if !d.own.brokers {
-		d.own.brokers = true
+// copyBrokersOnWrite gives the delta its own copy-on-write tree of brokers before the first change, so that the base image stays as it is.
+func (d *Delta) copyBrokersOnWrite() {
+	if !d.copied.brokers {
+		d.copied.brokers = true
 		d.next.brokers = d.next.brokers.Successor()
 	}
 }
@@ -113,9 +113,9 @@ func (d *Delta) replayUnregisterBroker(m *wire.UnregisterBrokerRecord) error {
 	return nil
 }
 
-func (d *Delta) ownControllers() {
-	if !d.own.controllers {
-		d.own.controllers = true
+func (d *Delta) copyControllersOnWrite() {
+	if !d.copied.controllers {
+		d.copied.controllers = true
 		d.next.controllers = d.next.controllers.Successor()
 	}
 }
@@ -131,9 +131,9 @@ func (d *Delta) replayRegisterController(m *wire.RegisterControllerRecord) error
 	for _, f := range m.Features {
 		c.Features[f.Name] = FeatureRange{f.MinSupportedVersion, f.MaxSupportedVersion}
 	}
-	d.ownControllers()
+	d.copyControllersOnWrite()
 	d.next.controllers.ReplaceOrInsert(c)
-	touch(&d.touched.controllers, c.ID)
+	markTouched(&d.touched.controllers, c.ID)
 	return nil
 }
 
@@ -141,8 +141,8 @@ func (d *Delta) replayUnregisterController(m *wire.UnregisterControllerRecord) e
 	if d.next.Controller(m.ControllerID) == nil {
 		return replayErrorf(m, "controller %d is not registered", m.ControllerID)
 	}
-	d.ownControllers()
+	d.copyControllersOnWrite()
 	d.next.controllers.Delete(&Controller{ID: m.ControllerID})
-	touch(&d.touched.controllers, m.ControllerID)
+	markTouched(&d.touched.controllers, m.ControllerID)
 	return nil
 }

@@ -17,10 +17,10 @@ const (
 	ShareBackoffMax = "share.retry.backoff.max.ms"
 )
 
-// ownConfigs gives the delta its own copy-on-write tree of configs before the first change, so that the base image stays as it is.
-func (d *Delta) ownConfigs() {
-	if !d.own.configs {
-		d.own.configs = true
+// copyConfigsOnWrite gives the delta its own copy-on-write tree of configs before the first change, so that the base image stays as it is.
+func (d *Delta) copyConfigsOnWrite() {
+	if !d.copied.configs {
+		d.copied.configs = true
 		d.next.configs = d.next.configs.Successor()
 	}
 }
@@ -40,9 +40,9 @@ func (d *Delta) replayConfig(m *wire.ConfigRecord) error {
 		d.removeConfigs(resource)
 		return nil
 	}
-	d.ownConfigs()
+	d.copyConfigsOnWrite()
 	put(d.next.configs, resource, values)
-	touch(&d.touched.configs, resource)
+	markTouched(&d.touched.configs, resource)
 	return nil
 }
 
@@ -50,7 +50,7 @@ func (d *Delta) removeConfigs(resource ConfigResource) {
 	if d.next.Config(resource.Type, resource.Name) == nil {
 		return
 	}
-	d.ownConfigs()
+	d.copyConfigsOnWrite()
 	remove(d.next.configs, resource)
-	touch(&d.touched.configs, resource)
+	markTouched(&d.touched.configs, resource)
 }

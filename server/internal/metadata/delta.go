@@ -18,9 +18,9 @@ import (
 //
 // After Apply, a Delta replays no more records. It then describes what changed between its base and its image.
 type Delta struct {
-	base *Image
-	next Image       // shares each tree with base until the first write to that tree
-	own  copiedParts // the parts of next that are no longer shared with base
+	base   *Image
+	next   Image       // shares each tree with base until the first write to that tree
+	copied copiedParts // the parts of next that are no longer shared with base
 
 	applied *Image
 	merged  bool // true if merge has created this delta, and may reuse it
@@ -67,7 +67,7 @@ func (d *Delta) Apply(offset int64, epoch int32, timestampMs int64) *Image {
 	image := d.next
 	image.offset, image.epoch, image.timestampMs = offset, epoch, timestampMs
 	d.applied = &image
-	d.own = copiedParts{} // the trees belong to the image now
+	d.copied = copiedParts{} // the trees belong to the image now
 	return d.applied
 }
 
@@ -175,7 +175,7 @@ func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
 		x, y := either(a), either(b)
 		order := strings.Compare(x.Name, y.Name)
 		if order == 0 { // the removal first
-			order = cmp.Compare(presence(a.new), presence(b.new))
+			order = cmp.Compare(oneIfExists(a.new), oneIfExists(b.new))
 		}
 		return cmp.Or(order, bytes.Compare(x.ID[:], y.ID[:]))
 	})
@@ -188,7 +188,7 @@ func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
 	}
 }
 
-func presence(t *Topic) int {
+func oneIfExists(t *Topic) int {
 	if t == nil {
 		return 0
 	}
@@ -245,28 +245,28 @@ func Between(before, after *Image) *Delta {
 			setEntry(&d.topics, t.ID, nil)
 		}
 		for e := range image.configs.Ascend {
-			touch(&s.configs, e.key)
+			markTouched(&s.configs, e.key)
 		}
 		for b := range image.Brokers() {
-			touch(&s.brokers, b.ID)
+			markTouched(&s.brokers, b.ID)
 		}
 		for c := range image.Controllers() {
-			touch(&s.controllers, c.ID)
+			markTouched(&s.controllers, c.ID)
 		}
 		for f := range image.features {
-			touch(&s.features, f)
+			markTouched(&s.features, f)
 		}
 		for q := range image.Quotas() {
-			touch(&s.quotas, q.key)
+			markTouched(&s.quotas, q.key)
 		}
 		for a := range image.ACLs() {
-			touch(&s.acls, a.ID)
+			markTouched(&s.acls, a.ID)
 		}
 		for c := range image.ScramCredentials() {
-			touch(&s.scram, scramKey{c.User, c.Mechanism})
+			markTouched(&s.scram, scramKey{c.User, c.Mechanism})
 		}
 		for t := range image.DelegationTokens() {
-			touch(&s.tokens, t.ID)
+			markTouched(&s.tokens, t.ID)
 		}
 	}
 	return d
@@ -312,10 +312,10 @@ func setEntry[K comparable, V any](m *map[K]V, key K, value V) {
 	(*m)[key] = value
 }
 
-func touch[K comparable](m *map[K]struct{}, key K) { setEntry(m, key, struct{}{}) }
+func markTouched[K comparable](m *map[K]struct{}, key K) { setEntry(m, key, struct{}{}) }
 
 func union[K comparable](into *map[K]struct{}, from map[K]struct{}) {
 	for key := range from {
-		touch(into, key)
+		markTouched(into, key)
 	}
 }

@@ -37,7 +37,7 @@ type feature struct {
 	kafka FeatureRange
 	// maxImplemented is the highest level that this build implements. 0 means that the feature is not implemented: it is hidden from
 	// clients, and a new cluster begins without it.
-	served int16
+	maxImplemented int16
 }
 
 var features = []feature{
@@ -60,10 +60,10 @@ func KafkaFeatures() map[string]FeatureRange {
 	return ranges
 }
 
-// BrokerFeatures returns the feature levels that a broker registers with: KafkaFeatures, and Millrace's own feature, LinkFeature.
+// BrokerFeatures returns the feature levels that a broker registers with: KafkaFeatures, and Millrace's own feature, MillraceFeature.
 func BrokerFeatures() map[string]FeatureRange {
 	ranges := KafkaFeatures()
-	ranges[LinkFeature] = FeatureRange{0, ProtectionLevel}
+	ranges[MillraceFeature] = FeatureRange{0, DeletionProtectionLevel}
 	return ranges
 }
 
@@ -71,8 +71,8 @@ func BrokerFeatures() map[string]FeatureRange {
 func ServedFeatures() map[string]FeatureRange {
 	ranges := make(map[string]FeatureRange, len(features))
 	for _, f := range features {
-		if f.served > 0 {
-			ranges[f.name] = FeatureRange{f.kafka.Min, f.served}
+		if f.maxImplemented > 0 {
+			ranges[f.name] = FeatureRange{f.kafka.Min, f.maxImplemented}
 		}
 	}
 	return ranges
@@ -107,8 +107,8 @@ func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	if m.Name == KRaftVersionFeature {
 		return nil // the quorum stores it. Kafka 3.9 also wrote this record, and later releases ignore it too (KAFKA-18979)
 	}
-	if !d.own.features {
-		d.own.features = true
+	if !d.copied.features {
+		d.copied.features = true
 		d.next.features = maps.Clone(d.next.features)
 	}
 	if m.FeatureLevel == 0 {
@@ -116,7 +116,7 @@ func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	} else {
 		d.next.features[m.Name] = m.FeatureLevel
 	}
-	touch(&d.touched.features, m.Name)
+	markTouched(&d.touched.features, m.Name)
 	return nil
 }
 

@@ -29,8 +29,8 @@ const historyLen = 1 << 16
 var subjectSeed = maphash.MakeSeed()
 
 // add appends the change that the record m makes to imageBefore.
-func (h *changeHistory) add(offset int64, m wire.Message, before *Image) {
-	subject := before.subjectOf(m)
+func (h *changeHistory) add(offset int64, m wire.Message, imageBefore *Image) {
+	subject := imageBefore.subjectOf(m)
 	if subject == "" {
 		return
 	}

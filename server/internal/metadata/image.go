@@ -41,7 +41,7 @@ type Image struct {
 
 	// interner deduplicates the small slices that many partitions have in common. All images that descend from one call of Empty
 	// share it.
-	shared *interner
+	interner *interner
 }
 
 // Empty returns the image before the first record. Its offset is -1.
@@ -59,7 +59,7 @@ func Empty() *Image {
 		aclsByName:  ordered.New(func(a, b *ACL) bool { return a.compareByName(b) < 0 }),
 		scram:       ordered.New(func(a, b *ScramCredential) bool { return a.compare(b) < 0 }),
 		tokens:      ordered.New(func(a, b *DelegationToken) bool { return a.ID < b.ID }),
-		shared:      newInterner(),
+		interner:    newInterner(),
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// maxShared is the number of entries at which a table of the interner is cleared. A cluster has far fewer distinct sets of replicas
+// maxInterned is the number of entries at which a table of the interner is cleared. A cluster has far fewer distinct sets of replicas
 // than partitions. If it exceeds the limit anyway, each miss costs only one small slice.
-const maxShared = 1 << 14
+const maxInterned = 1 << 14
 
 // noReassignmentOrELR is the empty value that most partitions share. It is never modified.
 var noReassignmentOrELR = &ReassignmentAndELR{}
@@ -46,7 +46,7 @@ func intern[T int32 | kafka.UUID](mu *sync.Mutex, known map[string][]T, v []T) [
 	if same, ok := known[string(raw)]; ok {
 		return same
 	}
-	if len(known) >= maxShared {
+	if len(known) >= maxInterned {
 		clear(known)
 	}
 	own := slices.Clip(slices.Clone(v)) // a decoder's slice may have spare capacity

@@ -29,10 +29,10 @@ type leaseGrant struct {
 
 // Grant records the response to a heartbeat that was sent at sentAt. The lease lasts for the given duration from then, and takes
 // effect once the broker's metadata image contains offset.
-func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
-	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool { return !g.until.After(sent) })
-	l.pending = append(l.pending, leaseGrant{sent.Add(term), offset})
-	l.longestTerm = max(l.longestTerm, term)
+func (l *Lease) Grant(sentAt time.Time, duration time.Duration, offset int64) {
+	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool { return !g.until.After(sentAt) })
+	l.pending = append(l.pending, leaseGrant{sentAt.Add(duration), offset})
+	l.longestTerm = max(l.longestTerm, duration)
 	l.Applied(l.applied)
 }
 
@@ -72,20 +72,20 @@ func (l *Lease) Granted(now time.Time) bool {
 
 // minHeartbeatInterval is the shortest interval between heartbeats that a short lease can cause. A controller that has lost its
 // majority grants ever shorter leases, and would otherwise receive heartbeats at an ever higher rate.
-const minRenewal = 100 * time.Millisecond
+const minHeartbeatInterval = 100 * time.Millisecond
 
 // MaxHeartbeatInterval bounds the time between two heartbeats, whatever the settings are. A partition leader that no follower can
 // reach gives up its leadership, but only to brokers from which the controller has just received a heartbeat. With a longer
 // interval, the partition would keep its unreachable leader.
-const MaxRenewal = 3 * time.Second
+const MaxHeartbeatInterval = 3 * time.Second
 
-// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxRenewal and half of the lease that was
+// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxHeartbeatInterval and half of the lease that was
 // just granted. The interval is a setting of the broker, and the session timeout is a setting of the controller. So neither node can
 // reject a combination with which the session would expire between any two heartbeats, and the broker adapts its interval instead.
-func RenewAfter(interval, term time.Duration) time.Duration {
-	interval = min(interval, MaxRenewal)
-	if term <= 0 {
+func RenewAfter(interval, leaseDuration time.Duration) time.Duration {
+	interval = min(interval, MaxHeartbeatInterval)
+	if leaseDuration <= 0 {
 		return interval
 	}
-	return min(interval, max(term/2, minRenewal))
+	return min(interval, max(leaseDuration/2, minHeartbeatInterval))
 }

@@ -7,7 +7,7 @@ package metadata
 // The snapshot is recognized by having linked topics, and no partition with a LinkState. The partitions of those topics
 // are then set to LinkCopying.
 func (d *Delta) restoreLinkStates() error {
-	if d.next.Feature(LinkFeature) == 0 {
+	if d.next.Feature(MillraceFeature) == 0 {
 		return nil
 	}
 	var copies []*Topic

@@ -8,7 +8,7 @@ import (
 )
 
 func TestASnapshotOfAReleaseWithoutLinksKeepsCopiesLinked(t *testing.T) {
-	records := frames(&wire.FeatureLevelRecord{Name: LinkFeature, FeatureLevel: 1},
+	records := frames(&wire.FeatureLevelRecord{Name: MillraceFeature, FeatureLevel: 1},
 		topic("copy", idA), partition(idA, 0, 1), partition(idA, 1, 1), topic("own", idB), partition(idB, 0, 1),
 		&wire.ConfigRecord{ResourceType: int8(kafka.ResourceTopic), ResourceName: "copy", Name: kafka.TopicLink, Value: new("eu")})
 	l := NewLoader()

@@ -55,9 +55,9 @@ func (a ACL) Entry() acl.Entry {
 // Covers reports whether the resource pattern of an ACL matches any of names, which must be sorted.
 func (a ACL) Covers(names []string) bool { return copyrules.CoversAny(a.Entry(), names) }
 
-// OfClients reports whether an ACL is about topics, groups or transactional ids. The other ACLs grant permissions to
+// IsForClientResource reports whether an ACL is about topics, groups or transactional ids. The other ACLs grant permissions to
 // administer a cluster.
-func (a ACL) OfClients() bool {
+func (a ACL) IsForClientResource() bool {
 	return a.ResourceType == ACLTopic || a.ResourceType == ACLGroup || a.ResourceType == ACLTransactionalID
 }
 
@@ -143,7 +143,7 @@ type RuleChange struct {
 	Apply   bool
 	MarkKey string
 	// followsSource is true if the new mark is "copy", so that the link keeps the local rule equal to the source's.
-	follows bool
+	followsSource bool
 }
 
 // Mark returns the new value of the link setting that tracks the rule, "copy VALUE" or "own VALUE". It returns nil if the source
@@ -152,13 +152,13 @@ func (c RuleChange) Mark() *string {
 	if c.Value == 0 {
 		return nil
 	}
-	return new(ruleMark(c.follows, c.Value))
+	return new(ruleMark(c.followsSource, c.Value))
 }
 
 // Refused returns the change for a rule that this cluster has rejected. It only marks the rule as "own", so that the link does not
 // retry it.
 func (c RuleChange) Refused() RuleChange {
-	c.Apply, c.follows = false, false
+	c.Apply, c.followsSource = false, false
 	return c
 }
 
@@ -199,9 +199,9 @@ func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) []RuleChange
 	return i.ruleDifferences(source, i.Link(source.Name), nil)
 }
 
-// RulesReplaced returns the local ACLs and quotas that a link would delete or overwrite if it had the given settings, and also copied
+// LocalRulesReplaced returns the local ACLs and quotas that a link would delete or overwrite if it had the given settings, and also copied
 // the topics in newCopies.
-func (i *Image) RulesReplaced(source *wire.CreateAclsRequestLink, settings map[string]string, newCopies []string) (replaced []Rule) {
+func (i *Image) LocalRulesReplaced(source *wire.CreateAclsRequestLink, settings map[string]string, newCopies []string) (replaced []Rule) {
 	ours := i.Rules()
 	for _, c := range i.ruleDifferences(source, settings, newCopies) {
 		if r, exists := ours[c.MarkKey]; exists && c.Apply {
@@ -219,10 +219,10 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 		return nil
 	}
 	standby := scope.standby
-	theirs, ours := SourceRules(source), i.Rules()
-	keys := slices.Concat(slices.Collect(maps.Keys(theirs)), slices.Collect(maps.Keys(settings)))
+	sourceRules, localRules := SourceRules(source), i.Rules()
+	keys := slices.Concat(slices.Collect(maps.Keys(sourceRules)), slices.Collect(maps.Keys(settings)))
 	if standby {
-		keys = slices.AppendSeq(keys, maps.Keys(ours))
+		keys = slices.AppendSeq(keys, maps.Keys(localRules))
 	}
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
@@ -230,24 +230,24 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 		if kind, _, _ := strings.Cut(rest, "."); !isRule || !slices.Contains(source.Kinds, kind) || !linkproto.Syncs(settings, kind) {
 			continue
 		}
-		here, mark := ours[key], settings[key]
-		c := RuleChange{Rule: theirs[key], MarkKey: key}
-		if here.Value != 0 {
-			c.Rule, c.Value = here, theirs[key].Value
+		localRule, mark := localRules[key], settings[key]
+		c := RuleChange{Rule: sourceRules[key], MarkKey: key}
+		if localRule.Value != 0 {
+			c.Rule, c.Value = localRule, sourceRules[key].Value
 		}
-		exists := c.Value != 0 || here.Value != 0
+		exists := c.Value != 0 || localRule.Value != 0
 		if exists && mark == "" && !scope.accepts(c.Rule) {
 			continue
 		}
-		if mark == "" && c.Value == 0 && scope.isLocal(c.Rule) {
+		if mark == "" && c.Value == 0 && scope.hasLocalPrincipal(c.Rule) {
 			continue
 		}
-		unchangedHere := mark == "" && here.Value == 0 || mark == ruleMark(true, here.Value)
-		shared := c.Value == here.Value || mark != "" && here.Value == 0
-		c.follows = unchangedHere || standby && (shared || scope.servesOnlyCopies(c.Rule))
-		c.Apply = c.follows && c.Value != here.Value
+		unchangedHere := mark == "" && localRule.Value == 0 || mark == ruleMark(true, localRule.Value)
+		shared := c.Value == localRule.Value || mark != "" && localRule.Value == 0
+		c.followsSource = unchangedHere || standby && (shared || scope.servesOnlyCopies(c.Rule))
+		c.Apply = c.followsSource && c.Value != localRule.Value
 		switch {
-		case exists && !standby && scope.frozen(c.Rule):
+		case exists && !standby && scope.concernsPromotedTopic(c.Rule):
 		case c.Apply && c.Value == 0 && i.markedByAnother(source.Name, key):
 		case c.Apply, *cmp.Or(c.Mark(), new("")) != mark:
 			changes = append(changes, c)
@@ -264,7 +264,7 @@ func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rul
 	entries := theirs.entries()
 	for key, r := range i.Rules() {
 		switch a := r.ACL; {
-		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.accepts(r), scope.isLocal(r), i.markedByAnother(source.Name, key):
+		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.accepts(r), scope.hasLocalPrincipal(r), i.markedByAnother(source.Name, key):
 		case !slices.ContainsFunc(entries, func(e acl.Entry) bool { return copyrules.Implies(e, a.Entry()) }):
 			surplus = append(surplus, r)
 		}
@@ -272,7 +272,9 @@ func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rul
 	return surplus
 }
 
-func (s ruleScope) isLocal(r Rule) bool { return r.Entity == nil && s.local.Match(r.ACL.Principal) }
+func (s ruleScope) hasLocalPrincipal(r Rule) bool {
+	return r.Entity == nil && s.localPrincipals.Match(r.ACL.Principal)
+}
 
 // markedByAnother reports whether the source of another link has the same rule. The rule must then not be deleted, because the other
 // link did not create it and would not restore it.
@@ -288,10 +290,10 @@ func (i *Image) markedByAnother(link, markKey string) bool {
 // MarksWithout returns the marks that otherLink needs once deletedLink is removed. Topics that deletedLink used to copy may have
 // been promoted (made writable), and their clients depend on the ACLs and quotas that both sources had. So those rules are marked as
 // "own", and no longer follow the source of otherLink.
-func (i *Image) MarksWithout(deleted, other string) map[string]string {
-	marks, scope := make(map[string]string), i.ruleScope(deleted, i.Link(deleted))
+func (i *Image) MarksWithout(deletedLink, otherLink string) map[string]string {
+	marks, scope := make(map[string]string), i.ruleScope(deletedLink, i.Link(deletedLink))
 	for key, r := range i.Rules() {
-		if i.Link(deleted)[key] != "" && i.Link(other)[key] == ruleMark(true, r.Value) && scope.frozen(r) {
+		if i.Link(deletedLink)[key] != "" && i.Link(otherLink)[key] == ruleMark(true, r.Value) && scope.concernsPromotedTopic(r) {
 			marks[key] = ruleMark(false, r.Value)
 		}
 	}
@@ -300,21 +302,21 @@ func (i *Image) MarksWithout(deleted, other string) map[string]string {
 
 // ruleScope classifies the topics of this cluster for one link, to decide which ACLs and quotas the link copies. Each list is sorted.
 type ruleScope struct {
-	standby  bool
-	patterns linkproto.Patterns
-	local    linkproto.Patterns // the principals whose local ACLs the link leaves alone
-	copies   []string           // the topics that the link copies
-	promoted []string           // the promoted topics, and the copies that link.sync.hold matches
-	others   []string           // all topics of users that the link does not copy
-	foreign  []string           // notCopied, less the topics that match the patterns but are excluded by name (an audit log)
+	standby         bool
+	patterns        linkproto.Patterns
+	localPrincipals linkproto.Patterns // the principals whose local ACLs the link leaves alone
+	copies          []string           // the topics that the link copies
+	promoted        []string           // the promoted topics, and the copies that link.sync.hold matches
+	notCopied       []string           // all topics of users that the link does not copy
+	unrelated       []string           // notCopied, less the topics that match the patterns but are excluded by name (an audit log)
 	// otherTopicUsers are the principals that an ACL allows to use a topic in notCopied, by its name or by a prefix.
-	tenants map[string]bool
+	otherTopicUsers map[string]bool
 }
 
 func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope) {
 	s.standby = linkproto.IsStandby(settings)
 	s.patterns = linkproto.PatternsOf(settings, kafka.LinkTopics)
-	s.local = linkproto.PatternsOf(settings, linkproto.LocalKey)
+	s.localPrincipals = linkproto.PatternsOf(settings, linkproto.LocalKey)
 	held := linkproto.PatternsOf(settings, linkproto.HoldKey)
 	for t := range i.TopicsFrom("") {
 		switch owner := i.LinkOf(t.Name); {
@@ -325,16 +327,16 @@ func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope)
 			}
 		case s.standby && copyrules.OfCanary(t.Name): // a standby puts canary topics into none of the lists
 		case !kafka.IsInternalTopic(t.Name):
-			s.others = append(s.others, t.Name)
+			s.notCopied = append(s.notCopied, t.Name)
 			if owner != "" || !s.patterns.Match(t.Name) || settings[kafka.LinkLeft+t.Name] == "" {
-				s.foreign = append(s.foreign, t.Name)
+				s.unrelated = append(s.unrelated, t.Name)
 			}
 		}
 	}
-	s.tenants = make(map[string]bool)
+	s.otherTopicUsers = make(map[string]bool)
 	for a := range i.ACLs() {
-		if a.ResourceType == ACLTopic && a.Permission == acl.Allow && a.ResourceName != acl.Wildcard && a.Covers(s.others) {
-			s.tenants[a.Principal] = true
+		if a.ResourceType == ACLTopic && a.Permission == acl.Allow && a.ResourceName != acl.Wildcard && a.Covers(s.notCopied) {
+			s.otherTopicUsers[a.Principal] = true
 		}
 	}
 	for key := range settings {
@@ -362,7 +364,7 @@ func (s ruleScope) accepts(r Rule) bool {
 	switch {
 	case r.Entity != nil:
 		return true
-	case !a.OfClients() || a.Operation < aclFirstOperation || a.Operation > aclLastOperation:
+	case !a.IsForClientResource() || a.Operation < aclFirstOperation || a.Operation > aclLastOperation:
 		return false
 	}
 	return a.ResourceType != ACLTopic || a.Permission != acl.Allow || a.Covers(s.copies) || s.standby && s.coversFutureCopies(a)
@@ -374,15 +376,15 @@ func (s ruleScope) coversFutureCopies(a ACL) bool {
 	if a.PatternType == acl.Prefixed {
 		name += "x" // stands for any name with the prefix
 	}
-	return s.patterns.Match(name) && !a.Covers(s.others)
+	return s.patterns.Match(name) && !a.Covers(s.notCopied)
 }
 
 // servesOnlyCopies reports whether an ACL or quota concerns only the topics that the link copies, so that no client of this cluster's
 // own topics can depend on it.
 func (s ruleScope) servesOnlyCopies(r Rule) bool {
-	own := s.foreign
-	if s.concernsTenant(r) {
-		own = s.others
+	own := s.unrelated
+	if s.concernsOtherTopicUser(r) {
+		own = s.notCopied
 	}
 	switch a := r.ACL; {
 	case a.ResourceType != ACLTopic:
@@ -394,21 +396,21 @@ func (s ruleScope) servesOnlyCopies(r Rule) bool {
 	}
 }
 
-// concernsTenant reports whether a rule can apply to a principal that uses topics which the link does not copy (ruleScope.tenants). A
+// concernsOtherTopicUser reports whether a rule can apply to a principal that uses topics which the link does not copy (ruleScope.otherTopicUsers). A
 // quota that names no user applies to all principals.
-func (s ruleScope) concernsTenant(r Rule) bool {
+func (s ruleScope) concernsOtherTopicUser(r Rule) bool {
 	principal := cmp.Or(r.ACL.Principal, acl.AnyUser)
 	for _, part := range r.Entity {
 		if part.Type == "user" && part.Name != nil {
 			principal = "User:" + *part.Name
 		}
 	}
-	return s.tenants[principal] || s.tenants[acl.AnyUser] || principal == acl.AnyUser && len(s.tenants) > 0
+	return s.otherTopicUsers[principal] || s.otherTopicUsers[acl.AnyUser] || principal == acl.AnyUser && len(s.otherTopicUsers) > 0
 }
 
-// frozen reports whether an ACL or quota may concern the clients of a promoted topic, a former copy that was made writable. Those
+// concernsPromotedTopic reports whether an ACL or quota may concern the clients of a promoted topic, a former copy that was made writable. Those
 // clients use this cluster now, and still need the rule even if it is removed at the source.
-func (s ruleScope) frozen(r Rule) bool {
+func (s ruleScope) concernsPromotedTopic(r Rule) bool {
 	if r.ACL.ResourceType == ACLTopic {
 		return r.ACL.Covers(s.promoted)
 	}

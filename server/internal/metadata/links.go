@@ -30,30 +30,30 @@ const (
 	// LinkCopying replicates records from the source cluster.
 	LinkCopying
 	// LinkBecomingWritable has stopped replicating, and waits for the leader to open the log for writes.
-	LinkOpening
+	LinkBecomingWritable
 	// LinkRestarting empties the log, so that the partition is replicated again from the beginning.
 	LinkRestarting
 	// LinkBecomingReadOnly turns a writable partition into a copy. It refuses records but still accepts transaction markers, because
 	// a transaction whose commit was acknowledged must get its marker.
-	LinkClosing
+	LinkBecomingReadOnly
 )
 
-// LinkFeature is Millrace's own feature flag. It is finalized at level 1 when a cluster gets its first link. That keeps brokers of
+// MillraceFeature is Millrace's own feature flag. It is finalized at level 1 when a cluster gets its first link. That keeps brokers of
 // earlier releases from registering, which would treat the copies as ordinary partitions.
-const LinkFeature = "millrace.version"
+const MillraceFeature = "millrace.version"
 
-// GenerationsLevel is the level of LinkFeature with which a broker registers if it marks each log with its link generation, which
+// LinkGenerationsLevel is the level of MillraceFeature with which a broker registers if it marks each log with its link generation, which
 // identifies one copy of a linked partition (LinkCopy.Generation). The level is never finalized, so that a broker can be rolled back.
-const GenerationsLevel = 2
+const LinkGenerationsLevel = 2
 
-// RulesLevel is the level of LinkFeature with which a broker registers if it can copy ACLs and quotas. The level is never finalized,
+// LinkSyncLevel is the level of MillraceFeature with which a broker registers if it can copy ACLs and quotas. The level is never finalized,
 // because the link stores what it has copied in its own settings (link_rules.go), which earlier releases preserve. The controller
 // requires it of all brokers while a link has link.sync.
-const RulesLevel = 3
+const LinkSyncLevel = 3
 
-// TieredLevel is the level of LinkFeature that is finalized when a linked topic is first tiered, or link.tiered is first set. That
+// TieredCopiesLevel is the level of MillraceFeature that is finalized when a linked topic is first tiered, or link.tiered is first set. That
 // keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
-const TieredLevel = 4
+const TieredCopiesLevel = 4
 
 // SafeguardsLevel is the level of MillraceFeature with which a broker registers if it has the safeguards against data loss: it never
 // destroys a replica's records because of what a single node reports. Among other things, such a broker stores its incarnations, and
@@ -61,13 +61,13 @@ const TieredLevel = 4
 // finalized only with a change that an earlier release would handle wrongly, so that a cluster can be rolled back until then.
 const SafeguardsLevel = 5
 
-// StandbyLevel is the level of LinkFeature with which a broker registers if it knows link.standby and link.sync.hold. It is never
+// LinkStandbyLevel is the level of MillraceFeature with which a broker registers if it knows link.standby and link.sync.hold. It is never
 // finalized. The controller requires it of all brokers when one of these settings is set.
-const StandbyLevel = 6
+const LinkStandbyLevel = 6
 
-// ProtectionLevel is the level of LinkFeature of a node that enforces deletion.protection.enable. It is never finalized, so that a
+// DeletionProtectionLevel is the level of MillraceFeature of a node that enforces deletion.protection.enable. It is never finalized, so that a
 // node can be rolled back. All nodes need it when the setting is added.
-const ProtectionLevel = 7
+const DeletionProtectionLevel = 7
 
 // ProducerIDBase returns the number that a cluster adds to the producer ids that it allocates. Every cluster counts from 0, and a
 // producer that moves here from the source of a link keeps its id. If two producers had the same id, a partition would discard the
@@ -76,7 +76,7 @@ const ProtectionLevel = 7
 // So from its first link on, the cluster id chooses one of two million ranges of 2³² ids. The ranges lie above 2⁴⁰, which no cluster
 // reaches by counting, and below 2⁵³, so that JavaScript reads the ids exactly.
 func (i *Image) ProducerIDBase(clusterID string) int64 {
-	if i.Feature(LinkFeature) == 0 {
+	if i.Feature(MillraceFeature) == 0 {
 		return 0
 	}
 	const first, end = minLinkedProducerID >> 32, 1 << 21
@@ -89,7 +89,7 @@ const minLinkedProducerID = 1 << 40
 // MinProducerID returns the lowest producer id that the cluster can have allocated since its first link, or 0 without a link. A lower
 // id is not unique, because a producer of the source cluster may have it too.
 func (i *Image) MinProducerID() int64 {
-	if i.Feature(LinkFeature) == 0 {
+	if i.Feature(MillraceFeature) == 0 {
 		return 0
 	}
 	return minLinkedProducerID
@@ -123,16 +123,16 @@ func (c LinkCopy) TierGeneration() int64 {
 	return c.Generation
 }
 
-// Copy returns the state that a link keeps for the partition. It is the zero value for a partition that was never linked.
-func (p *Partition) Copy() LinkCopy {
+// LinkCopy returns the state that a link keeps for the partition. It is the zero value for a partition that was never linked.
+func (p *Partition) LinkCopy() LinkCopy {
 	if p.copy == nil {
 		return LinkCopy{}
 	}
 	return *p.copy
 }
 
-// Put stores c in the corresponding fields of a PartitionRecord.
-func (c LinkCopy) Put(r *wire.PartitionRecord) {
+// WriteToRecord stores c in the corresponding fields of a PartitionRecord.
+func (c LinkCopy) WriteToRecord(r *wire.PartitionRecord) {
 	r.LinkGeneration, r.LinkCompleteMs, r.LinkCompleteEnd, r.LinkStale = c.Generation, c.CompleteMs, c.CompleteEnd, c.Stale
 	r.LinkTiered = c.Tiered
 }
@@ -143,13 +143,13 @@ func (c LinkCopy) Put(r *wire.PartitionRecord) {
 //
 // A log has the generation 0 if an earlier release created it, or if its mark was lost in a crash. The controller's state decides
 // then. A restart ends only when the members of the ISR have emptied their logs, and it clears the ELR. So every replica that can be
-// elected cleanly has the current generation. In LinkNone and LinkClosing, where the records are this cluster's own, a log with any
+// elected cleanly has the current generation. In LinkNone and LinkBecomingReadOnly, where the records are this cluster's own, a log with any
 // other generation is treated in the same way. The first ISR of a new copy is an exception, which the broker checks itself.
 func (p *Partition) LogOutdated(broker int32, generation int64) bool {
-	switch current := p.Copy().Generation; {
+	switch current := p.LinkCopy().Generation; {
 	case current == 0 || current == generation:
 		return false
-	case p.Link == LinkRestarting, (p.Link == LinkCopying || p.Link == LinkOpening) && generation != 0:
+	case p.Link == LinkRestarting, (p.Link == LinkCopying || p.Link == LinkBecomingWritable) && generation != 0:
 		return true
 	}
 	return !p.electable(broker) && len(p.Replicas) > 1
@@ -159,7 +159,7 @@ func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 // may have the last intact records, because the link generation with which it is marked may be wrong: a crash can lose the mark, and
 // an earlier release re-replicates without updating it.
 func (p *Partition) LogDisposable(broker int32, generation int64) bool {
-	if generation > p.Copy().Generation {
+	if generation > p.LinkCopy().Generation {
 		return false
 	}
 	return p.Link == LinkRestarting || p.Link == LinkCopying && generation != 0 && p.Leader != kafka.NoNode && !p.electable(broker)
@@ -202,10 +202,10 @@ func (t *Topic) Linked() bool {
 // AwaitsSourcePromotion reports whether a topic is in the middle of a planned switchover between two clusters. The local topic was
 // the original until the link was reversed, and the other cluster's topic is still a read-only copy of it. This state lasts until
 // the other topic is promoted (made writable). remoteSettings are the settings of that other topic.
-func (i *Image) AheadOf(topic string, theirs map[string]string) bool {
+func (i *Image) AwaitsSourcePromotion(topic string, remoteSettings map[string]string) bool {
 	since := func(settings map[string]string) int64 {
 		ms, _ := strconv.ParseInt(settings[kafka.TopicLinkSince], 10, 64) // 0 where it is not set
 		return ms
 	}
-	return theirs[kafka.TopicLink] != "" && since(i.Config(kafka.ResourceTopic, topic)) > since(theirs)
+	return remoteSettings[kafka.TopicLink] != "" && since(i.Config(kafka.ResourceTopic, topic)) > since(remoteSettings)
 }

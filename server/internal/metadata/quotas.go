@@ -55,8 +55,8 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	} else {
 		setEntry(&q.Values, m.Key, m.Value)
 	}
-	if !d.own.quotas {
-		d.own.quotas = true
+	if !d.copied.quotas {
+		d.copied.quotas = true
 		d.next.quotas = d.next.quotas.Successor()
 	}
 	if len(q.Values) == 0 {
@@ -64,6 +64,6 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	} else {
 		d.next.quotas.ReplaceOrInsert(q)
 	}
-	touch(&d.touched.quotas, q.key)
+	markTouched(&d.touched.quotas, q.key)
 	return nil
 }

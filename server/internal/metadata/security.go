@@ -10,24 +10,24 @@ import (
 // built. It shares each tree with the previous image until the first write, for which Successor makes a copy-on-write clone.
 // markTouched records which keys the delta has written.
 
-// ownACLs gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is. ownScram
-// and ownTokens do the same for SCRAM credentials and delegation tokens.
-func (d *Delta) ownACLs() {
-	if !d.own.acls {
-		d.own.acls = true
+// copyACLsOnWrite gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is. copyScramOnWrite
+// and copyTokensOnWrite do the same for SCRAM credentials and delegation tokens.
+func (d *Delta) copyACLsOnWrite() {
+	if !d.copied.acls {
+		d.copied.acls = true
 		d.next.acls = d.next.acls.Successor()
 		d.next.aclsByName = d.next.aclsByName.Successor()
 	}
 }
 
 func (d *Delta) replayACL(m *wire.AccessControlEntryRecord) error {
-	d.ownACLs()
+	d.copyACLsOnWrite()
 	a := &ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType}
 	if old, replaced := d.next.acls.ReplaceOrInsert(a); replaced {
 		d.next.aclsByName.Delete(old)
 	}
 	d.next.aclsByName.ReplaceOrInsert(a)
-	touch(&d.touched.acls, m.ID)
+	markTouched(&d.touched.acls, m.ID)
 	return nil
 }
 
@@ -35,24 +35,24 @@ func (d *Delta) replayRemoveACL(m *wire.RemoveAccessControlEntryRecord) error {
 	if d.next.ACL(m.ID) == nil {
 		return replayErrorf(m, "there is no access control entry with the id %s", m.ID)
 	}
-	d.ownACLs()
+	d.copyACLsOnWrite()
 	old, _ := d.next.acls.Delete(&ACL{ID: m.ID})
 	d.next.aclsByName.Delete(old)
-	touch(&d.touched.acls, m.ID)
+	markTouched(&d.touched.acls, m.ID)
 	return nil
 }
 
-func (d *Delta) ownScram() {
-	if !d.own.scram {
-		d.own.scram = true
+func (d *Delta) copyScramOnWrite() {
+	if !d.copied.scram {
+		d.copied.scram = true
 		d.next.scram = d.next.scram.Successor()
 	}
 }
 
 func (d *Delta) replayScram(m *wire.UserScramCredentialRecord) error {
-	d.ownScram()
+	d.copyScramOnWrite()
 	d.next.scram.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations})
-	touch(&d.touched.scram, scramKey{m.Name, m.Mechanism})
+	markTouched(&d.touched.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
 
@@ -68,23 +68,23 @@ func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error
 	if d.next.ScramCredential(m.Name, m.Mechanism) == nil {
 		return nil
 	}
-	d.ownScram()
+	d.copyScramOnWrite()
 	d.next.scram.Delete(&ScramCredential{User: m.Name, Mechanism: m.Mechanism})
-	touch(&d.touched.scram, scramKey{m.Name, m.Mechanism})
+	markTouched(&d.touched.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
 
-func (d *Delta) ownTokens() {
-	if !d.own.tokens {
-		d.own.tokens = true
+func (d *Delta) copyTokensOnWrite() {
+	if !d.copied.tokens {
+		d.copied.tokens = true
 		d.next.tokens = d.next.tokens.Successor()
 	}
 }
 
 func (d *Delta) replayToken(m *wire.DelegationTokenRecord) error {
-	d.ownTokens()
+	d.copyTokensOnWrite()
 	d.next.tokens.ReplaceOrInsert(&DelegationToken{m.TokenID, m.Owner, m.Requester, m.Renewers, m.IssueTimestamp, m.MaxTimestamp, m.ExpirationTimestamp})
-	touch(&d.touched.tokens, m.TokenID)
+	markTouched(&d.touched.tokens, m.TokenID)
 	return nil
 }
 
@@ -94,9 +94,9 @@ func (d *Delta) replayRemoveToken(m *wire.RemoveDelegationTokenRecord) error {
 	if d.next.DelegationToken(m.TokenID) == nil {
 		return nil
 	}
-	d.ownTokens()
+	d.copyTokensOnWrite()
 	d.next.tokens.Delete(&DelegationToken{ID: m.TokenID})
-	touch(&d.touched.tokens, m.TokenID)
+	markTouched(&d.touched.tokens, m.TokenID)
 	return nil
 }
 

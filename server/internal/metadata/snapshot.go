@@ -158,6 +158,6 @@ func (p *Partition) Record(topic kafka.TopicID, number int32) wire.PartitionReco
 		Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Directories: p.Directories,
 		LeaderRecoveryState: p.RecoveryState, EligibleLeaderReplicas: p.ELR, LastKnownElr: p.LastKnownELR, Link: int8(p.Link),
 	}
-	p.Copy().Put(&r)
+	p.LinkCopy().WriteToRecord(&r)
 	return r
 }

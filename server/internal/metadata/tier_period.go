@@ -56,7 +56,7 @@ func (i *Image) WasTiered(topic string) bool {
 	return !config.IsTrue(settings["remote.storage.enable"]) && (ShowsTiering(settings) || i.HasTieredNote(topic))
 }
 
-// HadObjects reports whether a topic may have had tiered segments in object storage, according to the delta's base image.
-func (d *Delta) HadObjects(topic string) bool {
+// MayHaveHadTieredSegments reports whether a topic may have had tiered segments in object storage, according to the delta's base image.
+func (d *Delta) MayHaveHadTieredSegments(topic string) bool {
 	return ShowsTiering(d.base.Config(kafka.ResourceTopic, topic)) || d.base.HasTieredNote(topic)
 }

@@ -20,22 +20,22 @@ import "time"
 
 // IncarnationStamp returns the timestamp to store with a position in the topic, such as a committed offset. The timestamp tells this
 // topic from a deleted one with the same id, and is positive unless the topic is nil.
-func (t *Topic) Stamp() int64 {
+func (t *Topic) IncarnationStamp() int64 {
 	switch {
 	case t == nil:
 		return 0
 	case t.CreatedMs > 0:
 		return t.CreatedMs
 	}
-	return t.MaxStamp()
+	return t.MaxIncarnationStamp()
 }
 
 // MaxIncarnationStamp returns the highest value that IncarnationStamp can return on any node with the same metadata. A position with
 // a higher stamp shows that the metadata of this node is out of date.
-func (t *Topic) MaxStamp() int64 {
+func (t *Topic) MaxIncarnationStamp() int64 {
 	stamp := max(t.CreatedMs, 1)
 	if p := t.Partition(0); p != nil {
-		return max(stamp, p.Copy().Generation)
+		return max(stamp, p.LinkCopy().Generation)
 	}
 	return stamp
 }
@@ -45,13 +45,13 @@ func (t *Topic) MaxStamp() int64 {
 // is 0 or the topic is nil.
 func (t *Topic) CreatedAfter(stamp int64) bool { return t != nil && stamp != 0 && stamp < t.CreatedMs }
 
-// maxClockSkew is how far a coordinator's clock may be behind the controller's before StampOr wrongly assigns a position without a
+// maxClockSkew is how far a coordinator's clock may be behind the controller's before StampOrWriteTime wrongly assigns a position without a
 // stamp to an earlier incarnation of its topic.
 const maxClockSkew = time.Minute
 
 // StampOrWriteTime returns the stamp (Topic.IncarnationStamp) of a stored position, such as a committed offset. Kafka and earlier
 // releases store no stamp. In that case the result is the time at which the position was written, plus an allowance for clock skew.
-func StampOr(stamp, writtenMs int64) int64 {
+func StampOrWriteTime(stamp, writtenMs int64) int64 {
 	if stamp != 0 || writtenMs <= 0 {
 		return stamp
 	}

@@ -31,16 +31,16 @@ func TestNodesAgreeOnTheLifeOfACopy(t *testing.T) {
 	original, next := replay(topic("t", idA), first(0, 0)).Topic("t"), replay(topic("t", idA), first(0, restarted+1)).Topic("t")
 	for i, writer := range all {
 		for j, reader := range all {
-			if stamp := writer.Stamp(); reader.CreatedAfter(stamp) || stamp > reader.MaxStamp() {
+			if stamp := writer.IncarnationStamp(); reader.CreatedAfter(stamp) || stamp > reader.MaxIncarnationStamp() {
 				t.Errorf("node %d refuses the stamp %d of node %d", j, stamp, i)
 			}
 		}
-		if !next.CreatedAfter(writer.Stamp()) {
+		if !next.CreatedAfter(writer.IncarnationStamp()) {
 			t.Errorf("the next copy takes the stamp of node %d", i)
 		}
 	}
 	for i, reader := range knowing {
-		if !reader.CreatedAfter(original.Stamp()) || !EndsIncarnation(original, reader) || EndsIncarnation(reader, reader) {
+		if !reader.CreatedAfter(original.IncarnationStamp()) || !EndsIncarnation(original, reader) || EndsIncarnation(reader, reader) {
 			t.Errorf("node %d takes the copy, born at %d, for the original", i, reader.CreatedMs)
 		}
 	}

@@ -20,10 +20,10 @@ const (
 	RecoveryUnchanged int8 = -1
 )
 
-// ownTopics gives the delta its own copy-on-write trees of topics before the first change, so that the base image stays as it is.
-func (d *Delta) ownTopics() {
-	if !d.own.topics {
-		d.own.topics = true
+// copyTopicsOnWrite gives the delta its own copy-on-write trees of topics before the first change, so that the base image stays as it is.
+func (d *Delta) copyTopicsOnWrite() {
+	if !d.copied.topics {
+		d.copied.topics = true
 		d.next.topics, d.next.topicsByID = d.next.topics.Successor(), d.next.topicsByID.Successor()
 	}
 }
@@ -43,7 +43,7 @@ func (d *Delta) editTopic(id kafka.TopicID) *Topic {
 }
 
 func (d *Delta) setTopic(t *Topic) {
-	d.ownTopics()
+	d.copyTopicsOnWrite()
 	d.next.topics.ReplaceOrInsert(t)
 	d.next.topicsByID.ReplaceOrInsert(t)
 	setEntry(&d.topics, t.ID, t)
@@ -65,12 +65,12 @@ func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 	if t == nil {
 		return replayErrorf(m, "there is no topic with the id %s", m.TopicID)
 	}
-	d.ownTopics()
+	d.copyTopicsOnWrite()
 	d.next.topics.Delete(t)
 	d.next.topicsByID.Delete(t)
 	d.next.partitions -= len(t.Partitions)
 	setEntry(&d.topics, t.ID, nil)
-	touch(&d.touched.removed, t.ID)
+	markTouched(&d.touched.removed, t.ID)
 	d.removeConfigs(ConfigResource{kafka.ResourceTopic, t.Name}) // the configs are deleted with their topic
 	return nil
 }
@@ -83,14 +83,14 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 		return replayErrorf(m, "partition %d has %d replicas in %d directories", m.PartitionID, len(m.Replicas), n)
 	case m.LeaderRecoveryState < 0 || m.LeaderRecoveryState > 1:
 		return replayErrorf(m, "partition %d is in the recovery state %d; this version does not know what that means", m.PartitionID, m.LeaderRecoveryState)
-	case m.Link < 0 || LinkState(m.Link) > LinkClosing:
+	case m.Link < 0 || LinkState(m.Link) > LinkBecomingReadOnly:
 		return replayErrorf(m, "partition %d is in the link state %d; this version does not know what that means", m.PartitionID, m.Link)
 	}
 	t := d.editTopic(m.TopicID)
 	if t == nil {
 		return replayErrorf(m, "there is no topic with the id %s", m.TopicID)
 	}
-	shared := d.next.shared
+	shared := d.next.interner
 	p := &Partition{
 		Replicas: shared.ids(m.Replicas), ISR: shared.ids(m.Isr), Directories: d.directories(m.Directories, len(m.Replicas)),
 		Leader: m.Leader, LeaderEpoch: m.LeaderEpoch, PartitionEpoch: m.PartitionEpoch, RecoveryState: m.LeaderRecoveryState,
@@ -133,7 +133,7 @@ func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 			return replayErrorf(m, "topic %s has no partition %d", t.Name, m.PartitionID)
 		}
 	}
-	p, shared := *old, d.next.shared
+	p, shared := *old, d.next.interner
 	p.PartitionEpoch++
 	if m.Replicas != nil {
 		p.Replicas = shared.ids(m.Replicas)
@@ -244,7 +244,7 @@ func (d *Delta) internReassignmentAndELR(u ReassignmentAndELR) *ReassignmentAndE
 	if u.empty() {
 		return noReassignmentOrELR
 	}
-	shared := d.next.shared
+	shared := d.next.interner
 	return &ReassignmentAndELR{shared.ids(u.Removing), shared.ids(u.Adding), shared.ids(u.ELR), shared.ids(u.LastKnownELR)}
 }
 
@@ -254,7 +254,7 @@ func (d *Delta) directories(v []kafka.DirectoryID, n int) []kafka.DirectoryID {
 	if len(v) == 0 {
 		v = make([]kafka.DirectoryID, n) // all zeros: kafka.MigratingDirectory
 	}
-	return d.next.shared.dirs(v)
+	return d.next.interner.dirs(v)
 }
 
 // carryDirectories returns the log directories for a change of replicas that names none. A replica that stays keeps its directory,
@@ -268,5 +268,5 @@ func (d *Delta) carryDirectories(old *Partition, replicas []int32) []kafka.Direc
 		}
 		v[i] = directory
 	}
-	return d.next.shared.dirs(v)
+	return d.next.interner.dirs(v)
 }

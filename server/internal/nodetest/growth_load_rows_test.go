@@ -131,17 +131,17 @@ var loadsExempt = []loadRow{
 
 	exempt("the rows of the metadata load its records", strings.Fields("quorum.snapshotSuffix")),
 	exempt("it has an entry for each log: the follower of growthRows loads it when it returns or recovers", strings.Fields(`
-		logdir.floorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
+		logdir.durableFloorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
 		logdir.startsFile logdir.compactedFile logdir.manifestFile`)),
 	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.strayListFile replica.differencesFile")),
 	exempt("it has a few values", strings.Fields(`
-		server.locationFile logdir.stampFile scrub.positionFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
+		server.locationFile logdir.lastUsedTimestampFile scrub.positionFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
 	exempt("only its name is read, or a few bytes", strings.Fields(`
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
 		tier.startSuffix tier.floorSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
-		logdir.lockFile logdir.reserveFile logdir.tailReserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
+		logdir.lockFile logdir.reserveFile logdir.bufferReserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`
 		commitlog.pendingFile commitlog.restartFile segment.DeletedSuffix segment.CleanedSuffix segment.SwapSuffix
 		segment.temporarySuffix tier.tmpSuffix`)),

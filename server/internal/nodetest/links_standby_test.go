@@ -228,7 +228,7 @@ func TestAStandbyCutsTheMarkerOfAnOpenTransaction(t *testing.T) {
 		_, err := link.Back(t.Context(), nil, 1)
 		closed <- err
 	}()
-	primary.hasLink("orders", int64(metadata.LinkClosing), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.State) })
+	primary.hasLink("orders", int64(metadata.LinkBecomingReadOnly), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.State) })
 	primary.succeeds(nil, producer.EndTransaction(t.Context(), kgo.TryAbort))
 	primary.succeeds(nil, <-closed)
 	standby.failsOverTo(primary)

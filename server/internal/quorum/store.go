@@ -59,7 +59,7 @@ func OpenStore(o StoreOptions) (*Store, RecoveredState, error) {
 		o.Now = time.Now
 	}
 	s := &Store{o: o, log: o.Log, dir: Dir(o.Dir), handles: segment.NewHandles(o.FS, 16)}
-	s.handles.OnShortage(func(err error) {
+	s.handles.OnDescriptorShortage(func(err error) {
 		s.log.Error("no file descriptor is left: changes of the metadata wait until the process closes other files or connections. "+
 			"Raise the open file limit (ulimit -n)", "dir", s.dir, "err", err)
 	})
@@ -116,7 +116,7 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	options := commitlog.Options{FS: s.fs, Dir: s.dir, Partition: kafka.TopicPartition{Topic: kafka.MetadataTopic}, TopicID: kafka.MetadataTopicID, Config: config,
 		Handles: s.handles, Log: s.log, StartOffset: -1}
 	if known {
-		options.Floor = s.state.floor
+		options.DurableFloor = s.state.floor
 	}
 	var err error
 	if s.commitLog, err = commitlog.Open(options, s.o.Now()); err != nil {

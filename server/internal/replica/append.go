@@ -117,7 +117,7 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOr
 	if !info.Duplicate {
 		t.messagesIn.Add(int64(info.Records))
 		t.bytesIn.Add(int64(len(e.Records)))
-		p.written.Add(int64(len(e.Records)))
+		p.bytesProduced.Add(int64(len(e.Records)))
 	}
 	if !info.Duplicate && !req.marker {
 		t.usage.Wrote(req.Client, len(e.Records), now)
@@ -151,14 +151,14 @@ func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder
 	for {
 		r := p.role.Load()
 		info, err := p.appendAs(r, req, e, order, now)
-		if err != commitlog.ErrWriter {
+		if err != commitlog.ErrWriterFenced {
 			return info, err
 		}
 		p.mu.Lock() // the role may be changing; mu makes this wait until the change is complete
 		same := p.role.Load() == r
 		p.mu.Unlock()
 		if same {
-			over := p.dir.manager.moves.swapping(p)
+			over := p.dir.manager.moves.swapInProgress(p)
 			if over == nil {
 				return info, err
 			}
@@ -167,7 +167,7 @@ func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder
 	}
 }
 
-// appendAs makes one attempt to append an entry in the role r. It returns commitlog.ErrWriter if the log no longer accepts that role.
+// appendAs makes one attempt to append an entry in the role r. It returns commitlog.ErrWriterFenced if the log no longer accepts that role.
 func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time) (commitlog.AppendInfo, error) {
 	s := p.topic.settings.Load()
 	switch {
@@ -181,7 +181,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
 	case r.link == metadata.LinkCopying && req.marker:
 		// The marker is acknowledged without being appended. Its transaction has no records here, because a partition begins to
-		// replicate from another cluster only after its open transactions have ended (metadata.LinkClosing).
+		// replicate from another cluster only after its open transactions have ended (metadata.LinkBecomingReadOnly).
 		e.waiter.epoch = r.epoch
 		return commitlog.AppendInfo{Duplicate: true}, nil
 	case r.copiesSource(), r.linked() && !req.marker:
@@ -189,11 +189,11 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	case req.Acks == -1 && r.underMinISR(s):
 		return commitlog.AppendInfo{}, kafka.NotEnoughReplicas.Errorf("%s has %d in-sync replicas, fewer than the %d that min.insync.replicas asks for", p.tp(), len(r.isr), r.minISR(s))
 	}
-	if err := p.checkStartKnown(r); err != nil {
+	if err := p.checkTieredOffsetsKnown(r); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
 	// Refuse the records if the disk is full.
-	if err := p.dir.Admit(len(e.Records)); err != nil {
+	if err := p.dir.CheckFreeSpace(len(e.Records)); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
 	if err := p.ensureEpoch(r); err != nil {
@@ -214,8 +214,8 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	e.waiter.epoch = r.epoch
 	// With durability=disk and under load, the log may buffer the records in memory instead of writing them at once.
 	info, err := p.log.Append(e.Records, commitlog.AppendOptions{
-		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, Hold: s.Durability == DurabilityDisk && p.dir.UnderLoad(),
-		Verified: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion, RefuseGap: refuseGap,
+		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, MayBuffer: s.Durability == DurabilityDisk && p.dir.UnderLoad(),
+		VerifyTransaction: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion, RefuseSequenceGap: refuseGap,
 	}, now)
 	if err != nil {
 		return info, err
@@ -240,7 +240,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 // leader epoch of the append.
 func (p *Partition) awaitAck(req *AppendRequest, e *AppendEntry, position int64) {
 	if req.Acks == 0 {
-		p.noteAckedAlone(position)
+		p.noteAckedWithoutISR(position)
 		return
 	}
 	// The role is loaded after the high watermark. If this replica has led without interruption since the append, the high watermark

@@ -87,7 +87,7 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	for old, meta := range delta.ChangedTopics() {
 		if old != nil && (meta == nil || meta.ID != old.ID) {
 			m.deleteTopic(old.ID, wake)
-			if m.tiers != nil && delta.HadObjects(old.Name) {
+			if m.tiers != nil && delta.MayHaveHadTieredSegments(old.Name) {
 				m.tiers.TopicDeleted(old.Name, old.ID)
 			}
 		}
@@ -174,7 +174,7 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 		p.log.SetConfig(s.log)
 		// A log that is not tiered must not keep leader epochs from before its log start offset. If tiering is enabled later, they
 		// would claim that object storage has the records before that offset.
-		p.log.DropUntieredPast()
+		p.log.DropEpochsBelowStartUnlessTiered()
 		if !s.log.Compact {
 			p.cleaning.Reset()
 		}
@@ -190,9 +190,9 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 		}
 		p.updateTiering(p.role.Load(), true)
 		p.mu.Unlock()
-		p.changed() // the log start offset that clients see moves when tiered storage is turned off
+		p.activateInFetchSessions() // the log start offset that clients see moves when tiered storage is turned off
 		p.updateLinkLeader(p.currentRole())
-		p.advance(wake) // a change of min.insync.replicas or of durability may let the high watermark advance
+		p.onLogAdvanced(wake) // a change of min.insync.replicas or of durability may let the high watermark advance
 	}
 	if requested := s.log.CompactionRequested; requested != 0 && requested != old.log.CompactionRequested {
 		for _, d := range m.dirs {
@@ -225,7 +225,7 @@ func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *
 			m.remove(p, wake)
 		case !mine:
 		case m.pendingLogs.blocks(meta, int32(n)):
-		case p != nil && (m.outdated(p, part) || p.becameCopy(part)):
+		case p != nil && (m.logIsOutdated(p, part) || p.becameCopy(part)):
 			m.retire(p, wake)
 			fresh = append(fresh, m.replaceLog(p, part))
 		// The fallback is the old log that a replica keeps while it re-replicates.
@@ -233,7 +233,7 @@ func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *
 			m.retire(p, wake)
 			m.restoreFallback(p, meta)
 		case p != nil:
-			p.markGeneration(part.Copy().Generation)
+			p.markGeneration(part.LinkCopy().Generation)
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {
 				p.setRole(m.roleOf(part), wake)
 				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.isCorrupt() && !p.recopying.Load() && m.cluster != nil {
@@ -266,7 +266,7 @@ func (m *Manager) roleOf(part *metadata.Partition) role {
 	return role{
 		leading: part.Leader == m.nodeID, leader: part.Leader, epoch: part.LeaderEpoch, partitionEpoch: part.PartitionEpoch,
 		replicas: part.Replicas, isr: part.ISR, elr: part.ELR, recovering: part.RecoveryState != 0,
-		reassignment: part.ReassignmentAndELR, link: part.Link, linkCopy: part.Copy(),
+		reassignment: part.ReassignmentAndELR, link: part.Link, linkCopy: part.LinkCopy(),
 	}
 }
 

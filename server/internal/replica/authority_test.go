@@ -64,7 +64,7 @@ func TestACopyOutlivesTheDiskOfItsOriginal(t *testing.T) {
 		"during the move": func(n *node, disk *vfs.Fail) {
 			disk.Add(broken())
 			n.m.throttles.set(Rates{NoRate, NoRate, NoRate}, NoRate)
-			until(t, "the move ends", func() bool { return n.m.moves.of(n.m.topics.byID(idT).partition(0)) == nil })
+			until(t, "the move ends", func() bool { return n.m.moves.moveOf(n.m.topics.byID(idT).partition(0)) == nil })
 			n.m.Close(t.Context())
 		},
 		"before the next start": func(n *node, disk *vfs.Fail) {
@@ -82,7 +82,7 @@ func TestACopyOutlivesTheDiskOfItsOriginal(t *testing.T) {
 		n.m.throttles.set(Rates{NoRate, NoRate, 1_000_000}, NoRate)
 		check(t, "move", n.m.MoveReplica("t", 0, "d2"), nil)
 		until(t, "a copy has records", func() bool {
-			c := n.m.moves.of(n.m.topics.byID(idT).partition(0)).copy.Load()
+			c := n.m.moves.moveOf(n.m.topics.byID(idT).partition(0)).copy.Load()
 			return c != nil && c.Records().EndOffset() > 0
 		})
 		then(n, disk)

@@ -50,22 +50,22 @@ func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 	o.ledSince = r.leaderSince
 	if o.refusals.Overtakes(&o.batch) {
 		if o.batch.Sequence() == 0 { // the sequence has wrapped around, which the log cannot tell from a producer's first batch
-			return false, commitlog.ErrOvertakes
+			return false, commitlog.ErrOvertakesEarlierBatch
 		}
 		return true, nil
 	}
-	newLeader := r.leaderSince > 0 && m.wall().Sub(r.leaderSinceTime) < gapWindow
+	newLeader := r.leaderSince > 0 && m.wallTime().Sub(r.leaderSinceTime) < gapWindow
 	// Only the simulator plants the bug AcceptsAnyGap: a new leader accepts a sequence gap.
-	return newLeader && !o.refusals.WasHeldBack(&o.batch, r.leaderSince) && !m.hasPlantedBug(AcceptsAnyGap), nil
+	return newLeader && !o.refusals.WasRefusedForSequenceGap(&o.batch, r.leaderSince) && !m.hasPlantedBug(AcceptsAnyGap), nil
 }
 
 // record remembers the outcome of the append for the connection's later batches. refusal is nil if the batch was appended.
 func (o *batchOrder) record(refusal error) {
 	switch {
 	case o.refusals == nil:
-	case refusal == commitlog.ErrOvertakes:
+	case refusal == commitlog.ErrOvertakesEarlierBatch:
 		// The batch was refused only because an earlier batch may be missing.
-		o.refusals.HoldBack(&o.batch, o.ledSince)
+		o.refusals.RecordSequenceGap(&o.batch, o.ledSince)
 	default:
 		o.refusals.Record(&o.batch, refusal)
 	}

@@ -187,7 +187,7 @@ func (c *commitDelay) shouldPark(req *FetchRequest, bytes int64) bool {
 
 // delaysWakeUp reports whether a follower's waiting fetch must not be woken before the delayed group of produce requests is released.
 // If so, the release wakes the fetch.
-func (c *commitDelay) postpones(f *parkedFetch) bool {
+func (c *commitDelay) delaysWakeUp(f *parkedFetch) bool {
 	if !f.follower || !c.open.Load() {
 		return false
 	}

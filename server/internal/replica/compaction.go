@@ -11,9 +11,9 @@ import (
 
 // cachedCleanerConfig returns a function that gives the log cleaner's settings in the newest metadata image. The function caches its
 // result until the image changes. configOf extracts the settings from an image. If configOf is nil, the defaults apply.
-func (m *Manager) cachedCleanerConfig(of func(*metadata.Image) cleaner.Config) func() *cleaner.Config {
-	if of == nil {
-		of = func(*metadata.Image) cleaner.Config { return cleaner.DefaultConfig() }
+func (m *Manager) cachedCleanerConfig(configOf func(*metadata.Image) cleaner.Config) func() *cleaner.Config {
+	if configOf == nil {
+		configOf = func(*metadata.Image) cleaner.Config { return cleaner.DefaultConfig() }
 	}
 	type cached struct {
 		image  *metadata.Image
@@ -23,7 +23,7 @@ func (m *Manager) cachedCleanerConfig(of func(*metadata.Image) cleaner.Config) f
 	return func() *cleaner.Config {
 		image, c := m.image.Load(), last.Load()
 		if c == nil || c.image != image {
-			c = &cached{image, of(image)}
+			c = &cached{image, configOf(image)}
 			last.Store(c)
 		}
 		return &c.config
@@ -63,8 +63,10 @@ func (p *Partition) compaction() *Compaction {
 // whose replicas are being compared with each other (verify.go).
 func (m *Manager) newCleaner() *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
-		Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now, Wall: m.wall,
-		Hold:   func(l *logdir.Log) time.Duration { return partitionOf(l).tombstoneHold(m.cleanerConfig().MaxHold) },
+		Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now, Wall: m.wallTime,
+		ExtraTombstoneRetention: func(l *logdir.Log) time.Duration {
+			return partitionOf(l).extraTombstoneRetention(m.cleanerConfig().MaxExtraTombstoneRetention)
+		},
 		Paused: func(l *logdir.Log) bool { return m.verifier.paused(l, m.now()) },
 	})
 }

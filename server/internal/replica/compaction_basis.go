@@ -48,13 +48,13 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) >= nextEpoch
 }
 
-// basis returns the log's compaction basis, which records what compaction has removed from the log.
-func (p *Partition) basis() replication.CompactionBasis {
+// compactionBasis returns the log's compaction basis, which records what compaction has removed from the log.
+func (p *Partition) compactionBasis() replication.CompactionBasis {
 	return replication.CompactionBasis(p.disk.Basis())
 }
 
-func (p *Partition) changeBasis(change func(replication.CompactionBasis) replication.CompactionBasis) {
-	p.disk.ChangeBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
+func (p *Partition) changeCompactionBasis(change func(replication.CompactionBasis) replication.CompactionBasis) {
+	p.disk.UpdateCompactionBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
 		return logdir.CompactionBasis(change(replication.CompactionBasis(b)))
 	})
 }
@@ -63,9 +63,9 @@ func (p *Partition) changeBasis(change func(replication.CompactionBasis) replica
 // basis beyond the log end offset marks a log as incomplete: compaction has removed old values, and the log does not have the newer
 // records for their keys yet. The log of a leader, or of a replica in the ISR or the ELR, counts as complete, and so must not have
 // such a basis.
-func (p *Partition) clampBasis() {
-	if p.basis().Offset > p.log.EndOffset() {
-		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
+func (p *Partition) clampCompactionBasis() {
+	if p.compactionBasis().Offset > p.log.EndOffset() {
+		p.changeCompactionBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
 	}
 }
 
@@ -74,12 +74,12 @@ func (p *Partition) clampBasis() {
 // cleaner pass may have finished during the read, so Clean (the offset below which all tombstones have taken effect) is taken from
 // basisBeforeRead. addBasis returns false if a further pass has also removed tombstones beyond that offset: no basis describes the
 // batches then, and they must not be sent.
-func (x *partitionRead) addBasis(before replication.CompactionBasis) bool {
-	b := x.basis()
-	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
+func (x *partitionRead) addBasis(basisBeforeRead replication.CompactionBasis) bool {
+	b := x.compactionBasis()
+	if x.req.ReplicaID < 0 || x.requested.FetchOffset >= b.Offset {
 		return true
 	}
-	b.Clean = min(b.Clean, before.Clean)
+	b.Clean = min(b.Clean, basisBeforeRead.Clean)
 	x.out.Basis = wire.FetchResponseBasis{Epoch: b.Epoch, Offset: b.Offset, Clean: b.Clean, Purged: b.Purged}
 	return b.Purged <= b.Clean
 }
@@ -119,41 +119,41 @@ func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 // the follower's log is about to lack what compaction has removed from the leader's. Call it before appending the records that came
 // with that basis.
 func (p follower) mergeBasis(epoch int32, leader replication.CompactionBasis) {
-	if own := p.basis(); own.MergedWith(p.log, leader) != own {
-		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
+	if own := p.compactionBasis(); own.MergedWith(p.log, leader) != own {
+		p.changeCompactionBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
 	}
 	// The basis needs no further check against the leader before the next leader epoch.
-	p.basisDue.Store(epoch + 1)
+	p.basisCheckFromEpoch.Store(epoch + 1)
 }
 
 const (
-	// unlimitedHold is the result of tombstoneHold when the log cleaner must keep tombstones until further notice.
-	unlimitedHold = time.Duration(math.MaxInt64)
+	// unlimitedTombstoneRetention is the result of extraTombstoneRetention when the log cleaner must keep tombstones until further notice.
+	unlimitedTombstoneRetention = time.Duration(math.MaxInt64)
 	// catchUpTimeout is how long a follower still counts as catching up after its log last grew. A replication throttle may
 	// stall it for minutes.
 	catchUpTimeout = 10 * time.Minute
 )
 
-// tombstoneHold returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
+// extraTombstoneRetention returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
 // misses one has to re-replicate the whole log, so they are kept for up to maxRetention while a replica is out of sync and the disk
 // has free space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise
 // that follower might never finish. They are also kept while the replica moves to another log directory.
-func (p *Partition) tombstoneHold(limit time.Duration) time.Duration {
-	if p.dir.manager.moves.of(p) != nil { // the log is being copied to another log directory
-		return unlimitedHold
+func (p *Partition) extraTombstoneRetention(maxRetention time.Duration) time.Duration {
+	if p.dir.manager.moves.moveOf(p) != nil { // the log is being copied to another log directory
+		return unlimitedTombstoneRetention
 	}
 	r := p.currentRole()
 	if len(r.isr) >= len(r.replicas) {
 		return 0
 	}
 	p.mu.Lock()
-	copying := p.leaderState != nil && p.leaderState.HasFollowerCatchingUp(p.basis().Offset, min(limit, catchUpTimeout), p.dir.manager.now())
+	copying := p.leaderState != nil && p.leaderState.HasFollowerCatchingUp(p.compactionBasis().Offset, min(maxRetention, catchUpTimeout), p.dir.manager.now())
 	p.mu.Unlock()
 	switch {
 	case copying:
-		return unlimitedHold
+		return unlimitedTombstoneRetention
 	case !p.dir.hasFreeSpace(0):
 		return 0
 	}
-	return limit
+	return maxRetention
 }

@@ -150,7 +150,7 @@ func ParseBrokerConfig(get func(brokerKey string) string) (BrokerConfig, error) 
 	if ms, err := config.ParseInt32(get("broker.session.timeout.ms")); err == nil { // the controller declares and checks this key
 		c.BrokerSession = time.Duration(ms) * time.Millisecond
 	}
-	c.Fetcher.Timeout = max(c.Fetcher.Timeout, c.silentMax()) // a leader may pause for as long as a follower
+	c.Fetcher.Timeout = max(c.Fetcher.Timeout, c.maxFollowerSilence()) // a leader may pause for as long as a follower
 	return c, v.Err()
 }
 

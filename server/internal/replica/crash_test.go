@@ -130,7 +130,7 @@ func (r *crashRun) run(seed uint64, breakIt func(*Manager)) {
 	}
 	producers.Wait()
 	for _, d := range r.n.m.dirs {
-		if err := d.CompactFloor(); err != nil {
+		if err := d.RewriteDurableFloorFile(); err != nil {
 			r.t.Errorf("rewrite the floor: %v", err)
 		}
 	}

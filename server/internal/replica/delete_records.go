@@ -23,10 +23,10 @@ func (o OffsetHandler) DeleteRecords(
 		done(-1, err)
 		return
 	}
-	knew := p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
+	highWatermarkWasKnown := p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
 	// The result of such a request depends on the current high watermark. So this broker must know the high watermark, and must be
 	// sure that no other leader has replaced it (lease.go).
-	if (offset == -1 || offset > p.highWatermark.Load()) && !(knew && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
+	if (offset == -1 || offset > p.highWatermark.Load()) && !(highWatermarkWasKnown && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
 		if err = p.checkDelete(&offset); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange {
 			err = errMayBeBehind
 		}
@@ -60,7 +60,7 @@ func (p *Partition) checkDelete(offset *int64) error {
 	if c := &p.topic.settings.Load().log; c.Compact && !c.Delete {
 		return kafka.PolicyViolation.Errorf("records of partition %s can not be deleted due to the configured policy", p.tp())
 	}
-	if err := p.checkStartKnown(p.currentRole()); err != nil {
+	if err := p.checkTieredOffsetsKnown(p.currentRole()); err != nil {
 		return err
 	}
 	if err := p.checkRemoteReadable(p.currentRole(), consumerReplica, 0); err != nil {
@@ -111,7 +111,7 @@ func (p *Partition) awaitLogStartSaved(lowWatermark int64, timeout time.Duration
 		}
 		done(lowWatermark, err)
 	}}
-	p.dir.SaveStartsAsync(func(err error) {
+	p.dir.SaveLogStartOffsetsAsync(func(err error) {
 		// Only the simulator plants the bug DeletesAlone: DeleteRecords does not wait for the followers.
 		if err != nil || p.dir.manager.hasPlantedBug(DeletesAlone) {
 			x.done(err)
@@ -198,8 +198,8 @@ func (p *Partition) setDeletions(all []*pendingDeletion) {
 	p.deletions.Store(&all)
 }
 
-// deletionAwaits reports whether a pending DeleteRecords request still needs a follower to advance its log start offset. The argument
+// deletionWaitsForFollower reports whether a pending DeleteRecords request still needs a follower to advance its log start offset. The argument
 // is the log start offset that the follower has reported.
-func (p *Partition) deletionAwaits(reported int64) bool {
+func (p *Partition) deletionWaitsForFollower(reported int64) bool {
 	return p.deletions.Load() != nil && reported < p.log.StartOffset()
 }

@@ -37,7 +37,7 @@ func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) boo
 			Topic: p.topic.name, Partition: p.index, Size: p.log.Size(),
 			OffsetLag: p.lag(), Compaction: p.compaction(), Traffic: traffic[p], Link: p.linkStatus(),
 		})
-		if x := m.moves.of(p); x != nil {
+		if x := m.moves.moveOf(p); x != nil {
 			if c := x.copy.Load(); c != nil {
 				info, future := at[x.to], c.Records()
 				info.Replicas = append(info.Replicas, DirReplica{
@@ -144,7 +144,7 @@ type DirStats struct {
 func (m *Manager) Dirs() []DirStats {
 	stats := make([]DirStats, len(m.dirs))
 	for i, d := range m.dirs {
-		stats[i] = DirStats{Stats: d.Stats(), Replicas: int(d.replicas.Load()), Scrubbed: d.scrubber.Checked()}
+		stats[i] = DirStats{Stats: d.Stats(), Replicas: int(d.replicas.Load()), Scrubbed: d.scrubber.CheckedBytes()}
 		if rate := m.broker.ScrubBytesPerSecond; rate > 0 {
 			stats[i].ScrubPassSeconds = float64(d.scrubBytes.Load()) / float64(rate)
 		}

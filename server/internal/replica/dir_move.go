@@ -35,15 +35,15 @@ type dirMoves struct {
 
 // dirMove is the move of one replica to another log directory.
 type dirMove struct {
-	partition *Partition
-	to        *logDir
-	copy      atomic.Pointer[logdir.FutureLog]
-	stale     atomic.Bool // the original was truncated, so what was copied may be wrong
-	cancel    context.CancelFunc
-	done      chan struct{}
+	partition         *Partition
+	to                *logDir
+	copy              atomic.Pointer[logdir.FutureLog]
+	originalTruncated atomic.Bool // the original was truncated, so what was copied may be wrong
+	cancel            context.CancelFunc
+	done              chan struct{}
 	// swapDone is not nil during the swap, the last phase of the move, which pauses appends while the copy replaces the original. The
 	// channel is closed when the appends may continue. Guarded by dirMoves.mu.
-	swapped chan struct{}
+	swapDone chan struct{}
 	// slowSwaps counts the swaps that took longer than swapTimeout. Only the goroutine of run uses it.
 	slowSwaps int
 }
@@ -137,8 +137,8 @@ func (m *Manager) moveTo(p *Partition, to *logDir) error {
 	return nil
 }
 
-// of returns the move of a replica to another log directory, or nil if it is not moving.
-func (m *dirMoves) of(p *Partition) *dirMove {
+// moveOf returns the move of a replica to another log directory, or nil if it is not moving.
+func (m *dirMoves) moveOf(p *Partition) *dirMove {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x := m.all[p.key()]; x != nil && x.partition == p {
@@ -147,12 +147,12 @@ func (m *dirMoves) of(p *Partition) *dirMove {
 	return nil
 }
 
-// swapping returns a channel that is closed when appends to the partition may continue, or nil if they need not wait.
-func (m *dirMoves) swapping(p *Partition) chan struct{} {
+// swapInProgress returns a channel that is closed when appends to the partition may continue, or nil if they need not wait.
+func (m *dirMoves) swapInProgress(p *Partition) chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x := m.all[p.key()]; x != nil && x.partition == p {
-		return x.swapped
+		return x.swapDone
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (m *dirMoves) swapping(p *Partition) chan struct{} {
 // awaitSwap waits while a moving partition's copy is replacing the original log. If that succeeds, a lookup then finds the replica in
 // its new log directory.
 func (m *dirMoves) awaitSwap(p *Partition) {
-	if over := m.swapping(p); over != nil {
+	if over := m.swapInProgress(p); over != nil {
 		<-over
 	}
 }
@@ -181,7 +181,7 @@ func (m *dirMoves) takeRequested(tp kafka.TopicPartition) *logDir {
 // resumeMoves restarts the moves that the last stop interrupted.
 func (m *Manager) resumeMoves() {
 	for _, to := range m.dirs {
-		for _, tp := range to.TakeInterrupted() {
+		for _, tp := range to.TakeInterruptedMoves() {
 			if p, err := m.find(tp.Topic, kafka.TopicID{}, tp.Partition); err == nil && p.disk.Online() && p.dir != to && m.moveTo(p, to) == nil {
 				m.log.Info("restarting an interrupted move to another log directory", "partition", tp, "to", to.Path)
 			}
@@ -230,11 +230,11 @@ func (x *dirMove) discard() {
 	}
 }
 
-// errRestartCopy means that the copy must be discarded and made again. errBusy means that the copy cannot replace the original yet
+// errRestartCopy means that the copy must be discarded and made again. errAppendsPending means that the copy cannot replace the original yet
 // because appends are still pending, so the swap is retried.
 var (
-	errRestartCopy = errors.New("the current log was truncated while it was copied")
-	errBusy        = errors.New("some produce requests are still pending")
+	errRestartCopy    = errors.New("the current log was truncated while it was copied")
+	errAppendsPending = errors.New("some produce requests are still pending")
 )
 
 func (x *dirMove) move(ctx context.Context) error {
@@ -249,7 +249,7 @@ func (x *dirMove) move(ctx context.Context) error {
 
 // copyAll copies the log to the target directory. Once the copy has nearly caught up, the copy replaces the original.
 func (x *dirMove) copyAll(ctx context.Context) error {
-	x.stale.Store(false)
+	x.originalTruncated.Store(false)
 	c, err := x.to.BeginCopy(x.partition.disk, x.partition.readFailed)
 	if err != nil {
 		return err
@@ -271,7 +271,7 @@ func (x *dirMove) copyAll(ctx context.Context) error {
 		if err = c.Flush(); err == nil { // flush before the swap, so that appends are paused only briefly
 			err = x.swap(c)
 		}
-		if !errors.Is(err, errBusy) {
+		if !errors.Is(err, errAppendsPending) {
 			return err
 		}
 		select {
@@ -287,7 +287,7 @@ func (x *dirMove) step(c *logdir.FutureLog) (int, error) {
 	switch {
 	case x.partition.currentRole().removed:
 		return 0, errors.New("the replica is gone")
-	case x.stale.Load():
+	case x.originalTruncated.Load():
 		return 0, errRestartCopy
 	}
 	return c.Step()
@@ -313,7 +313,7 @@ func (x *dirMove) swap(c *logdir.FutureLog) error {
 		m.throttles.directories.Count(n, time.Now())
 	}
 	if !p.drainAcks(role) || c.Records().EndOffset() != p.log.EndOffset() {
-		return errBusy
+		return errAppendsPending
 	}
 	copied, err := c.Finish()
 	if err != nil {
@@ -327,7 +327,7 @@ func (x *dirMove) swap(c *logdir.FutureLog) error {
 	}
 	wake := newWakeList()
 	m.replicaSetMu.Lock()
-	swapped = !x.stale.Load() && !x.to.Offline() && p.replaceBy(x.to, copied, role, wake)
+	swapped = !x.originalTruncated.Load() && !x.to.Offline() && p.replaceBy(x.to, copied, role, wake)
 	m.replicaSetMu.Unlock()
 	m.completeAsync(wake)
 	if !swapped { // the role has changed
@@ -347,7 +347,7 @@ func (x *dirMove) blockAppends() (held *role, resume func(swapped bool)) {
 	over := make(chan struct{})
 	set := func(to chan struct{}) {
 		m.moves.mu.Lock()
-		x.swapped = to
+		x.swapDone = to
 		m.moves.mu.Unlock()
 	}
 	set(over)
@@ -395,7 +395,7 @@ func (p *Partition) drainAcks(r *role) bool {
 func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wakeList) bool {
 	m := p.dir.manager
 	p.mu.Lock()
-	if p.role.Load() != r || p.leaderState != nil && p.leaderState.Proposing() {
+	if p.role.Load() != r || p.leaderState != nil && p.leaderState.HasPendingISRChange() {
 		p.mu.Unlock()
 		return false
 	}
@@ -406,7 +406,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	p.role.Store(&gone)
 	p.updateTiering(&gone, true)
 	p.mu.Unlock()
-	p.changed() // activate the partition in all sessions, so that the transferred leaderState has no idle followers
+	p.activateInFetchSessions() // activate the partition in all sessions, so that the transferred leaderState has no idle followers
 	if lead != nil {
 		m.trackLeader(p, false)
 	}
@@ -415,15 +415,15 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.assignLog(to, copied)
 	next.attach()
 	next.log.InheritVerifications(p.log)
-	next.markGeneration(p.generation)
+	next.markGeneration(p.linkGeneration)
 	next.mu.Lock()
 	next.role.Store(r)
 	next.leaderState = lead
-	next.ackedAlone.Store(next.log.EndOffset()) // an acknowledgement of the old replica may still be in flight
+	next.ackedWithoutISREnd.Store(next.log.EndOffset()) // an acknowledgement of the old replica may still be in flight
 	// Carry over whether the log may be an older copy of the disk (unverified_leader.go), and whether the log must still be compared
 	// with the leader's (restored_history.go).
 	next.unverified.Store(p.unverified.Load())
-	next.uncompared.Store(p.uncompared.Load())
+	next.lastBatchUnchecked.Store(p.lastBatchUnchecked.Load())
 	next.unverifiedLeader.Store(p.unverifiedLeader.Load())
 	next.log.SetWriter(r.epoch, r.leading)
 	next.updateTiering(r, true)

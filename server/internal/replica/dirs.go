@@ -31,8 +31,8 @@ type logDir struct {
 	// A leader can compare the records of a partition's replicas with each other (verify.go). differingReplicas has the replicas
 	// whose records were found to differ. incompleteComparisons has the partitions for which the scrubber, the background check for
 	// corruption, requested such a comparison and got no complete result (verify_scrub.go).
-	differing differences
-	omitted   omissions
+	differingReplicas     differences
+	incompleteComparisons omissions
 	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the
 	// scrubber last began a pass.
 	startedAt  int32
@@ -53,9 +53,9 @@ func newLogDir(o *Options, m *Manager, dir Dir, handles int) *logDir {
 	d.Dir = logdir.New(logdir.Options{
 		Path: dir.Path, Handles: segment.NewHandles(o.FS, handles), Host: d, Config: o.Broker.Config, Log: m.log, Budget: o.Budget, Locked: o.Locked,
 	})
-	d.janitor = retention.New(d.Dir, d, m.wall, &d.routineLog)
+	d.janitor = retention.New(d.Dir, d, m.wallTime, &d.routineLog)
 	d.Trash = d.janitor
-	d.linkSteps.init(m, d.stepAll)
+	d.linkSteps.init(m, d.runLinkSteps)
 	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.markCorrupt(partitionOf(l)) }, d.beginScrub)
 	return d
 }
@@ -78,7 +78,7 @@ func (d *logDir) start() {
 	d.After(b.ProducerExpirationCheck, d.expireProducers)
 	d.After(strayCheckInterval, d.watchStrays)
 	// A broker that started without its metadata keeps a marker file until its replicas are in sync (restored_history.go).
-	if d.manager.history.unregistered || d.manager.history.uncompared.Load() {
+	if d.manager.history.mustRegisterUntrusted || d.manager.history.logsUnchecked.Load() {
 		d.After(0, d.watchHistory)
 	}
 	if len(d.manager.dirs) > 1 {
@@ -107,7 +107,7 @@ func (d *logDir) expireProducers() {
 func (d *logDir) close() error {
 	d.Stop()
 	d.routineLog.Flush(d.log)
-	d.each(func(p *Partition, wake *wakeList) {
+	d.forEachReplica(func(p *Partition, wake *wakeList) {
 		r := *p.currentRole()
 		r.leading = false
 		p.setRole(r, wake)
@@ -117,7 +117,7 @@ func (d *logDir) close() error {
 
 // forEachReplica calls the given function for every replica in the directory, and then completes the requests that these calls have
 // unblocked.
-func (d *logDir) each(do func(*Partition, *wakeList)) {
+func (d *logDir) forEachReplica(do func(*Partition, *wakeList)) {
 	wake := newWakeList()
 	for p := range d.manager.topics.replicas() {
 		if p.dir == d {
@@ -142,7 +142,7 @@ func (d *logDir) DefaultLogConfig() commitlog.Config {
 }
 
 func (d *logDir) Failed(cause error) {
-	d.each(func(p *Partition, wake *wakeList) { p.failWaiters(kafka.KafkaStorageError, wake) })
+	d.forEachReplica(func(p *Partition, wake *wakeList) { p.failWaiters(kafka.KafkaStorageError, wake) })
 	if m := d.manager; m.cluster != nil {
 		m.cluster.DirFailed(d.identity(), len(m.OnlineDirs()), cause)
 	}
@@ -165,7 +165,7 @@ func (d *logDir) Resumed(took time.Duration) {
 // The following methods implement logdir.Notices, through which a log directory reports that logs were fsynced or lost. A wakeList
 // collects waiting requests, which its method run completes after the locks are released.
 
-func (w *wakeList) Flushed(l *logdir.Log) { partitionOf(l).advance(w) }
+func (w *wakeList) Flushed(l *logdir.Log) { partitionOf(l).onLogAdvanced(w) }
 func (w *wakeList) Deliver()              { w.run() }
 
 func (w *wakeList) Lost(l *logdir.Log) {
@@ -221,7 +221,7 @@ func (m *Manager) leastUsed() float64 {
 	least := 1.0
 	for _, d := range m.dirs {
 		if !d.Offline() && !d.cordoned.Load() {
-			least = min(least, d.space.used())
+			least = min(least, d.space.usedFraction())
 		}
 	}
 	return least
@@ -235,8 +235,8 @@ func (d *logDir) isBetterThan(other *logDir, maxUsed float64) bool {
 		return !d.Offline()
 	case d.cordoned.Load() != other.cordoned.Load():
 		return other.cordoned.Load()
-	case (d.space.used() > maxUsed) != (other.space.used() > maxUsed):
-		return other.space.used() > maxUsed
+	case (d.space.usedFraction() > maxUsed) != (other.space.usedFraction() > maxUsed):
+		return other.space.usedFraction() > maxUsed
 	}
 	return d.replicas.Load() < other.replicas.Load()
 }

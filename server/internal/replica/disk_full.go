@@ -40,15 +40,15 @@ func hasNoSpace(req *FetchRequest, it *FetchPartition) bool {
 // follower still gets the boundary batch that it compares with its own last batch (boundary_batch.go), and the error for an offset
 // that is out of range.
 func (x *partitionRead) withholdIfNoSpace(limit int64) bool {
-	if !hasNoSpace(x.req, x.it) {
+	if !hasNoSpace(x.req, x.requested) {
 		return false
 	}
 	// x.from is the offset at which the read begins. It differs from the fetch offset if the boundary batch is requested.
-	if x.from == x.it.FetchOffset && x.out.LogStartOffset <= x.from && x.from < limit {
+	if x.from == x.requested.FetchOffset && x.out.LogStartOffset <= x.from && x.from < limit {
 		// Withhold the records for the interval at which a full disk is checked for free space.
-		x.out.held = logdir.FullProbe
+		x.out.held = logdir.DiskFullRetryInterval
 		return true
 	}
-	x.maxBytes, x.first = 0, true
+	x.maxBytes, x.minOneBatch = 0, true
 	return false
 }

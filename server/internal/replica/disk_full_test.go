@@ -39,7 +39,7 @@ func TestReplicasOnFullDisksGiveWayIfEnoughOthersCanWrite(t *testing.T) {
 				for _, id := range row.full {
 					usage, _ := disks[id].Usage("d1")
 					disks[id].SetCapacity(usage.Total - usage.Free + 512<<10)
-					check(t, "full", c.nodes[id].m.dirs[0].Admit(1<<30) != nil, true)
+					check(t, "full", c.nodes[id].m.dirs[0].CheckFreeSpace(1<<30) != nil, true)
 					time.Sleep(2 * time.Second)
 				}
 				leader := c.nodes[row.leader]

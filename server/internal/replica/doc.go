@@ -41,7 +41,7 @@
 // start (idle_partitions.go). So one that has an error, or whose records a byte limit or a throttle holds back, is read by every fetch. So is one
 // whose follower is outside the ISR.
 //
-// Whatever can change the answer must either call Partition.changed, as collectReady and wakeFetches do, or be part of Manager.sessionTerms, as
+// Whatever can change the answer must either call Partition.activateInFetchSessions, as collectReady and wakeFetches do, or be part of Manager.sessionTerms, as
 // the lease and the ACLs are. The simulator checks that with a full walk after each answer (simulation_checks.go). A session also reads an idle
 // partition once in fetchsession.IdleMax.
 //

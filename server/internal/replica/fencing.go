@@ -59,11 +59,11 @@ func (m *Manager) WatchFencing(ctx context.Context, describe DescribeCluster, di
 			state = detector.Polled(m.pollPeers(ctx, describe, &led))
 		}
 		if !m.needsPoll() || ctx.Err() != nil {
-			detector.Leased()
+			detector.ResetToServing()
 			state, led = replication.Serving, leaderships{}
 		}
 		m.setFencingState(state, disconnect)
-		hung := m.hungAndReplaced()
+		hung := m.countHungUnregisteredDirs()
 		if hung > hungBefore {
 			m.log.Warn("disconnecting clients, because their requests may be blocked by a hung log directory; check the disk",
 				"connections", disconnect())
@@ -92,9 +92,9 @@ func (m *Manager) setFencingState(s replication.FencingState, disconnect func() 
 	}
 }
 
-// hungAndReplaced counts the hung log directories that the broker's registration no longer lists. The controller has moved their
+// countHungUnregisteredDirs counts the hung log directories that the broker's registration no longer lists. The controller has moved their
 // leaderships away, while the broker keeps serving from its other directories.
-func (m *Manager) hungAndReplaced() (n int) {
+func (m *Manager) countHungUnregisteredDirs() (n int) {
 	self := m.image.Load().Broker(m.nodeID)
 	for _, d := range m.dirs {
 		if self != nil && len(self.LogDirs) > 0 && !slices.Contains(self.LogDirs, d.ID) && d.Hang() != logdir.NoHang {
@@ -109,8 +109,8 @@ type leaderships struct {
 	image *metadata.Image
 	// epochs has the leader epochs of up to maxPolled partitions that have other replicas. hasUnreplicated is true if the broker
 	// leads a partition that has no other replica.
-	epochs map[kafka.TopicIDPartition]int32
-	alone  bool
+	epochs          map[kafka.TopicIDPartition]int32
+	hasUnreplicated bool
 }
 
 func (l *leaderships) update(image *metadata.Image, self int32) {
@@ -123,7 +123,7 @@ func (l *leaderships) update(image *metadata.Image, self int32) {
 			switch {
 			case p.Leader != self:
 			case len(p.Replicas) == 1:
-				l.alone = true
+				l.hasUnreplicated = true
 			case len(l.epochs) < maxPolled:
 				l.epochs[kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}] = p.LeaderEpoch
 			}
@@ -134,7 +134,7 @@ func (l *leaderships) update(image *metadata.Image, self int32) {
 // pollPeers asks the other unfenced brokers whether this one is fenced. If one says so, it also asks them who leads this broker's
 // partitions.
 func (m *Manager) pollPeers(ctx context.Context, describe DescribeCluster, led *leaderships) replication.PeerPoll {
-	poll := replication.PeerPoll{Begun: m.now(), LeadsAlone: led.alone}
+	poll := replication.PeerPoll{Begun: m.now(), LeadsUnreplicatedPartition: led.hasUnreplicated}
 	bounded, cancel := context.WithTimeout(ctx, max(ConfirmationTimeout, m.broker.BrokerSession))
 	defer cancel()
 	var (

@@ -32,15 +32,15 @@ type fetchState struct {
 	confirmed Confirmation
 }
 
-// view returns how far the sender of the fetch may read: to the log end offset, the last stable offset or the high watermark.
-func (req *FetchRequest) view() visibility {
+// readerVisibility returns how far the sender of the fetch may read: to the log end offset, the last stable offset or the high watermark.
+func (req *FetchRequest) readerVisibility() visibility {
 	switch {
 	case req.ReplicaID != consumerReplica:
-		return viewAll
+		return visibleToLogEnd
 	case req.Isolation == kafka.ReadCommitted:
-		return viewStable
+		return visibleToLastStable
 	}
-	return viewCommitted
+	return visibleToHighWatermark
 }
 
 // Special values of the replica id in a request, which do not name a broker.
@@ -62,10 +62,10 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	now := time.Now()
 	m.noteFetch(req.ReplicaID)
 	req.Responses, req.ResponseSessionID = req.Responses[:0], 0
-	req.confirmed = Confirmation{leased: req.ReplicaID == consumerReplica && m.hasLease()}
+	req.confirmed = Confirmation{hadLease: req.ReplicaID == consumerReplica && m.hasLease()}
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{
 		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0,
-		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.sessionTerms(req, req.confirmed.leased), At: m.now(),
+		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.sessionTerms(req, req.confirmed.hadLease), At: m.now(),
 	}, now)
 	if req.Err != nil {
 		req.Done(req)
@@ -73,7 +73,7 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	}
 	bytes, respondNow := m.readFirst(req)
 	m.notePolls(req, now)
-	if !m.holdForConfirmation(req) {
+	if !m.delayUntilLeaderConfirmed(req) {
 		req.dropIdle()
 		m.respondOrPark(req, bytes, respondNow)
 	}
@@ -118,7 +118,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	f := &parkedFetch{manager: m, req: req, minBytes: m.minBytes(req), follower: req.ReplicaID >= 0}
 	watchers := make([]watcher, 0, len(req.Responses))
 	f.watchers = make([]*watcher, 0, len(req.Responses))
-	var held time.Duration // the shortest time for which a throttle withholds one of the partitions
+	var throttleTime time.Duration // the shortest time for which a throttle withholds one of the partitions
 	for i := range req.Responses {
 		r := &req.Responses[i]
 		it := &req.items[r.item]
@@ -132,8 +132,8 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			return
 		}
 		watchers = append(watchers, watcher{fetch: f, fetchInterest: p.interest(req, it, r), throttled: r.held > 0})
-		if r.held > 0 && (held == 0 || r.held < held) {
-			held = r.held
+		if r.held > 0 && (throttleTime == 0 || r.held < throttleTime) {
+			throttleTime = r.held
 		}
 	}
 	req.releaseResponses()
@@ -146,8 +146,8 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	if req.awaitsRemote {
 		wait = m.broker.Tier.FetchWait
 	}
-	if held > 0 { // respond when the throttle allows records again
-		wait = min(wait, held)
+	if throttleTime > 0 { // respond when the throttle allows records again
+		wait = min(wait, throttleTime)
 	}
 	// The fetch must not wait if the client has already sent the next request of the session.
 	if !req.session.Wait(f) {
@@ -194,7 +194,7 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 			}
 			return true
 		}
-		if f.follower && !w.throttled && p.deletionAwaits(w.start) {
+		if f.follower && !w.throttled && p.deletionWaitsForFollower(w.start) {
 			return true
 		}
 		limit := p.visibleEnd(w.view)
@@ -204,7 +204,7 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 		if f.minBytes <= 1 {
 			return true
 		}
-		if limit != w.seen { // read only the partitions that have advanced since the last check
+		if limit != w.checkedEnd { // read only the partitions that have advanced since the last check
 			s, err := p.log.Read(w.offset, int(w.maxBytes), limit, true)
 			if err != nil {
 				return true
@@ -216,26 +216,26 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 			if enough {
 				return true
 			}
-			w.found, w.seen = min(n, int64(w.maxBytes)), limit // a response has at most one batch beyond its partition's limit
+			w.availableBytes, w.checkedEnd = min(n, int64(w.maxBytes)), limit // a response has at most one batch beyond its partition's limit
 		}
-		if bytes += w.found; bytes >= int64(f.minBytes) {
+		if bytes += w.availableBytes; bytes >= int64(f.minBytes) {
 			return true
 		}
 	}
 	return false
 }
 
-// cancelled is the sentinel in fetchState.parked for a fetch that must not wait.
-var cancelled = new(parkedFetch)
+// cancelledFetch is the sentinel in fetchState.parked for a fetch that must not wait.
+var cancelledFetch = new(parkedFetch)
 
 // CancelFetch ends a waiting fetch whose connection has closed. Done is called with no partitions, and exactly once as always. A
 // fetch that is still reading completes instead of waiting, and one that has completed is not affected. The request cannot be reused.
 func (m *Manager) CancelFetch(req *FetchRequest) {
-	if req.parked.CompareAndSwap(nil, cancelled) {
+	if req.parked.CompareAndSwap(nil, cancelledFetch) {
 		return
 	}
 	f := req.parked.Load()
-	if f == nil || f == cancelled || !f.ended.CompareAndSwap(false, true) {
+	if f == nil || f == cancelledFetch || !f.ended.CompareAndSwap(false, true) {
 		return
 	}
 	f.end()
@@ -246,7 +246,7 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 
 // finishFetch reads the partitions of a fetch that has waited, and responds with the records that exist now.
 func (m *Manager) finishFetch(req *FetchRequest) {
-	req.items = req.session.Resume(m.sessionTerms(req, req.confirmed.leased && m.hasLease()))
+	req.items = req.session.Resume(m.sessionTerms(req, req.confirmed.hadLease && m.hasLease()))
 	m.readAll(req, true, nil)
 	m.endFetch(req)
 }
@@ -266,7 +266,7 @@ func (m *Manager) endFetch(req *FetchRequest) {
 			// r.counts is the partition that was read.
 			r.counts.topic.bytesOut.Add(int64(r.Slice.Range.Len()))
 			if req.ReplicaID < 0 {
-				r.counts.served.Add(int64(r.Slice.Range.Len()))
+				r.counts.bytesConsumed.Add(int64(r.Slice.Range.Len()))
 				r.counts.topic.usage.Read(req.Client, r.Slice.Range.Len(), now)
 			}
 			if r.tiered {
@@ -319,8 +319,8 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 	left := int64(m.maxBytes(req))
 	first := true // the first batch of the response is returned however large it is
 	req.Responses, req.awaitsRemote = slices.Grow(req.Responses[:0], len(req.items)), false
-	var unknown, unreadable []FetchedPartition
-	var opening time.Duration // spent on cold logs
+	var unknownTopicIDs, unreadable []FetchedPartition
+	var openingTime time.Duration // spent on cold logs
 	for i := range req.items {
 		it := &req.items[i]
 		req.Responses = append(req.Responses, FetchedPartition{
@@ -337,7 +337,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 		case err != nil:
 			r.Err, r.Unread = err, true
 			if err == kafka.UnknownTopicID {
-				unknown = append(unknown, *r)
+				unknownTopicIDs = append(unknownTopicIDs, *r)
 			} else {
 				unreadable = append(unreadable, *r)
 			}
@@ -345,7 +345,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 			continue
 		}
 		cold := p != nil && req.ReplicaID >= 0 && it.FetchOffset != probeOffset && p.log != nil && p.slowToOpen()
-		if cold && opening >= maxOpeningTime {
+		if cold && openingTime >= maxOpeningTime {
 			req.Responses = req.Responses[:len(req.Responses)-1]
 			respondNow = true
 			continue
@@ -358,7 +358,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 				start = m.now()
 			}
 			// Remember the partition for the metrics, and its state in order to detect a change during the read.
-			r.counts, r.before = p, p.snapshot()
+			r.counts, r.before = p, p.takeChangeSnapshot()
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 			if r.Err == errMoved { // the replica has moved to another log directory
@@ -368,7 +368,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 				}
 			}
 			if cold {
-				opening += m.now() - start
+				openingTime += m.now() - start
 			}
 		}
 		if r.Err != nil {
@@ -399,7 +399,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes
 		}
 	}
 	respondNow = respondNow || len(req.Responses) == 0 && !req.session.SkipsIdle()
-	req.Responses = append(append(req.Responses, unknown...), unreadable...)
+	req.Responses = append(append(req.Responses, unknownTopicIDs...), unreadable...)
 	return bytes, respondNow
 }
 

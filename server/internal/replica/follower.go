@@ -25,9 +25,9 @@ type follower struct{ *Partition }
 
 // Throttled, InSync and Arriving implement fetcher.Replica. In that order, they report whether the follower throttle applies to this
 // replica, whether the replica is in the ISR, and whether a reassignment is adding it while it is not in the ISR yet.
-func (p follower) Throttled() bool { return p.fetchesThrottled() }
+func (p follower) Throttled() bool { return p.isFollowerThrottled() }
 func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr, p.dir.manager.nodeID) }
-func (p follower) Arriving() bool  { return p.currentRole().isArriving(p.dir.manager.nodeID) }
+func (p follower) Arriving() bool  { return p.currentRole().isAddingReplica(p.dir.manager.nodeID) }
 
 // MustOpen implements fetcher.Replica. It returns true if Store would need the log's files for this response and they are slow to
 // open. The fetcher may then drop the response, which is safe because the leader sends its content again. The leader also repeats a
@@ -63,7 +63,7 @@ func (p follower) followerState(epoch int32) replication.Follower {
 	// The partition stores, for each of the two checks, the first leader epoch in which the check is needed again.
 	f := replication.Follower{
 		Log: p.log, Epoch: epoch, Membership: r.membership(p.dir.manager.nodeID),
-		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, BoundaryDue: p.needsBoundaryCheck(r) && p.boundaryDue.Load() <= epoch,
+		Basis: p.compactionBasis(), BasisCheckPending: p.basisCheckFromEpoch.Load() <= epoch, BoundaryCheckPending: p.needsBoundaryCheck(r) && p.boundaryCheckFromEpoch.Load() <= epoch,
 	}
 	// Only the simulator plants the bug BelievesLeader: a follower truncates committed records that its leader lacks.
 	if !r.linked() && r.epoch == epoch && !p.dir.manager.hasPlantedBug(BelievesLeader) {
@@ -115,7 +115,7 @@ type decision struct {
 	replication.FollowerAction
 	// mustPerform is true if the action must be applied to the log. It is false if the fetch response is stale, or if handling the
 	// response has already failed.
-	due bool
+	mustPerform bool
 }
 
 // Store implements fetcher.Directory. It first decides the action for every partition, and only then performs the actions. That way
@@ -137,13 +137,13 @@ func (d *logDir) Store(fetched []fetcher.Answer) {
 		}
 		decided = append(decided, do)
 	}
-	unsaved := d.SaveBases() != nil
+	unsaved := d.SaveCompactionBases() != nil
 	wake := newWakeList()
 	for i, do := range decided {
 		a := &fetched[i]
 		p := a.Replica.(follower)
 		a.Later = a.Later || unsaved && !p.InSync()
-		if do.due && !a.Later {
+		if do.mustPerform && !a.Later {
 			p.storeFailed(a, p.perform(a, do.FollowerAction, wake))
 		}
 		p.repairIfCorrupt()
@@ -155,7 +155,7 @@ func (d *logDir) Store(fetched []fetcher.Answer) {
 // storeFailed handles an error of the log while a fetch response is applied, and makes the fetcher retry the partition later. err may
 // be nil.
 func (p follower) storeFailed(a *fetcher.Answer, err error) {
-	if err == nil || errors.Is(err, commitlog.ErrWriter) { // the role has changed, and follow has told the fetcher already
+	if err == nil || errors.Is(err, commitlog.ErrWriterFenced) { // the role has changed, and follow has told the fetcher already
 		return
 	}
 	a.Later = true
@@ -174,7 +174,7 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction, err error) {
 	a, epoch := fetched.Response, fetched.Epoch
 	if r := p.currentRole(); r.epoch != epoch || r.leading || r.removed {
-		return do, commitlog.ErrWriter
+		return do, commitlog.ErrWriterFenced
 	}
 	got := replication.FetchResponse{
 		Offset: fetched.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, HasRecords: len(a.Records) > 0,
@@ -195,10 +195,10 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 	do = f.HandleResponse(&got)
 	switch do.Verified {
 	case replication.VerifyingBasis:
-		p.basisDue.Store(epoch + 1)
+		p.basisCheckFromEpoch.Store(epoch + 1)
 	case replication.VerifyingBoundary:
-		p.boundaryDue.Store(epoch + 1)
-		p.uncompared.Store(false) // the log no longer needs a comparison with the leader's (restored_history.go)
+		p.boundaryCheckFromEpoch.Store(epoch + 1)
+		p.lastBatchUnchecked.Store(false) // the log no longer needs a comparison with the leader's (restored_history.go)
 	}
 	if do.Step == replication.StepAppend {
 		p.mergeBasis(epoch, got.Basis)
@@ -209,13 +209,13 @@ func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction
 // perform applies the action that decide has chosen for a fetch response to the log.
 func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction, wake *wakeList) (err error) {
 	a, epoch := fetched.Response, fetched.Epoch
-	if do.Agrees {
+	if do.IsPrefixOfLeader {
 		p.setFlushAwaited(a.FlushAwaited)
 	}
 	switch do.Step {
 	case replication.StepWait:
 		fetched.Later = true
-	case replication.StepObject:
+	case replication.StepRequestNewLeader:
 		// The leader lacks records that may be committed. Keep them, and ask the controller for another leader
 		// (unverified_leader.go).
 		if do.To < p.highWatermark.Load() || !p.damagedFrom(do.To) {
@@ -229,7 +229,7 @@ func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
-	if err == nil && do.Agrees {
+	if err == nil && do.IsPrefixOfLeader {
 		p.adoptLeaderOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
 		p.verifyAgainstLeader(epoch, true, a.HighWatermark)
 	}
@@ -250,7 +250,7 @@ func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 		// Buffer the append in memory only if the leader waits for the fsync. Otherwise the leader counts the append itself, which
 		// must then survive a kill of the process.
 		hold := p.leaderAwaitsFlush.Load() && p.dir.UnderLoad()
-		_, err = p.log.Follow(epoch).Holding(hold).Append(records, time.Now())
+		_, err = p.log.Follow(epoch).WithBuffering(hold).Append(records, time.Now())
 	}
 	if errors.Is(err, commitlog.ErrUnexpectedOffset) && p.log.StartOffset() == p.log.EndOffset() {
 		err = p.restartAtBatch(epoch, records)
@@ -260,7 +260,7 @@ func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 	}
 	p.topic.bytesIn.Add(int64(len(records)))
 	if p.InSync() { // an out-of-sync follower fetches old records, which are not current producer traffic
-		p.written.Add(int64(len(records)))
+		p.bytesProduced.Add(int64(len(records)))
 	}
 	p.syncReplicatedAppend()
 	return nil
@@ -269,7 +269,7 @@ func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 // beforeReplicatedAppend must precede an append of records that were fetched from a leader or from the source of a link. It returns
 // an error if the disk is full or the log cannot be written.
 func (p *Partition) beforeReplicatedAppend(bytes int) error {
-	if err := p.dir.Admit(bytes); err != nil {
+	if err := p.dir.CheckFreeSpace(bytes); err != nil {
 		return err
 	}
 	return p.disk.BeforeWrite(p.Durable())
@@ -313,8 +313,8 @@ func (p *Partition) adoptLeaderOffsets(epoch int32, high, start int64, wake *wak
 	p.advanceLogStart(start)
 	// Save the log start offset. It can also be unsaved in a log from Apache Kafka, whose checkpoint does not record a log start
 	// offset that retention has advanced.
-	if p.log.StartUnsaved() {
-		p.dir.SaveStartsAsync(func(error) { p.following.Flushed() })
+	if p.log.HasUnsavedStartOffset() {
+		p.dir.SaveLogStartOffsetsAsync(func(error) { p.following.Flushed() })
 	}
 }
 
@@ -328,9 +328,9 @@ func (p *Partition) advanceLogStart(start int64) bool {
 		p.dir.log.Warn("a follower cannot advance its log start offset to the leader's; will retry", "partition", p.tp(), "err", err)
 		return false
 	}
-	p.changed()
+	p.activateInFetchSessions()
 	p.disk.UnlinkLater()
-	p.dir.StartMoved()
+	p.dir.LogStartOffsetMoved()
 	return true
 }
 
@@ -338,13 +338,13 @@ func (p *Partition) advanceLogStart(start int64) bool {
 func (p *Partition) truncate(epoch int32, to int64) error {
 	was := p.log.EndOffset()
 	if to >= was { // no record is removed, but the log forgets the leader epochs that start at its end
-		defer p.changed()
+		defer p.activateInFetchSessions()
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
 		p.afterFollowerTruncation(epoch)
 		if (follower{p}).electable() {
-			p.clampBasis()
+			p.clampCompactionBasis()
 		}
 		p.dir.routineLog.Log(p.dir.log, "truncated a replica where it diverges from its leader",
 			p.tp().String(), "epoch", epoch, "from", was, "to", p.log.EndOffset())
@@ -360,7 +360,7 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, afterTruncatio
 		return err
 	}
 	defer release()
-	defer p.changed()
+	defer p.activateInFetchSessions()
 	if err := log.TruncateTo(to); err != nil {
 		return err
 	}
@@ -368,8 +368,8 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, afterTruncatio
 	return nil
 }
 
-// restart empties a follower's log and makes it continue at an offset, like Kafka's truncateFullyAndStartAt.
-func (p *Partition) restart(epoch int32, at int64) error {
+// truncateFullyAndStartAt empties a follower's log and makes it continue at an offset, like Kafka's truncateFullyAndStartAt.
+func (p *Partition) truncateFullyAndStartAt(epoch int32, at int64) error {
 	return p.restartLog(p.log.Follow(epoch), at, func() {
 		p.afterFollowerTruncation(epoch)
 		p.dir.routineLog.Log(p.dir.log, "emptied a replica, because its log does not overlap the leader's; it fetches from the leader's "+
@@ -386,23 +386,23 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation
 		return err
 	}
 	defer release()
-	defer p.changed()
+	defer p.activateInFetchSessions()
 	if err := log.RestartAt(at); err != nil {
 		return err
 	}
 	afterTruncation()
-	p.uncompared.Store(false) // an empty log has nothing to compare with the leader's
-	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return replication.CompactionBasis{} })
-	if err := p.disk.SaveRestart(); err != nil {
+	p.lastBatchUnchecked.Store(false) // an empty log has nothing to compare with the leader's
+	p.changeCompactionBasis(func(replication.CompactionBasis) replication.CompactionBasis { return replication.CompactionBasis{} })
+	if err := p.disk.SaveStartOffsetAfterReset(); err != nil {
 		return err
 	}
-	return p.dir.SaveBases()
+	return p.dir.SaveCompactionBases()
 }
 
 // restartMove makes a move to another log directory start over, if one is in progress. Call it after the log was truncated.
 func (p *Partition) restartMove() {
-	if x := p.dir.manager.moves.of(p); x != nil {
-		x.stale.Store(true)
+	if x := p.dir.manager.moves.moveOf(p); x != nil {
+		x.originalTruncated.Store(true)
 	}
 }
 
@@ -425,12 +425,12 @@ func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	if err != nil {
 		return err
 	}
-	basis := p.basis() // the compaction basis of these batches, which emptying the log would reset
-	if err := p.restart(epoch, first.BaseOffset()); err != nil {
+	basis := p.compactionBasis() // the compaction basis of these batches, which emptying the log would reset
+	if err := p.truncateFullyAndStartAt(epoch, first.BaseOffset()); err != nil {
 		return err
 	}
-	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return basis })
-	if err := p.dir.SaveBases(); err != nil {
+	p.changeCompactionBasis(func(replication.CompactionBasis) replication.CompactionBasis { return basis })
+	if err := p.dir.SaveCompactionBases(); err != nil {
 		return err
 	}
 	_, err = p.log.Follow(epoch).Append(batches, time.Now())

@@ -21,7 +21,7 @@ type followerBroker struct {
 	// Fetch request from the follower clears the flag, even if it is only a probe, which asks who leads a partition.
 	unreachable bool
 	delays      ReplicationDelays
-	// nextWarning is the earliest time at which warnStarved logs again.
+	// nextWarning is the earliest time at which warnAboutStuckFollowers logs again.
 	nextWarning time.Duration
 }
 
@@ -94,18 +94,18 @@ func (m *Manager) noteDelay(node int32, delay time.Duration) {
 	})
 }
 
-// warnStarved logs a warning about followers whose fetches arrive but whose logs do not grow, at most once a minute for each broker.
-func (p *Partition) warnStarved(nodes []int32, now time.Duration) {
+// warnAboutStuckFollowers logs a warning about followers whose fetches arrive but whose logs do not grow, at most once a minute for each broker.
+func (p *Partition) warnAboutStuckFollowers(nodes []int32, now time.Duration) {
 	m := p.dir.manager
 	for _, node := range nodes {
-		due := false
+		shouldWarn := false
 		m.followers.update(node, func(b *followerBroker) {
-			due = now >= b.nextWarning
-			if due {
+			shouldWarn = now >= b.nextWarning
+			if shouldWarn {
 				b.nextWarning = now + time.Minute
 			}
 		})
-		if due {
+		if shouldWarn {
 			m.log.Warn("a follower keeps fetching the same offset, so it either does not receive the records or cannot store them; if "+
 				"its log shows fetch timeouts, check this broker's network for the loss of large packets (MTU)",
 				"follower", node, "partition", p.tp())

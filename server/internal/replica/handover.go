@@ -34,20 +34,20 @@ type handover struct {
 	// electionRequested is true once the AlterPartition request that asks for the election of the successor has been queued, and
 	// inFlight is true until its result arrives. The controller may accept a request whose response is lost, so only a response or a
 	// new partition epoch ends a handover after that request.
-	offered, inFlight bool
+	electionRequested, inFlight bool
 	// mayBeAccepted is true from each AlterPartition request for the election of the successor until a response shows that this
 	// replica is still the leader.
 	mayBeAccepted atomic.Bool
-	// stale is true once the controller has refused the handover because the request's epochs are outdated. A leader on a full disk
+	// refusedAsStale is true once the controller has refused the handover because the request's epochs are outdated. A leader on a full disk
 	// then also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program
 	// keeps the disk full and uses up the reserved space, 2. the partition changes, 3. the broker cannot store the new metadata, and
 	// repeats its request with the old epoch forever.
-	stale bool
-	// unreachable is true if the leader resigns because no follower reaches it (resign.go).
-	unreachable bool
+	refusedAsStale bool
+	// isResignation is true if the leader resigns because no follower reaches it (resign.go).
+	isResignation bool
 	// deadline is the time of the leader's next action. While the followers are catching up, that action is to abort the handover.
 	// After the request to the controller, it is to repeat the request. After an abort, no new handover begins before this time.
-	until time.Duration
+	deadline time.Duration
 }
 
 const (
@@ -58,19 +58,19 @@ const (
 	handoverRetryBackoff = 500 * time.Millisecond
 )
 
-// acksEarly reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed while
+// mayAckBeforeHighWatermark reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed while
 // the leadership is about to end: during a handover, a shutdown, or an operator's re-replication of this replica (recopy.go). A
 // partition with replication factor 1 never does it, even during a reassignment: its records must be readable when they are
 // acknowledged, and must survive a crash of the leader.
 //
 // The caller holds waitMu, so every waiting entry was appended before the log end offset that a later handover records.
-func (p *Partition) acksEarly() bool {
+func (p *Partition) mayAckBeforeHighWatermark() bool {
 	h := p.handover.Load() // load this before the role, so that the role is at least as new
 	r := p.role.Load()
 	m := p.dir.manager
 	// Only the simulator plants the bug AcksEarlyWhileMoving: acks=1 does not wait while the only replica is reassigned.
 	single := r.soleReplica() || r.replicationFactor() == 1 && !m.hasPlantedBug(AcksEarlyWhileMoving)
-	leaves := m.shuttingDown.Load() || p.mayLeave(r)
+	leaves := m.shuttingDown.Load() || p.mayLeaveISR(r)
 	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load())
 }
 
@@ -88,7 +88,7 @@ func (r *role) awaitsLeaderRemoval() bool {
 // after the abort is over, so that no new one begins.
 func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 	h := p.handover.Load()
-	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load() && now >= h.until) {
+	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load() && now >= h.deadline) {
 		p.handover.Store(nil)
 		return nil
 	}
@@ -98,7 +98,7 @@ func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 // beginHandover is step 1 of a handover, a planned change of the leader: it makes acks=1 wait for the high watermark, and records the
 // log end offset. The caller holds mu.
 func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Duration) *handover {
-	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverTimeout}
+	h := &handover{partitionEpoch: partitionEpoch, successor: successor, deadline: now + handoverTimeout}
 	h.delaysAcks.Store(true)
 	p.handover.Store(h)
 	h.end, h.flushed = p.log.EndOffset(), p.log.Flushed()
@@ -112,13 +112,13 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 	if r.awaitsLeaderRemoval() && !p.leaderState.FlushedBy(r.reassignment.Adding, min(h.flushed, p.log.EndOffset())) {
 		return false
 	}
-	return p.isrHas(h.end)
+	return p.isrHasRecordsBefore(h.end)
 }
 
-// isrHas reports whether all in-sync replicas have the records before an offset. The high watermark alone cannot tell, because it
+// isrHasRecordsBefore reports whether all in-sync replicas have the records before an offset. The high watermark alone cannot tell, because it
 // does not advance while the ISR is below min.insync.replicas. The offset is limited to the log end offset, because the leader of a
 // linked partition may have truncated its log since. The caller holds mu.
-func (p *Partition) isrHas(offset int64) bool {
+func (p *Partition) isrHasRecordsBefore(offset int64) bool {
 	return p.highWatermark.Load() >= offset || p.leaderState.ISRReached(min(offset, p.log.EndOffset()))
 }
 
@@ -131,24 +131,24 @@ func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 	if h == nil && r.awaitsLeaderRemoval() {
 		h = p.beginHandover(r.partitionEpoch, kafka.NoNode, now)
 	}
-	if successor, ok := p.leaderState.SuccessorIfFull(); h == nil && ok {
+	if successor, ok := p.leaderState.SuccessorIfDiskFull(); h == nil && ok {
 		h = p.beginHandover(r.partitionEpoch, successor, now)
 	}
 	switch {
 	case h == nil || !h.delaysAcks.Load():
 		return false
-	case h.inFlight, h.offered && now < h.until:
-	case !p.leaderState.Proposing() && (h.offered || h.unreachable || p.followersReached(h, r)):
-		h.offered, h.inFlight = true, true
+	case h.inFlight, h.electionRequested && now < h.deadline:
+	case !p.leaderState.HasPendingISRChange() && (h.electionRequested || h.isResignation || p.followersReached(h, r)):
+		h.electionRequested, h.inFlight = true, true
 		h.mayBeAccepted.Store(true)
-		p.changed()
+		p.activateInFetchSessions()
 		isr := r.isrMembers()
-		leavesAsFull := h.stale && p.dir.Full() // also for a resignation, which would otherwise repeat its old epochs forever
-		if h.unreachable || leavesAsFull {
+		leavesAsFull := h.refusedAsStale && p.dir.Full() // also for a resignation, which would otherwise repeat its old epochs forever
+		if h.isResignation || leavesAsFull {
 			isr = slices.DeleteFunc(isr, func(x replication.ISRMember) bool { return x.Node == m.nodeID })
 		}
-		m.isrChanges.add(isrChange{partition: p, role: r, isr: isr, handover: h, resigns: h.unreachable && !leavesAsFull})
-	case !h.offered && now >= h.until:
+		m.isrChanges.add(isrChange{partition: p, role: r, isr: isr, handover: h, resigns: h.isResignation && !leavesAsFull})
+	case !h.electionRequested && now >= h.deadline:
 		p.abortHandover(h, now)
 	}
 	return h.inFlight
@@ -157,7 +157,7 @@ func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 // abortHandover ends the delay of acks=1, and keeps a new handover from beginning for handoverTimeout. The caller holds mu.
 func (p *Partition) abortHandover(h *handover, now time.Duration) {
 	h.delaysAcks.Store(false)
-	h.until = now + handoverTimeout
+	h.deadline = now + handoverTimeout
 	p.releaseDelayedAcks()
 }
 
@@ -177,7 +177,7 @@ func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.dir.manager.now()
-	h.inFlight, h.until = false, now+handoverRetryBackoff
+	h.inFlight, h.deadline = false, now+handoverRetryBackoff
 	switch kafka.CodeOf(err) {
 	case kafka.None:
 		h.mayBeAccepted.Store(false)
@@ -186,12 +186,12 @@ func (p *Partition) handleHandoverResponse(h *handover, err error) {
 		h.mayBeAccepted.Store(false)
 		// The resignation was refused, so the ISR shrinks instead. If that fails at first, the next attempt must not have to wait
 		// for the end of resignInterval.
-		if h.unreachable {
+		if h.isResignation {
 			p.abortHandover(h, now)
 			p.nextResignation = 0
 		}
 	case kafka.InvalidUpdateVersion, kafka.FencedLeaderEpoch:
-		h.stale = true
+		h.refusedAsStale = true
 	}
 }
 
@@ -219,23 +219,23 @@ func (m *Manager) HandOver(requests []wire.BrokerHeartbeatResponseHandOvers) {
 // recognizes an older copy of a directory (raiseStamps).
 func (m *Manager) HandOverAll() (reached func() bool) {
 	m.shuttingDown.Store(true)
-	ends := make(map[*Partition]int64)
+	endOffsets := make(map[*Partition]int64)
 	for p := range m.topics.replicas() {
 		if r := p.currentRole(); r.leading && !r.soleReplica() && p.log != nil {
 			p.mu.Lock()
-			if ends[p] = p.log.EndOffset(); p.leaderState != nil {
-				p.leaderState.BeginShutdown(ends[p])
+			if endOffsets[p] = p.log.EndOffset(); p.leaderState != nil {
+				p.leaderState.BeginShutdown(endOffsets[p])
 			}
 			p.mu.Unlock()
 		}
 	}
-	stamped := m.raiseStamps()
+	stampsWritten := m.raiseStamps()
 	return func() bool {
-		maps.DeleteFunc(ends, func(p *Partition, end int64) bool {
+		maps.DeleteFunc(endOffsets, func(p *Partition, end int64) bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			return p.leaderState == nil || p.isrHas(end)
+			return p.leaderState == nil || p.isrHasRecordsBefore(end)
 		})
-		return len(ends) == 0 && stamped()
+		return len(endOffsets) == 0 && stampsWritten()
 	}
 }

@@ -92,7 +92,7 @@ func TestAnAppendOfAnOldEpochIsRefused(t *testing.T) {
 	}()
 	close(goOn)
 	check(t, "the one that hung", (<-first).Err, kafka.NotLeaderOrFollower)
-	check(t, "the one behind it", <-second, commitlog.ErrWriter)
+	check(t, "the one behind it", <-second, commitlog.ErrWriterFenced)
 	check(t, "the log's end", p.log.EndOffset(), 2)
 	n.close()
 }

@@ -18,17 +18,17 @@ import (
 type visibility uint8
 
 const (
-	viewCommitted visibility = iota // up to the high watermark
-	viewStable                      // up to the last stable offset, for read_committed
-	viewAll                         // up to the log end offset, for followers and debugging consumers
+	visibleToHighWatermark visibility = iota // up to the high watermark
+	visibleToLastStable                      // up to the last stable offset, for read_committed
+	visibleToLogEnd                          // up to the log end offset, for followers and debugging consumers
 )
 
 // visibleEnd returns the offset after the last record that a reader with this visibility may read.
 func (p *Partition) visibleEnd(v visibility) int64 {
 	switch v {
-	case viewStable:
+	case visibleToLastStable:
 		return p.lastStable(p.highWatermark.Load())
-	case viewAll:
+	case visibleToLogEnd:
 		return p.log.EndOffset()
 	}
 	return p.highWatermark.Load()
@@ -54,7 +54,7 @@ func (p *Partition) countedEnd() int64 {
 func (p *Partition) meetsDurability(position, flushed int64) bool {
 	s := p.topic.settings.Load()
 	return flushed >= position ||
-		s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages && flushed >= p.log.HeldEnd()
+		s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages && flushed >= p.log.BufferedEndOffset()
 }
 
 // raiseHighWatermark advances a leader's high watermark as far as possible. With followers, replication.LeaderState decides how far.
@@ -88,9 +88,9 @@ func (p *Partition) commit(high int64) {
 	p.dir.HighWatermarkMoved()
 }
 
-// advance is called after the log was appended to or fsynced. A leader raises its high watermark, and a follower reports its new
+// onLogAdvanced is called after the log was appended to or fsynced. A leader raises its high watermark, and a follower reports its new
 // offsets with the next fetch. The requests that can now complete are added to w.
-func (p *Partition) advance(w *wakeList) {
+func (p *Partition) onLogAdvanced(w *wakeList) {
 	if p.log == nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (p *Partition) advance(w *wakeList) {
 func (p *Partition) collectReady(w *wakeList) {
 	// Only the simulator plants the bug MissesRecords: fetch sessions keep skipping a partition that has changed.
 	if !p.dir.manager.hasPlantedBug(MissesRecords) {
-		p.changed()
+		p.activateInFetchSessions()
 	}
 	if !p.hasWaiters.Load() {
 		return
@@ -119,14 +119,14 @@ func (p *Partition) collectReady(w *wakeList) {
 		return
 	}
 	high, flushed := p.highWatermark.Load(), p.log.Flushed()
-	early := p.acksEarly()
+	early := p.mayAckBeforeHighWatermark()
 	for e := p.waiting.acks.head; e != nil; {
 		next := e.waiter.next
 		// e.waiter.committed is true for acks=all, which always waits for the high watermark.
 		if high >= e.waiter.position || !e.waiter.committed && early && p.meetsDurability(e.waiter.position, flushed) {
 			p.waiting.acks.remove(e)
 			if high < e.waiter.position {
-				p.noteAckedAlone(e.waiter.position)
+				p.noteAckedWithoutISR(e.waiter.position)
 			}
 			if e.waiter.committed && underMinISR {
 				e.Err = kafka.NotEnoughReplicasAfterAppend
@@ -142,7 +142,7 @@ func (p *Partition) collectReady(w *wakeList) {
 	for x := p.waiting.fetches.head; x != nil; x = x.next {
 		limit := high
 		switch x.view {
-		case viewStable:
+		case visibleToLastStable:
 			if stable < 0 && !p.log.Hot() {
 				break // the log's files are closed; if the high watermark has passed the fetch, it opens them outside waitMu
 			}
@@ -152,7 +152,7 @@ func (p *Partition) collectReady(w *wakeList) {
 			if limit = stable; !known {
 				limit = math.MaxInt64 // the fetch finds the last stable offset itself, and may wait for a file descriptor
 			}
-		case viewAll:
+		case visibleToLogEnd:
 			limit = p.log.EndOffset()
 		}
 		if (limit > x.offset || x.offset < p.log.StartOffset()) && !x.awaitsRemote.Load() {
@@ -164,7 +164,7 @@ func (p *Partition) collectReady(w *wakeList) {
 
 // wakeFetches adds every fetch that waits on this partition to w, so that each checks again whether it can complete.
 func (p *Partition) wakeFetches(w *wakeList) {
-	p.changed()
+	p.activateInFetchSessions()
 	p.waitMu.Lock()
 	defer p.waitMu.Unlock()
 	if p.waiting == nil {
@@ -185,7 +185,7 @@ func (p *Partition) wakeFetchesNow() {
 // wakeFetchesBelow wakes the fetches that wait at an offset below a new log start offset. Waking the others would make each of them
 // check all its partitions for nothing. The caller must hold no lock.
 func (p *Partition) wakeFetchesBelow(start int64) {
-	p.changed()
+	p.activateInFetchSessions()
 	wake := newWakeList()
 	p.waitMu.Lock()
 	if p.waiting != nil {

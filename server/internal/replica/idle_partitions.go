@@ -22,13 +22,13 @@ type changeSnapshot struct {
 	committed bool
 }
 
-func (p *Partition) snapshot() changeSnapshot {
+func (p *Partition) takeChangeSnapshot() changeSnapshot {
 	return changeSnapshot{changes: p.changes.Load(), committed: p.log != nil && p.highWatermark.Load() == p.log.EndOffset()}
 }
 
-// changed activates the partition in all fetch sessions in which it is idle. Call it after any change that a fetch could see, and
+// activateInFetchSessions activates the partition in all fetch sessions in which it is idle. Call it after any change that a fetch could see, and
 // before waking the waiting fetches. The caller must not hold waitMu.
-func (p *Partition) changed() {
+func (p *Partition) activateInFetchSessions() {
 	p.changes.Add(1)
 	for w := p.lastIdle(); w != nil; w = p.lastIdle() {
 		w.entry.Activate(w)
@@ -47,13 +47,13 @@ func (p *Partition) lastIdle() *idleWatch {
 	return p.waiting.idle[len(p.waiting.idle)-1]
 }
 
-// sessionTerms returns the inputs of a fetch response that can change without a call of Partition.changed: the reader's identity, its
+// sessionTerms returns the inputs of a fetch response that can change without a call of Partition.activateInFetchSessions: the reader's identity, its
 // authorization, and whether the broker has a lease from the controller. When they change, the session reads its idle partitions
 // again.
 //
 // Before the first read, hasLease must be the value that mayIdle uses. Otherwise a partition could become idle under terms that do
 // not change when the lease ends.
-func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Terms {
+func (m *Manager) sessionTerms(req *FetchRequest, hasLease bool) fetchsession.Terms {
 	t := fetchsession.Terms{Reader: fetchsession.Reader{
 		ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, Version: req.Version, ReadCommitted: req.Isolation == kafka.ReadCommitted,
 		ClientID: req.ClientID, Rack: req.Rack, Principal: req.Principal,
@@ -63,7 +63,7 @@ func (m *Manager) sessionTerms(req *FetchRequest, leased bool) fetchsession.Term
 		return t
 	}
 	// Only the simulator plants the bug IdlesWithoutLease: partitions stay idle when the lease ends.
-	t.Leased = leased || m.hasPlantedBug(IdlesWithoutLease)
+	t.Leased = hasLease || m.hasPlantedBug(IdlesWithoutLease)
 	if req.Authorize != nil || m.broker.FromFollowers && req.Rack != "" { // the authorizer gets each image before the manager does
 		t.Metadata = m.image.Load().Offset()
 	}
@@ -91,14 +91,14 @@ func (req *FetchRequest) dropIdle() {
 // mayIdle reports whether the reader has all the records that it may see, and would get the same response until the partition or the
 // session's terms (sessionTerms) change.
 func (p *Partition) mayIdle(req *FetchRequest, it *FetchPartition, r *FetchedPartition) bool {
-	if r.Err != nil || r.Slice.Range != nil || r.HighWatermark < 0 || r.waitsAt(it) < p.visibleEnd(req.view()) {
+	if r.Err != nil || r.Slice.Range != nil || r.HighWatermark < 0 || r.waitsAt(it) < p.visibleEnd(req.readerVisibility()) {
 		return false
 	}
 	role := p.currentRole()
 	if req.ReplicaID >= 0 {
-		return slices.Contains(role.isr, req.ReplicaID) && !p.deletionAwaits(it.LogStartOffset)
+		return slices.Contains(role.isr, req.ReplicaID) && !p.deletionWaitsForFollower(it.LogStartOffset)
 	}
-	return req.confirmed.leased && !p.mayRedirect(req, role, it.FetchOffset)
+	return req.confirmed.hadLease && !p.mayRedirect(req, role, it.FetchOffset)
 }
 
 // makeIdle makes the partition idle in the request's session. It returns false if the response has something new for the client.
@@ -162,7 +162,7 @@ func (w *idleWatch) Stop() {
 	p.dropEmptyLists()
 	p.waitMu.Unlock()
 	// Only the simulator plants the bug SkipsLagCheck: a partition that stops being idle is not checked for lag.
-	if w.view == viewAll && !p.dir.manager.hasPlantedBug(SkipsLagCheck) {
+	if w.view == visibleToLogEnd && !p.dir.manager.hasPlantedBug(SkipsLagCheck) {
 		p.queueLagCheck()
 	}
 }

@@ -164,7 +164,7 @@ func TestCollectOpensNoColdLog(t *testing.T) {
 			p.log.Cool()
 			check(t, "open before", p.log.Hot(), false)
 			f, wake := new(parkedFetch), new(wakeList)
-			f.watch(&watcher{fetch: f, fetchInterest: fetchInterest{partition: p, offset: int64(offset), view: viewStable}})
+			f.watch(&watcher{fetch: f, fetchInterest: fetchInterest{partition: p, offset: int64(offset), view: visibleToLastStable}})
 			p.collectReady(wake)
 			f.end()
 			check(t, "open afterwards", p.log.Hot(), false)

@@ -51,7 +51,7 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 			for _, move := range c.memberChanges {
 				moves.Add(move, c.partition.tp())
 			}
-		case h != nil && h.unreachable && kafka.CodeOf(errs[i]) == kafka.NewLeaderElected:
+		case h != nil && h.isResignation && kafka.CodeOf(errs[i]) == kafka.NewLeaderElected:
 			resignations.Add(h.successor, c.partition.tp())
 		}
 	}

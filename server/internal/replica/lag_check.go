@@ -14,18 +14,18 @@ import (
 // lagCheckInterval is how often the members of ISRs are checked for lag.
 const lagCheckInterval = 500 * time.Millisecond
 
-// defaultMaxSilence is the result of silentMax with the default settings.
+// defaultMaxSilence is the result of maxFollowerSilence with the default settings.
 const defaultMaxSilence = 3 * time.Second
 
-// silentMax returns how long a member of an ISR may go without fetching. It grows in proportion when replica.lag.time.max.ms or
+// maxFollowerSilence returns how long a member of an ISR may go without fetching. It grows in proportion when replica.lag.time.max.ms or
 // broker.session.timeout.ms is raised. The limit thus stays above the session timeout: when a broker fails, the controller removes it
 // from all ISRs at once, before the leaders would request that for each partition.
-func (c *BrokerConfig) silentMax() time.Duration {
+func (c *BrokerConfig) maxFollowerSilence() time.Duration {
 	return min(c.ReplicaLagMax, max(defaultMaxSilence, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
 }
 
 func (m *Manager) lagLimits() replication.LagLimits {
-	return replication.LagLimits{MaxLag: m.broker.ReplicaLagMax, MaxSilence: m.broker.silentMax()}
+	return replication.LagLimits{MaxLag: m.broker.ReplicaLagMax, MaxSilence: m.broker.maxFollowerSilence()}
 }
 
 // trackLeader records whether this node leads a partition that has followers, and starts the periodic lag check if it is not running.
@@ -104,17 +104,17 @@ func (m *Manager) checkLags() bool {
 	slices.SortFunc(queued, comparePartitions)
 	for _, p := range queued {
 		moved := false
-		var starved []int32
+		var stuckFollowers []int32
 		p.mu.Lock()
 		if p.leaderState != nil {
 			if p.isCorrupt() {
 				// A leader with a corrupt log may be unable to send its uncommitted records, and needs a successor in the ISR.
-				p.leaderState.WaiveBacklog()
+				p.leaderState.AllowJoinAtHighWatermark()
 			}
-			starved = p.leaderState.Starved()
+			stuckFollowers = p.leaderState.StuckFollowersBelowMinISR()
 			p.leaderState.SampleDelays(now, m.noteDelay)
 			// Decide which of the replicas that are about to join the ISR the high watermark waits for.
-			p.leaderState.AwaitJoins(now, p.mayJoinISR)
+			p.leaderState.UpdateJoiningFollowers(now, p.mayJoinISR)
 			moved = p.adoptHighWatermark()
 			p.proposeISRChange(now)
 		}
@@ -124,7 +124,7 @@ func (m *Manager) checkLags() bool {
 			p.queueLagCheck()
 		}
 		p.mu.Unlock()
-		p.warnStarved(starved, now)
+		p.warnAboutStuckFollowers(stuckFollowers, now)
 		if moved {
 			p.collectReady(wake)
 		}

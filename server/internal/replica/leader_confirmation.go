@@ -33,8 +33,8 @@ type Confirmation struct {
 	// hadLease is true if the broker had a lease (the controller's promise not to expire the broker's session for a certain time) at
 	// some moment since the request arrived. The lease confirms all of the broker's leaderships, except those that the broker or a
 	// follower has asked the controller to end (see checkLeader).
-	leased  bool
-	results map[kafka.TopicIDPartition]probeResult
+	hadLease bool
+	results  map[kafka.TopicIDPartition]probeResult
 }
 
 // probeResult is what the other replicas have said about one leader epoch of this broker.
@@ -43,17 +43,17 @@ type probeResult struct {
 	replaced bool // true if one of them knows a later leader, false if they have confirmed this one
 }
 
-// Leased returns a Confirmation for all partitions if the broker has a lease from the controller, which shows that its session has
+// ConfirmByLease returns a Confirmation for all partitions if the broker has a lease from the controller, which shows that its session has
 // not expired. Otherwise ok is false, and the caller needs Confirm.
-func (m *Manager) Leased() (c Confirmation, ok bool) {
+func (m *Manager) ConfirmByLease() (c Confirmation, ok bool) {
 	ok = m.hasLease()
-	return Confirmation{leased: ok}, ok
+	return Confirmation{hadLease: ok}, ok
 }
 
 // Confirm finds out whether this broker is still the leader of those partitions in the list that it leads according to its own
 // metadata. It returns when that is known, after ConfirmationTimeout, or when ctx ends.
 func (m *Manager) Confirm(ctx context.Context, partitions []kafka.TopicPartition) Confirmation {
-	if c, ok := m.Leased(); ok || !m.canProbe() {
+	if c, ok := m.ConfirmByLease(); ok || !m.canProbe() {
 		return c
 	}
 	q := m.newLeadershipCheck()
@@ -152,7 +152,7 @@ func (q *leadershipCheck) wait(ctx context.Context, limit time.Duration) bool {
 	defer timeout.Stop()
 	defer poll.Stop()
 	for evaluated := -1; ; {
-		if q.leased = q.m.hasLease(); q.leased {
+		if q.hadLease = q.m.hasLease(); q.hadLease {
 			return true
 		}
 		pending, progress := q.progress()
@@ -185,9 +185,9 @@ func (q *leadershipCheck) wait(ctx context.Context, limit time.Duration) bool {
 func (q *leadershipCheck) progress() (pending <-chan struct{}, progress int) {
 	for _, p := range q.probes {
 		switch {
-		case p.ended():
+		case p.isDone():
 			progress += 2
-		case p.prober.silence() > 0:
+		case p.prober.failingFor() > 0:
 			if progress++; pending == nil {
 				pending = p.done
 			}
@@ -204,13 +204,13 @@ func (q *leadershipCheck) progress() (pending <-chan struct{}, progress int) {
 func (q *leadershipCheck) evaluate() {
 	silent := map[int32]bool{}
 	for node, p := range q.probes {
-		silent[node] = p.prober.silence() > 0
+		silent[node] = p.prober.failingFor() > 0
 	}
 	for key, x := range q.pending {
 		confirmed, replaced := true, false
 		for _, node := range x.others {
 			var seen LeaderHint
-			ended := q.probes[node].ended()
+			ended := q.probes[node].isDone()
 			if ended {
 				seen = q.probes[node].leaders[key]
 			}
@@ -242,7 +242,7 @@ func (h LeaderHint) replaces(leader, epoch int32) bool {
 func (q *leadershipCheck) stalled() bool {
 	away := map[int32]bool{}
 	for node, p := range q.probes {
-		away[node] = p.prober.silence() >= ConfirmationTimeout
+		away[node] = p.prober.failingFor() >= ConfirmationTimeout
 	}
 	for key, x := range q.pending {
 		blocked := false
@@ -316,7 +316,7 @@ type probe struct {
 	done    chan struct{}
 }
 
-func (p *probe) ended() bool {
+func (p *probe) isDone() bool {
 	select {
 	case <-p.done:
 		return true
@@ -354,9 +354,9 @@ func (w *prober) enqueue(epochs map[kafka.TopicIDPartition]int32) *probe {
 	return w.next
 }
 
-// silence returns for how long the probes have been failing. It returns 0 if the last probe succeeded, or if it failed more than
+// failingFor returns for how long the probes have been failing. It returns 0 if the last probe succeeded, or if it failed more than
 // ConfirmationTimeout ago.
-func (w *prober) silence() time.Duration {
+func (w *prober) failingFor() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.silentUntil) > ConfirmationTimeout {

@@ -63,15 +63,15 @@ func (l *LeaderLog) Read(offset int64, buf []byte) ([]byte, error) {
 	for {
 		b, err := l.replica().readAll(offset, buf)
 		// errMoved means that the log was closed during the read, and the records are in the log that has replaced it.
-		if err != errMoved || l.ended() {
+		if err != errMoved || l.replicaRemoved() {
 			return b, err
 		}
 	}
 }
 
-// ended reports whether the replica has moved to another log directory and was then removed from this node, so that it has no
+// replicaRemoved reports whether the replica has moved to another log directory and was then removed from this node, so that it has no
 // successor.
-func (l *LeaderLog) ended() bool { return l.replica().currentRole().moved }
+func (l *LeaderLog) replicaRemoved() bool { return l.replica().currentRole().moved }
 
 func (p *Partition) readAll(offset int64, buf []byte) ([]byte, error) {
 	p.disk.Touch()
@@ -156,7 +156,7 @@ func coordinatorAppendDone(req *AppendRequest) {
 	done := req.Context.(*coordinatorAppend).done
 	switch e := &req.Entries[0]; {
 	case e.BaseOffset < 0: // nothing was appended, and Append returns the error
-	case e.Err == errMoved && !req.led.ended(): // the leadership continues, and the records are in the new log
+	case e.Err == errMoved && !req.led.replicaRemoved(): // the leadership continues, and the records are in the new log
 		req.led.Await(e.waiter.position, done)
 	case kafka.CodeOf(e.Err) == kafka.NotEnoughReplicasAfterAppend:
 		done(nil) // the batch is committed, which is all that a coordinator needs
@@ -177,5 +177,5 @@ func (l *LeaderLog) Trim(before int64, done func(error)) {
 		done(err)
 		return
 	}
-	p.dir.SaveStartsAsync(done)
+	p.dir.SaveLogStartOffsetsAsync(done)
 }

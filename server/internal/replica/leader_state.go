@@ -23,8 +23,8 @@ func (m *Manager) now() time.Duration {
 	return time.Since(m.clockOrigin)
 }
 
-// wall returns the time on the wall clock, which the simulator can replace.
-func (m *Manager) wall() time.Time {
+// wallTime returns the time on the wall clock, which the simulator can replace.
+func (m *Manager) wallTime() time.Time {
 	if c := m.simulation; c != nil {
 		return c.Begun.Add(c.Now())
 	}
@@ -63,7 +63,7 @@ func (p *Partition) resetLeaderState(old, r *role) {
 	if !r.leading || r.soleReplica() || p.log == nil {
 		if p.leaderState != nil {
 			p.leaderState = nil
-			p.ackedAlone.Store(0) // forget up to which offset this leader has acknowledged without its followers
+			p.ackedWithoutISREnd.Store(0) // forget up to which offset this leader has acknowledged without its followers
 			m.trackLeader(p, false)
 		}
 		// Only the simulator plants the bug TruncatesAtHighWatermark: a follower truncates to its own high watermark (KIP-101).
@@ -90,7 +90,7 @@ func (p *Partition) resetLeaderState(old, r *role) {
 		// committed.
 		queue(func() {
 			err := p.dir.RetryOnFDLimit(func() error { return p.beginEpoch(r) }) // retry, because an empty partition gets no other attempt
-			if err != nil && err != commitlog.ErrWriter {
+			if err != nil && err != commitlog.ErrWriterFenced {
 				p.readFailed(err)
 			}
 			p.repairIfCorrupt()
@@ -167,14 +167,14 @@ func (p *Partition) recordFollowerFetch(req *FetchRequest, it *FetchPartition, w
 		return kafka.NotLeaderOrFollower
 	}
 	if p.leaderState.IsIdle(f.Node) { // this request may be a delayed one, so the follower's session must report its position again
-		p.changed()
+		p.activateInFetchSessions()
 	}
 	now := m.now()
 	err := p.leaderState.Fetched(f, p.log.EndOffset(), now)
-	if p.leaderState.Stuck(f.Node) { // the follower may have received a corrupt batch, which a fetch has no way to report
+	if p.leaderState.IsFollowerStuck(f.Node) { // the follower may have received a corrupt batch, which a fetch has no way to report
 		p.log.VerifyReadsAt(it.FetchOffset)
 	}
-	p.leaderState.AwaitJoins(now, p.mayJoinISR)
+	p.leaderState.UpdateJoiningFollowers(now, p.mayJoinISR)
 	moved := p.adoptHighWatermark()
 	if err == nil {
 		p.noteFollowerAgreed(f.Node)

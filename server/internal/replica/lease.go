@@ -55,7 +55,7 @@ func (p *Partition) checkLeader(r *role, c Confirmation) error {
 	if !r.soleReplica() && p.disputed() {
 		return ErrLeaderUnconfirmed
 	}
-	if !r.soleReplica() && (p.hasResigned(r) || !c.leased && !p.dir.manager.hasLease()) {
+	if !r.soleReplica() && (p.hasResigned(r) || !c.hadLease && !p.dir.manager.hasLease()) {
 		switch v, probed := c.results[p.key()]; {
 		case !probed || v.epoch != r.epoch:
 			return ErrLeaderUnconfirmed
@@ -74,15 +74,15 @@ func (p *Partition) checkLeader(r *role, c Confirmation) error {
 // broker's lease does not cover that case, because it only says that the broker's session has not expired.
 func (p *Partition) hasResigned(r *role) bool {
 	h := p.handover.Load()
-	return h != nil && h.partitionEpoch >= r.partitionEpoch && h.mayBeAccepted.Load() || r.partitionEpoch < p.lostBefore.Load()
+	return h != nil && h.partitionEpoch >= r.partitionEpoch && h.mayBeAccepted.Load() || r.partitionEpoch < p.reportedLostBeforeEpoch.Load()
 }
 
 // reportLost reports this replica's directory as lost. That asks the controller to take the replica out of the ISR, which also ends
 // its leadership.
 func (p *Partition) reportLost(partitionEpoch int32) {
 	// hasResigned returns true until the metadata shows a later partition epoch.
-	p.lostBefore.Store(partitionEpoch + 1)
-	p.changed()
+	p.reportedLostBeforeEpoch.Store(partitionEpoch + 1)
+	p.activateInFetchSessions()
 	p.dir.manager.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
 }
 
@@ -102,7 +102,7 @@ func (o OffsetHandler) CheckLeader(topic string, partition int32) error {
 // high watermark.
 func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	role := p.currentRole()
-	knew := role.soleReplica() || role.leading && p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
+	highWatermarkWasKnown := role.soleReplica() || role.leading && p.highWatermarkKnown() // check this before reading the high watermark, which can only rise
 	err := p.readLog(req, it, r, maxBytes, first, wake)
 	replaced := false
 	leads := func() bool {
@@ -118,7 +118,7 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 			return errMayBeBehind
 		}
 	case err != nil:
-	case role.leading && !(knew && leads()), !role.leading && !p.followsClosely(role, it.FetchOffset):
+	case role.leading && !(highWatermarkWasKnown && leads()), !role.leading && !p.hasCurrentHighWatermark(role, it.FetchOffset):
 		r.HighWatermark, r.LastStableOffset = -1, -1 // clients treat the high watermark of an empty response as the end
 		// No record will arrive at a replaced leader, and only an error makes a client search for the new one.
 		if replaced {
@@ -128,9 +128,9 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 	return err
 }
 
-// followsClosely reports whether this follower's high watermark is current enough to report to a consumer at an offset: the follower
+// hasCurrentHighWatermark reports whether this follower's high watermark is current enough to report to a consumer at an offset: the follower
 // is in the ISR, its broker has a lease from the controller, and the consumer is not ahead of it.
-func (p *Partition) followsClosely(r *role, offset int64) bool {
+func (p *Partition) hasCurrentHighWatermark(r *role, offset int64) bool {
 	m := p.dir.manager
 	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
 }
@@ -139,14 +139,14 @@ func (p *Partition) followsClosely(r *role, offset int64) bool {
 // broker still leads another partition of the request.
 const maxRecordsDelay = 100 * time.Millisecond
 
-// holdForConfirmation delays a consumer's fetch whose response is valid only if this broker is still the leader, while the broker has
+// delayUntilLeaderConfirmed delays a consumer's fetch whose response is valid only if this broker is still the leader, while the broker has
 // no lease to prove that. It asks the other replicas who leads, and another goroutine reads again and continues the fetch when the
 // result is known.
 //
 // It returns false if the caller should continue the fetch as it is. That includes a leadership that has been unconfirmed for
 // ConfirmationTimeout: consumers fetch continuously, and would otherwise be slowed down for as long as that state lasts.
-func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
-	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canProbe() {
+func (m *Manager) delayUntilLeaderConfirmed(req *FetchRequest) bool {
+	if req.confirmed.hadLease || req.ReplicaID != consumerReplica || !m.canProbe() {
 		return false
 	}
 	var q *leadershipCheck
@@ -176,7 +176,7 @@ func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 			req.confirmed = q.Confirmation
 			bytes, respondNow := m.readFirst(req)
 			held := time.Since(begun)
-			if decided || held >= ConfirmationTimeout || m.ctx.Err() != nil || req.parked.Load() == cancelled || hasNews(req.Responses) {
+			if decided || held >= ConfirmationTimeout || m.ctx.Err() != nil || req.parked.Load() == cancelledFetch || hasResultForConsumer(req.Responses) {
 				req.MaxWait -= held
 				m.respondOrPark(req, bytes, respondNow)
 				return
@@ -186,9 +186,9 @@ func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
 	return true
 }
 
-// hasNews reports whether any partition has records, an error or a redirection for the consumer. It ignores the partitions for which
+// hasResultForConsumer reports whether any partition has records, an error or a redirection for the consumer. It ignores the partitions for which
 // this broker still has to confirm that it is the leader.
-func hasNews(responses []FetchedPartition) bool {
+func hasResultForConsumer(responses []FetchedPartition) bool {
 	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
 		redirected := r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode
 		return !r.inDoubt && (r.Slice.Range != nil || r.Err != nil && !r.Unread || redirected)

@@ -75,9 +75,9 @@ type link struct {
 	// lookups queues the partitions that need to find their leader in the source cluster (link_lookup.go).
 	lookups batcher[*linkAction]
 
-	mu          sync.Mutex // guards the fields below; it may be taken while a linkLeader's mu is held
-	attached    map[kafka.TopicIDPartition]*sourceFetch
-	unreachable bool // the last Metadata request to the source has failed
+	mu            sync.Mutex // guards the fields below; it may be taken while a linkLeader's mu is held
+	activeFetches map[kafka.TopicIDPartition]*sourceFetch
+	unreachable   bool // the last Metadata request to the source has failed
 }
 
 // link returns the link with that name, and creates it on first use. It returns nil if the node is stopping or has no
@@ -93,7 +93,7 @@ func (m *Manager) link(name string) *link {
 	if k != nil {
 		return k
 	}
-	k = &link{manager: m, name: name, attached: map[kafka.TopicIDPartition]*sourceFetch{}}
+	k = &link{manager: m, name: name, activeFetches: map[kafka.TopicIDPartition]*sourceFetch{}}
 	k.lookups.init(m, k.lookupLeaders)
 	k.fetchers = fetcher.New(fetcher.Options{
 		Peers: k, Consumer: true, Config: m.broker.Fetcher, Directories: len(m.dirs), Throttle: &k.throttle,
@@ -193,7 +193,7 @@ func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 	defer k.mu.Unlock()
 	for _, t := range request.Topics {
 		for i, p := range t.Partitions {
-			if a := k.attached[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}]; a != nil {
+			if a := k.activeFetches[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}]; a != nil {
 				t.Partitions[i].PartitionMaxBytes = int32(max(int64(p.PartitionMaxBytes), min(share, maxUncommittedBytes-a.lastUncommittedBytes.Load())))
 			}
 		}
@@ -204,15 +204,15 @@ func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 func (k *link) detachBroker(node int32, err error) {
 	var lost []*sourceFetch
 	k.mu.Lock()
-	for _, key := range sortedKeys(k.attached) {
-		if a := k.attached[key]; a.node == node {
+	for _, key := range sortedKeys(k.activeFetches) {
+		if a := k.activeFetches[key]; a.node == node {
 			lost = append(lost, a)
 		}
 	}
 	k.mu.Unlock()
 	stop := linklead.WaitsFor("broker %d of the source does not answer: %v", node, err)
 	for _, a := range lost {
-		a.leader.fail(a.turn, linklead.StepFollow, stop)
+		a.leader.fail(a.attempt, linklead.StepFollow, stop)
 	}
 }
 

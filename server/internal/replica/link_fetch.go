@@ -23,7 +23,7 @@ import (
 // of that cluster. It implements fetcher.Replica.
 type sourceFetch struct {
 	leader      *linkLeader
-	turn        linklead.Attempt
+	attempt     linklead.Attempt
 	link        *link
 	node, epoch int32
 	slot        fetcher.Slot
@@ -63,40 +63,40 @@ func (c *linkLeader) follow(action linklead.Action, f *sourceLookup) {
 	if c.state.Attempt() != action.Attempt {
 		return
 	}
-	a := &sourceFetch{leader: c, turn: action.Attempt, link: k, node: f.node, epoch: f.Epoch}
+	a := &sourceFetch{leader: c, attempt: action.Attempt, link: k, node: f.node, epoch: f.Epoch}
 	a.offset.Store(action.Offset)
-	c.attached = a
+	c.activeFetch = a
 	k.mu.Lock()
-	k.attached[p.key()] = a
+	k.activeFetches[p.key()] = a
 	k.mu.Unlock()
 	k.fetchers.Follow(&a.slot, fetcher.Partition{Replica: a, Key: p.key(), Topic: p.topic.name, Directory: linkDir{p.dir}}, a.node, a.epoch)
 }
 
 // unfollow takes the partition away from its fetcher. The caller holds mu.
 func (c *linkLeader) unfollow() {
-	a, k := c.attached, c.attached.link
-	c.attached = nil
+	a, k := c.activeFetch, c.activeFetch.link
+	c.activeFetch = nil
 	k.mu.Lock()
-	if k.attached[c.p.key()] == a {
-		delete(k.attached, c.p.key())
+	if k.activeFetches[c.p.key()] == a {
+		delete(k.activeFetches, c.p.key())
 	}
 	k.mu.Unlock()
 	k.fetchers.Follow(&a.slot, fetcher.Partition{}, kafka.NoNode, kafka.NoEpoch)
 }
 
 // fetchOf returns the partition's sourceFetch if it belongs to the given attempt, and nil otherwise.
-func (c *linkLeader) fetchOf(turn linklead.Attempt) *sourceFetch {
+func (c *linkLeader) fetchOf(attempt linklead.Attempt) *sourceFetch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.attached == nil || c.attached.turn != turn {
+	if c.activeFetch == nil || c.activeFetch.attempt != attempt {
 		return nil
 	}
-	return c.attached
+	return c.activeFetch
 }
 
 // noteLastResponse tells the state machine when the fetcher last got a response that covered this partition. The caller holds mu.
 func (c *linkLeader) noteLastResponse(now time.Time) {
-	if a := c.attached; a != nil {
+	if a := c.activeFetch; a != nil {
 		if at, ok := a.slot.Heard(); ok {
 			c.state.Heard(now.Add(at - c.p.dir.manager.now()))
 		}
@@ -113,7 +113,7 @@ func (d linkDir) Store(fetched []fetcher.Answer) {
 		a := fetched[i].Replica.(*sourceFetch)
 		c := a.leader
 		c.writeMu.Lock()
-		if fetched[i].FetchOffset == a.offset.Load() && c.fetchOf(a.turn) != nil {
+		if fetched[i].FetchOffset == a.offset.Load() && c.fetchOf(a.attempt) != nil {
 			a.handleResponse(fetched[i].Response, wake)
 			// Tell the fetcher whether to delay the next fetch of this partition.
 			fetched[i].Later = a.shouldPause(len(fetched[i].Response.Records))
@@ -130,21 +130,21 @@ func (a *sourceFetch) handleResponse(got *wire.FetchResponsePartitions, wake *wa
 	c, p := a.leader, a.leader.p
 	switch {
 	case got.ErrorCode != kafka.None:
-		c.fail(a.turn, linklead.StepStore, linklead.Refused(got.ErrorCode))
+		c.fail(a.attempt, linklead.StepStore, linklead.Refused(got.ErrorCode))
 		return
 	case !p.disk.Online():
-		c.logFailed(a.turn, linklead.StepStore, p.disk.OfflineError())
+		c.logFailed(a.attempt, linklead.StepStore, p.disk.OfflineError())
 		return
 	}
 	log := c.logState()
 	source := replication.SourceState{LeaderEpoch: a.epoch, HighWatermark: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch}
 	v, err := replication.ValidateSource(got.Records, source)
 	if err != nil {
-		c.fail(a.turn, linklead.StepStore, linklead.Damaged(err))
+		c.fail(a.attempt, linklead.StepStore, linklead.Damaged(err))
 		return
 	}
 	response := linklead.FetchResponse{ValidatedBatches: v, Start: got.LogStartOffset, High: got.HighWatermark}
-	action := c.decide(func(now time.Time) linklead.Action { return c.state.Fetched(a.turn, response, log, now) })
+	action := c.handleEvent(func(now time.Time) linklead.Action { return c.state.Fetched(a.attempt, response, log, now) })
 	if c.perform(action, nil, wake); action.Step == linklead.StepStore {
 		a.offset.Store(p.log.EndOffset())
 	}
@@ -163,16 +163,16 @@ func (c *linkLeader) store(a *linklead.Action, wake *wakeList) error {
 			return err
 		}
 		// Append as the leader of a linked partition. Under load, the log may buffer a durable topic's batches in memory.
-		info, err := p.log.Link(a.Role.Epoch).Holding(p.Durable() && p.dir.UnderLoad()).Append(a.Batches, time.Now())
+		info, err := p.log.LinkWriter(a.Role.Epoch).WithBuffering(p.Durable() && p.dir.UnderLoad()).Append(a.Batches, time.Now())
 		if err != nil {
 			return err
 		}
 		p.topic.messagesIn.Add(int64(info.Records))
 		p.topic.bytesIn.Add(int64(info.Bytes))
-		p.written.Add(int64(info.Bytes))
+		p.bytesProduced.Add(int64(info.Bytes))
 		p.topic.usage.Wrote(nil, int(info.Bytes), time.Now())
 		p.syncReplicatedAppend()
-		p.advance(wake)
+		p.onLogAdvanced(wake)
 	}
 	c.advanceLogStart(a.Start, wake)
 	return nil
@@ -219,9 +219,9 @@ func (r *linkAction) watch() {
 	defer wake.run()
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
-	if r.current() {
+	if r.isCurrentAttempt() {
 		r.advanceLogStart(r.Start, wake)
 		log := r.logState()
-		r.decide(func(now time.Time) linklead.Action { return r.state.Watched(r.Action, holeEnd, log, now) })
+		r.handleEvent(func(now time.Time) linklead.Action { return r.state.Watched(r.Action, holeEnd, log, now) })
 	}
 }

@@ -15,26 +15,26 @@ import (
 // An outdated log is replaced before the replica takes its role from the new image, so it never serves, fetches or leads in that
 // role. The callers of these functions hold Manager.replicaSetMu.
 
-// Terms: The link state of a partition is LinkCopying while it replicates, LinkOpening during its promotion, LinkRestarting while it
-// is emptied to replicate from scratch, and LinkClosing while an ordinary partition becomes a copy. Promotion (`millrace link
+// Terms: The link state of a partition is LinkCopying while it replicates, LinkBecomingWritable during its promotion, LinkRestarting while it
+// is emptied to replicate from scratch, and LinkBecomingReadOnly while an ordinary partition becomes a copy. Promotion (`millrace link
 // promote`) ends the replication from the source, and makes the partition accept writes. A stray log is a renamed log directory that
 // the broker keeps but does not serve.
 
-// claimedOutdated reads the link generation of a log that was found at startup, and reports whether the log belongs to an earlier
+// loadedLogIsOutdated reads the link generation of a log that was found at startup, and reports whether the log belongs to an earlier
 // generation. Reading it lists the log's directory, so that is done only for partitions that have a generation.
-func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
-	if part.Copy().Generation == 0 {
+func (m *Manager) loadedLogIsOutdated(p *Partition, part *metadata.Partition) bool {
+	if part.LinkCopy().Generation == 0 {
 		return false
 	}
 	if p.log == nil { // a corrupt log is rebuilt (rebuild.go), unless the link's restart discards all records anyway
 		return part.Link == metadata.LinkRestarting
 	}
 	var err error
-	if p.generation, err = p.log.CopyGeneration(); err != nil {
+	if p.linkGeneration, err = p.log.LinkGeneration(); err != nil {
 		p.readFailed(err)
 		return false
 	}
-	return m.outdated(p, part) || p.predatesCopy(part)
+	return m.logIsOutdated(p, part) || p.predatesCopy(part)
 }
 
 // predatesCopy reports whether a log without a generation mark belongs to a deleted topic that had the same id as this linked topic.
@@ -43,8 +43,8 @@ func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 // age decides instead: a generation is the time at which the replication began, and the linked topic's own logs are younger. Those
 // own logs can also lack the mark, after a rollback or a crash, and must be kept because they may have the last copy of some records.
 func (p *Partition) predatesCopy(part *metadata.Partition) bool {
-	copies := part.Link == metadata.LinkCopying || part.Link == metadata.LinkOpening
-	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
+	copies := part.Link == metadata.LinkCopying || part.Link == metadata.LinkBecomingWritable
+	return copies && p.linkGeneration == 0 && p.log.CreatedBefore(time.UnixMilli(part.LinkCopy().Generation))
 }
 
 // replaceInitialLogs replaces the logs of the first image that belong to an earlier link generation, or for which a fallback log must
@@ -61,9 +61,9 @@ func (m *Manager) replaceInitialLogs(image *metadata.Image) {
 	m.toReplace = nil
 }
 
-// outdated reports whether the metadata says that the replica's log is from an earlier link generation, and must be replaced.
-func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
-	return part.LogOutdated(m.nodeID, p.generation) && !m.hasPlantedBug(KeepsEarlierCopy)
+// logIsOutdated reports whether the metadata says that the replica's log is from an earlier link generation, and must be replaced.
+func (m *Manager) logIsOutdated(p *Partition, part *metadata.Partition) bool {
+	return part.LogOutdated(m.nodeID, p.linkGeneration) && !m.hasPlantedBug(KeepsEarlierCopy)
 }
 
 // becameCopy reports whether the partition has become a linked partition that started from scratch, while this replica's last role
@@ -71,14 +71,14 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 // snapshot sees no deletion, but only this change. A new generation alone does not prove it: if the last role came from a snapshot of
 // an earlier release, it lacks the generation of a promoted topic.
 func (p *Partition) becameCopy(part *metadata.Partition) bool {
-	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkClosing
-	return r.link == metadata.LinkNone && r.linkCopy.Generation == 0 && part.Copy().Generation != 0 && !own
+	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkBecomingReadOnly
+	return r.link == metadata.LinkNone && r.linkCopy.Generation == 0 && part.LinkCopy().Generation != 0 && !own
 }
 
 // replaceLog removes an outdated log, and returns a new replica that has no log yet. A log that may have the last good copy of some
 // records becomes a stray log instead of being deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
-	if part.LogDisposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.isCorrupt() {
+	if part.LogDisposable(m.nodeID, p.linkGeneration) || p.log != nil && p.log.EndOffset() == 0 && !p.isCorrupt() {
 		m.log.Info("deleting an outdated replica of a linked topic after `millrace link restart`; it is re-replicated", "partition", p.tp())
 		m.deleteLog(p)
 		return newPartition(p.topic, p.index)
@@ -97,14 +97,14 @@ func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition 
 // markGeneration records the partition's link generation in a log that is not outdated. The mark is written by a disk job. Generation
 // 0 needs no mark.
 func (p *Partition) markGeneration(generation int64) {
-	if generation == 0 || generation == p.generation {
+	if generation == 0 || generation == p.linkGeneration {
 		return
 	}
-	if p.generation = generation; p.log == nil {
+	if p.linkGeneration = generation; p.log == nil {
 		return
 	}
 	p.dir.Queue(func() {
-		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
+		if err := p.dir.WithReserve(func() error { return p.log.MarkLinkGeneration(generation) }); err != nil {
 			p.dir.log.Warn("the broker cannot write a checkpoint file of a linked partition (a partition that a cluster link copies "+
 				"from another cluster). After its next start, the broker may treat this replica as outdated and re-replicate it. Check "+
 				"the disk", "partition", p.tp(), "err", err)

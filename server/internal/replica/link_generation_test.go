@@ -39,7 +39,7 @@ func TestAReplicaThatMissesARestart(t *testing.T) {
 			copied.start(3, disk, copied.change)
 			copied.awaitCopyOf(twin)
 			check(t, "it is set aside", len(copied.nodes[3].strays()) > 0, generation == 0)
-			marked, err := copied.crash(3).replica().log.CopyGeneration()
+			marked, err := copied.crash(3).replica().log.LinkGeneration()
 			check(t, "the generation after a power cut", []any{marked, err}, []any{generation + 1, nil})
 			copied.whole()
 		})
@@ -99,7 +99,7 @@ func TestALogThatMayBeTheLastIsNotDeleted(t *testing.T) {
 		"with an old mark, as the leader": {5, metadata.LinkCopying, 3, false},
 		"with an old mark, and no leader": {5, metadata.LinkCopying, kafka.NoNode, false},
 		"that is newer than the metadata": {9, metadata.LinkCopying, 1, false},
-		"while it is linked back":         {5, metadata.LinkClosing, 3, true},
+		"while it is linked back":         {5, metadata.LinkBecomingReadOnly, 3, true},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			copied, _ := twinCopy(t, c.mark)
@@ -145,7 +145,7 @@ func TestAMoveToAnotherDirectoryKeepsTheGeneration(t *testing.T) {
 		n.apply(append(topicRecords("t", idT, 0), r)...)
 		check(t, "move", n.m.MoveReplica("t", 0, dir2.Path), nil)
 		await(t, "the mark", func() bool {
-			marked, _ := n.replica().log.CopyGeneration()
+			marked, _ := n.replica().log.LinkGeneration()
 			return n.replica().dir.Path == dir2.Path && marked == 7
 		})
 	})
@@ -185,7 +185,7 @@ func TestTheNextLeaderOfACompactedCopy(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		copied.apply(setting(kafka.LinkPaused, ""))
 		copied.awaitStop(linklead.Stale)
-		await(t, "the metadata", func() bool { return copied.partition().Copy().Stale })
+		await(t, "the metadata", func() bool { return copied.partition().LinkCopy().Stale })
 		copied.apply(setting("delete.retention.ms", "86400000"))
 		copied.elect(2)
 		time.Sleep(3 * time.Second)

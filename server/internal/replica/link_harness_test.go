@@ -155,9 +155,9 @@ func linkRecords(id kafka.TopicID, now *metadata.Partition, entry *wire.AlterPar
 		r.LinkCompleteMs, r.LinkCompleteEnd = entry.LinkCompleteMs, entry.LinkCompleteEnd
 	case entry.LinkRaise > 0:
 		r.LeaderEpoch = (entry.LinkRaise + 63) / 64 * 64
-	case now.Link == metadata.LinkOpening:
+	case now.Link == metadata.LinkBecomingWritable:
 		r.Link = int8(metadata.LinkNone)
-	case now.Link == metadata.LinkClosing:
+	case now.Link == metadata.LinkBecomingReadOnly:
 		r.Link, r.LeaderEpoch = int8(metadata.LinkCopying), r.LeaderEpoch+1
 	default:
 		r.Link = int8(metadata.LinkCopying)
@@ -168,7 +168,7 @@ func linkRecords(id kafka.TopicID, now *metadata.Partition, entry *wire.AlterPar
 // restartCopy begins a new generation.
 func restartCopy(r *wire.PartitionRecord) {
 	r.Link = int8(metadata.LinkRestarting)
-	metadata.LinkCopy{Generation: r.LinkGeneration + 1, CompleteMs: time.Now().UnixMilli()}.Put(r)
+	metadata.LinkCopy{Generation: r.LinkGeneration + 1, CompleteMs: time.Now().UnixMilli()}.WriteToRecord(r)
 }
 
 // site is a cluster with partition 0 of topic t, which may copy it from another site.
@@ -256,12 +256,12 @@ func (s *site) elect(leader int32) { s.alterState(func(r *wire.PartitionRecord) 
 
 func (s *site) linkTo(source *site) {
 	s.from.set(func() { s.from.node = source.leader() })
-	s.alterState(func(r *wire.PartitionRecord) { r.Link = int8(metadata.LinkClosing) }, setting(kafka.TopicLink, "us"))
+	s.alterState(func(r *wire.PartitionRecord) { r.Link = int8(metadata.LinkBecomingReadOnly) }, setting(kafka.TopicLink, "us"))
 }
 
 func (s *site) beginPromotion() {
 	s.alterState(func(r *wire.PartitionRecord) {
-		r.Link, r.LeaderEpoch = int8(metadata.LinkOpening), (r.LeaderEpoch>>20+1)<<20+7
+		r.Link, r.LeaderEpoch = int8(metadata.LinkBecomingWritable), (r.LeaderEpoch>>20+1)<<20+7
 	}, setting(kafka.TopicLink, ""), setting(kafka.TopicLinkOpening, "source-id"))
 }
 
@@ -410,7 +410,7 @@ func (s *site) plantBytes(batches []byte) {
 // lose has a site of one node lose the records from an offset on, as in an unclean election.
 func (s *site) lose(from int64) {
 	p := s.leader().replica()
-	err := p.truncateLog(p.log.Link(p.currentRole().epoch), from, func() { p.highWatermark.Store(from) })
+	err := p.truncateLog(p.log.LinkWriter(p.currentRole().epoch), from, func() { p.highWatermark.Store(from) })
 	check(s.t, "truncate", err, nil)
 	s.elect(1)
 }
@@ -432,7 +432,7 @@ func (s *site) whole() {
 
 func hasDamage(all []commitlog.Finding) bool {
 	for _, f := range all {
-		if f.Severity == commitlog.Damaged {
+		if f.Severity == commitlog.SeverityDamaged {
 			return true
 		}
 	}

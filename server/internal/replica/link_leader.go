@@ -19,8 +19,8 @@ import (
 // queries the source, and link_fetch.go fetches from it. Actions of one kind are batched over all partitions that need them.
 
 // Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The link
-// state of a partition is LinkCopying while it replicates, LinkOpening during its promotion, LinkRestarting while it is emptied to
-// replicate from scratch, and LinkClosing while an ordinary partition becomes a copy. An attempt (linklead.Attempt) lasts until the
+// state of a partition is LinkCopying while it replicates, LinkBecomingWritable during its promotion, LinkRestarting while it is emptied to
+// replicate from scratch, and LinkBecomingReadOnly while an ordinary partition becomes a copy. An attempt (linklead.Attempt) lasts until the
 // next change of role, stop or failure, and results of an earlier attempt are ignored. A wakeList collects the waiting requests that
 // a change unblocks, to complete them once no lock is held.
 
@@ -32,9 +32,9 @@ type linkLeader struct {
 	// held during I/O, so Apply never takes it.
 	writeMu sync.Mutex
 
-	mu       sync.Mutex // guards the fields below, is never held during I/O, and is taken after writeMu
-	state    *linklead.Leader
-	attached *sourceFetch
+	mu          sync.Mutex // guards the fields below, is never held during I/O, and is taken after writeMu
+	state       *linklead.Leader
+	activeFetch *sourceFetch
 }
 
 // linkAction is an action of a linked partition's leader that is queued or in progress.
@@ -73,22 +73,22 @@ func (p *Partition) updateLinkLeader(r *role) {
 	config.Tiered = s.Tier.Enabled
 	// Planted bugs are deliberate errors that test the simulator (simulation.go). They are never active in production.
 	if m := p.dir.manager; m.hasPlantedBug(ForgetsLag) || m.hasPlantedBug(TrustsWayBack) && r.linkCopy.CompleteMs == 0 {
-		config.Stored = metadata.LinkCopy{CompleteMs: m.wall().UnixMilli()}
+		config.Stored = metadata.LinkCopy{CompleteMs: m.wallTime().UnixMilli()}
 	}
-	c.decide(func(time.Time) linklead.Action { return c.state.ApplyRole(role, config) })
+	c.handleEvent(func(time.Time) linklead.Action { return c.state.ApplyRole(role, config) })
 }
 
-// decide passes an event to the state machine. It schedules the resulting action itself if that runs later or on another goroutine.
+// handleEvent passes an event to the state machine. It schedules the resulting action itself if that runs later or on another goroutine.
 // Otherwise it returns the action, which the holder of writeMu must perform. It takes only locks that guard memory.
-func (c *linkLeader) decide(event func(now time.Time) linklead.Action) linklead.Action {
+func (c *linkLeader) handleEvent(event func(now time.Time) linklead.Action) linklead.Action {
 	p, m := c.p, c.p.dir.manager
 	c.mu.Lock()
-	now := m.wall()
+	now := m.wallTime()
 	c.noteLastResponse(now)
 	was := c.state.Stop()
 	a := event(now)
 	stop, save := c.state.Stop(), c.state.ProposeSave(p.highWatermark.Load(), now)
-	if c.attached != nil && c.attached.turn != c.state.Attempt() {
+	if c.activeFetch != nil && c.activeFetch.attempt != c.state.Attempt() {
 		c.unfollow()
 	}
 	c.mu.Unlock()
@@ -125,31 +125,31 @@ func (r *linkAction) start() {
 	}
 }
 
-// current reports whether the action still belongs to the leader's current attempt. A new role or a failure makes it obsolete.
-func (r *linkAction) current() bool {
+// isCurrentAttempt reports whether the action still belongs to the leader's current attempt. A new role or a failure makes it obsolete.
+func (r *linkAction) isCurrentAttempt() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.state.Attempt() == r.Attempt
 }
 
 // fail reports to the state machine that a step of an attempt has failed.
-func (c *linkLeader) fail(turn linklead.Attempt, step linklead.Step, s linklead.Stop) {
-	c.decide(func(time.Time) linklead.Action { return c.state.Failed(turn, step, s) })
+func (c *linkLeader) fail(attempt linklead.Attempt, step linklead.Step, s linklead.Stop) {
+	c.handleEvent(func(time.Time) linklead.Action { return c.state.Failed(attempt, step, s) })
 }
 
-func (r *linkAction) stopAt(s linklead.Stop) { r.fail(r.Attempt, r.Step, s) }
+func (r *linkAction) failWith(s linklead.Stop) { r.fail(r.Attempt, r.Step, s) }
 
 // logFailed reports a failed read or write of the log to the state machine, and handles a full or failed disk.
-func (c *linkLeader) logFailed(turn linklead.Attempt, step linklead.Step, err error) {
+func (c *linkLeader) logFailed(attempt linklead.Attempt, step linklead.Step, err error) {
 	p := c.p
 	if step == linklead.StepStore && kafka.CodeOf(err) == kafka.CorruptMessage && p.log.Err() == nil {
-		c.fail(turn, step, linklead.Damaged(err))
+		c.fail(attempt, step, linklead.Damaged(err))
 		return
 	}
-	if !errors.Is(err, commitlog.ErrWriter) && p.linkLeader.Load() == c && p.disk.WriteFailed(err) == nil {
+	if !errors.Is(err, commitlog.ErrWriterFenced) && p.linkLeader.Load() == c && p.disk.WriteFailed(err) == nil {
 		err = p.readFailed(err)
 	}
-	c.fail(turn, step, linklead.WaitsFor("the log here cannot be changed: %v", err))
+	c.fail(attempt, step, linklead.WaitsFor("the log here cannot be changed: %v", err))
 }
 
 // logState returns the log's offsets as the input for an event of the state machine. The caller holds writeMu.
@@ -161,16 +161,16 @@ func (c *linkLeader) logState() linklead.Log {
 	}
 }
 
-// stepAll runs the queued steps of the linked partitions in this directory: it passes the event Evaluate (choose the next step) or
+// runLinkSteps runs the queued steps of the linked partitions in this directory: it passes the event Evaluate (choose the next step) or
 // Found (a lookup at the source has finished) to each state machine, and performs the resulting action.
-func (d *logDir) stepAll(runs []*linkAction) {
+func (d *logDir) runLinkSteps(actions []*linkAction) {
 	wake := newWakeList()
-	for _, r := range runs {
+	for _, r := range actions {
 		r.writeMu.Lock()
 		switch {
-		case !r.current():
+		case !r.isCurrentAttempt():
 		case r.p.awaitsRemoteState():
-			r.stopAt(linklead.WaitsFor("the log is empty, and it is not known yet what object storage has"))
+			r.failWith(linklead.WaitsFor("the log is empty, and it is not known yet what object storage has"))
 		default:
 			if a, err := r.evaluate(); err != nil {
 				r.logFailed(r.Attempt, r.Step, err)
@@ -192,7 +192,7 @@ func (p *Partition) awaitsRemoteState() bool {
 	}
 	t := p.tiering.Load()
 	start, end := p.log.Bounds()
-	return p.checkStartKnown(p.currentRole()) != nil || t != nil && start == end && end > 0 && !t.Settled()
+	return p.checkTieredOffsetsKnown(p.currentRole()) != nil || t != nil && start == end && end > 0 && !t.Settled()
 }
 
 // lastCopiedEpoch returns the leader epoch of a linked partition's last record, or -1. That record may exist only in object storage.
@@ -213,15 +213,15 @@ func (r *linkAction) evaluate() (a linklead.Action, err error) {
 	}
 	log := r.logState()
 	if r.lookup == nil {
-		agreed, undecided := p.isrWithinLog(), false
-		if r.Role.State == metadata.LinkClosing {
-			_, undecided = p.log.FirstUnstable()
+		isrWithinLog, hasOpenTxn := p.isrWithinLog(), false
+		if r.Role.State == metadata.LinkBecomingReadOnly {
+			_, hasOpenTxn = p.log.FirstUnstable()
 			log = r.logState() // read again, to include the marker that has ended the last transaction
 		}
-		if r.Role.State == metadata.LinkOpening && p.dir.manager.hasPlantedBug(OpensAtOnce) {
+		if r.Role.State == metadata.LinkBecomingWritable && p.dir.manager.hasPlantedBug(OpensAtOnce) {
 			log.High, log.Flushed = log.End, log.End
 		}
-		return r.decide(func(time.Time) linklead.Action { return r.state.Evaluate(r.Attempt, log, agreed, undecided) }), nil
+		return r.handleEvent(func(time.Time) linklead.Action { return r.state.Evaluate(r.Attempt, log, isrWithinLog, hasOpenTxn) }), nil
 	}
 	var tail linklead.Tail
 	if log.Start < log.End {
@@ -236,7 +236,7 @@ func (r *linkAction) evaluate() (a linklead.Action, err error) {
 			tail.Last = &last
 		}
 	}
-	return r.decide(func(now time.Time) linklead.Action {
+	return r.handleEvent(func(now time.Time) linklead.Action {
 		return r.state.Found(r.Attempt, r.lookup.SourceLog, log, tail, now)
 	}), nil
 }
@@ -269,7 +269,7 @@ func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeL
 				"offsets; raise the retention in the source cluster",
 				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
 		}
-	case linklead.StepTruncate, linklead.StepSave:
+	case linklead.StepTruncate, linklead.StepSaveRecords:
 		if c.p.dir.manager.hasPlantedBug(TruncatesCompactedCopy) && a.From > c.p.log.StartOffset() {
 			a.Step, a.Offset = linklead.StepTruncate, a.From
 		}
@@ -278,15 +278,15 @@ func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeL
 		if err = c.restartAt(&a, wake); err == nil {
 			c.p.dir.log.Info("truncated a linked partition fully, to re-replicate it from its source cluster", "partition", c.p.tp())
 		}
-	case linklead.StepOpen:
-		err = c.open(&a, wake)
+	case linklead.StepPromote:
+		err = c.promote(&a, wake)
 	}
 	if err != nil {
 		c.logFailed(a.Attempt, a.Step, err)
 		return
 	}
 	log := c.logState()
-	c.decide(func(time.Time) linklead.Action { return c.state.Done(a, log) })
+	c.handleEvent(func(time.Time) linklead.Action { return c.state.Done(a, log) })
 }
 
 // queueLookup carries out StepLookup: it queues the partition for a lookup at the source, unless the node is stopping or cannot reach
@@ -296,7 +296,7 @@ func (c *linkLeader) queueLookup(a linklead.Action) error {
 	// First remove any leader epoch that began in the local cluster and has no records, because such an epoch is not a part of the
 	// source's history.
 	if log.LastEpoch() >= 0 {
-		if err := log.Link(a.Role.Epoch).TruncateTo(log.EndOffset()); err != nil {
+		if err := log.LinkWriter(a.Role.Epoch).TruncateTo(log.EndOffset()); err != nil {
 			return err
 		}
 	}
@@ -306,27 +306,27 @@ func (c *linkLeader) queueLookup(a linklead.Action) error {
 	return nil
 }
 
-// open carries out StepOpen, which promotes the partition. It aborts the open transactions, and appends the "opened" control record
+// promote carries out StepPromote, which promotes the partition. It aborts the open transactions, and appends the "opened" control record
 // that marks the end of the replicated records (link_opened.go).
-func (c *linkLeader) open(a *linklead.Action, wake *wakeList) error {
+func (c *linkLeader) promote(a *linklead.Action, wake *wakeList) error {
 	p, m := c.p, c.p.dir.manager
 	if err := p.beforeReplicatedAppend(0); err != nil {
 		return err
 	}
 	source := m.image.Load().Config(kafka.ResourceTopic, p.topic.name)[kafka.TopicLinkOpening]
-	aborted, end, err := p.log.Open(a.Role.Epoch, source, a.Offset, time.Now())
+	aborted, end, err := p.log.PromoteLinked(a.Role.Epoch, source, a.Offset, time.Now())
 	if err != nil {
 		return err
 	}
 	p.disk.QueueSync()
-	p.advance(wake)
+	p.onLogAdvanced(wake)
 	m.log.Debug("opened a linked partition", "partition", p.tp(), "end", end, "aborted_transactions", aborted)
 	return nil
 }
 
 // restartAt empties the log, and makes it continue at the action's offset.
 func (c *linkLeader) restartAt(a *linklead.Action, wake *wakeList) error {
-	return c.p.restartLog(c.p.log.Link(a.Role.Epoch), a.Offset, func() { c.p.afterLeaderTruncation(wake) })
+	return c.p.restartLog(c.p.log.LinkWriter(a.Role.Epoch), a.Offset, func() { c.p.afterLeaderTruncation(wake) })
 }
 
 // afterLeaderTruncation adjusts the high watermark and the followers' positions after the leader of a linked partition has truncated
@@ -345,8 +345,8 @@ func (p *Partition) afterLeaderTruncation(wake *wakeList) {
 	p.wakeFetches(wake)
 }
 
-// truncate carries out StepTruncate and StepSave. It first saves a copy of the records that the source lacks. With StepTruncate it
-// then removes them. With StepSave it does not, because the controller then has all replicas start again with empty logs
+// truncate carries out StepTruncate and StepSaveRecords. It first saves a copy of the records that the source lacks. With StepTruncate it
+// then removes them. With StepSaveRecords it does not, because the controller then has all replicas start again with empty logs
 // (link_generation.go).
 func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 	p, was, saved := c.p, c.p.log.EndOffset(), ""
@@ -356,11 +356,11 @@ func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 		}
 	}
 	switch {
-	case a.Step == linklead.StepSave:
+	case a.Step == linklead.StepSaveRecords:
 	case a.Offset <= p.log.StartOffset():
 		err = c.restartAt(a, wake)
 	default:
-		err = p.truncateLog(p.log.Link(a.Role.Epoch), a.Offset, func() { p.afterLeaderTruncation(wake) })
+		err = p.truncateLog(p.log.LinkWriter(a.Role.Epoch), a.Offset, func() { p.afterLeaderTruncation(wake) })
 	}
 	if err == nil {
 		p.dir.log.Warn("truncated records of a linked partition that its source lacks, as after an unclean election in the source "+
@@ -372,11 +372,11 @@ func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 
 // sendLinkRequests sends the requests of linked partitions to the controller in one AlterPartition request, and returns an error or
 // nil for each.
-func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
-	errs := make([]error, len(runs))
+func (m *Manager) sendLinkRequests(actions []*linkAction) []error {
+	errs := make([]error, len(actions))
 	var changes []isrChange
 	var places []int
-	for i, r := range runs {
+	for i, r := range actions {
 		errs[i] = kafka.FencedLeaderEpoch
 		if role := r.p.currentRole(); role.leading && role.epoch == r.Role.Epoch && role.link == r.Role.State {
 			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.isrMembers(), link: r.request()})
@@ -396,38 +396,38 @@ func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
 // The metadata has to keep that offset, because the log shows it only until retention deletes it.
 func (r *linkAction) request() linklead.Request {
 	request := r.Request
-	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {
+	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkBecomingWritable {
 		// A promotion raises the leader epoch into a new range of PromotedEpoch epochs, so the replicated records end with the
 		// previous range.
 		if _, end := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1); end >= 0 {
-			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wall().UnixMilli(), end
+			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wallTime().UnixMilli(), end
 		}
 	}
 	return request
 }
 
 // sendControllerRequests carries out StepAlterPartition for a batch of linked partitions.
-func (m *Manager) sendControllerRequests(runs []*linkAction) {
-	runs = currentActions(runs)
-	for i, err := range m.sendLinkRequests(runs) {
-		r := runs[i]
-		r.decide(func(time.Time) linklead.Action { return r.state.HandleAlterResponse(r.Attempt, err) })
+func (m *Manager) sendControllerRequests(actions []*linkAction) {
+	actions = currentActions(actions)
+	for i, err := range m.sendLinkRequests(actions) {
+		r := actions[i]
+		r.handleEvent(func(time.Time) linklead.Action { return r.state.HandleAlterResponse(r.Attempt, err) })
 	}
 }
 
 // saveLinkProgress sends the requests of ProposeSave, which store the progress of linked partitions in the metadata. It ignores
 // errors, because a leader proposes again until an image shows the result.
-func (m *Manager) saveLinkProgress(runs []*linkAction) {
-	m.sendLinkRequests(runs)
+func (m *Manager) saveLinkProgress(actions []*linkAction) {
+	m.sendLinkRequests(actions)
 	m.runAfter(linklead.MaxPause, func() {
-		for _, r := range runs {
-			r.decide(func(time.Time) linklead.Action { r.state.SaveEnded(); return linklead.Action{} })
+		for _, r := range actions {
+			r.handleEvent(func(time.Time) linklead.Action { r.state.SaveEnded(); return linklead.Action{} })
 		}
 	})
 }
 
-func currentActions(runs []*linkAction) []*linkAction {
-	return slices.DeleteFunc(runs, func(r *linkAction) bool { return !r.current() })
+func currentActions(actions []*linkAction) []*linkAction {
+	return slices.DeleteFunc(actions, func(r *linkAction) bool { return !r.isCurrentAttempt() })
 }
 
 // linkStatus returns nil unless this replica leads a linked partition.
@@ -438,10 +438,10 @@ func (p *Partition) linkStatus() *LinkStatus {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := m.wall()
+	now := m.wallTime()
 	c.noteLastResponse(now)
 	if s := c.state.Status(p.highWatermark.Load(), now); s.State != metadata.LinkNone {
-		return &LinkStatus{m.image.Load().LinkOf(p.topic.name), s, c.attached != nil && c.attached.slot.PassedOver()}
+		return &LinkStatus{m.image.Load().LinkOf(p.topic.name), s, c.activeFetch != nil && c.activeFetch.slot.PassedOver()}
 	}
 	return nil
 }

@@ -27,21 +27,21 @@ type sourceLookup struct {
 	action *linkAction
 	link   *link
 	node   int32 // the partition's leader in the source cluster
-	// next is the leader epoch that OffsetForLeaderEpoch must ask about next, or -1 once CommonEnd is final.
-	next int32
-	err  error
+	// nextEpochToQuery is the leader epoch that OffsetForLeaderEpoch must ask about next, or -1 once CommonEnd is final.
+	nextEpochToQuery int32
+	err              error
 }
 
 // lookupTimeout bounds a Metadata request to the source, and all requests of one lookup to one source broker together.
 const lookupTimeout = 15 * time.Second
 
 // lookupLeaders asks the source cluster which brokers lead the partitions, and starts queryLeader for each of those brokers.
-func (k *link) lookupLeaders(runs []*linkAction) {
-	if runs = currentActions(runs); len(runs) == 0 {
+func (k *link) lookupLeaders(actions []*linkAction) {
+	if actions = currentActions(actions); len(actions) == 0 {
 		return
 	}
 	m, topics := k.manager, map[string]*sourceTopic{}
-	for _, r := range runs {
+	for _, r := range actions {
 		topics[r.p.topic.name] = nil
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, lookupTimeout)
@@ -49,8 +49,8 @@ func (k *link) lookupLeaders(runs []*linkAction) {
 	response, err := m.links.sources.Metadata(ctx, k.name, slices.Sorted(maps.Keys(topics)))
 	if k.logReachability(err); err != nil {
 		stop := linklead.WaitsFor("the source cannot be reached: %v", err)
-		for _, r := range runs {
-			r.stopAt(stop)
+		for _, r := range actions {
+			r.failWith(stop)
 		}
 		return
 	}
@@ -60,9 +60,9 @@ func (k *link) lookupLeaders(runs []*linkAction) {
 		}
 	}
 	byNode := map[int32][]*sourceLookup{}
-	for _, r := range runs {
+	for _, r := range actions {
 		if f, stop := topics[r.p.topic.name].leaderOf(r); f == nil {
-			r.stopAt(stop)
+			r.failWith(stop)
 		} else {
 			f.link, byNode[f.node] = k, append(byNode[f.node], f)
 		}
@@ -106,9 +106,9 @@ func (t *sourceTopic) leaderOf(r *linkAction) (*sourceLookup, linklead.Stop) {
 		return nil, linklead.WaitsFor("the partition has no leader at the source")
 	}
 	f := &sourceLookup{action: r, node: part.LeaderID, SourceLog: linklead.SourceLog{Epoch: max(part.LeaderEpoch, kafka.NoEpoch), Start: -1, High: -1}}
-	f.Common, f.next = r.p.log.EndOffset(), r.p.lastCopiedEpoch()
+	f.CommonEnd, f.nextEpochToQuery = r.p.log.EndOffset(), r.p.lastCopiedEpoch()
 	if f.Epoch >= 0 {
-		f.next = min(f.next, f.Epoch) // the source cannot have records of a later epoch than its current one
+		f.nextEpochToQuery = min(f.nextEpochToQuery, f.Epoch) // the source cannot have records of a later epoch than its current one
 	}
 	return f, linklead.Stop{}
 }
@@ -130,21 +130,21 @@ func (k *link) queryLeader(node int32, all []*sourceLookup) {
 	if err == nil {
 		err = k.listOffsets(ctx, node, all, kafka.TimestampLatest, func(f *sourceLookup) *int64 { return &f.High })
 	}
-	open := slices.Clone(all)
+	unresolved := slices.Clone(all)
 	for round := 0; err == nil && round < maxEpochQueries; round++ {
-		if open = slices.DeleteFunc(open, func(f *sourceLookup) bool { return f.err != nil || f.next < 0 }); len(open) == 0 {
+		if unresolved = slices.DeleteFunc(unresolved, func(f *sourceLookup) bool { return f.err != nil || f.nextEpochToQuery < 0 }); len(unresolved) == 0 {
 			break
 		}
-		err = k.compareEpochs(ctx, node, open)
+		err = k.compareEpochs(ctx, node, unresolved)
 	}
 	for _, f := range all {
 		switch r := f.action; {
 		case err != nil:
-			r.stopAt(linklead.WaitsFor("broker %d of the source does not answer: %v", node, err))
+			r.failWith(linklead.WaitsFor("broker %d of the source does not answer: %v", node, err))
 		case f.err != nil:
-			r.stopAt(linklead.Refused(f.err))
-		case f.Start < 0 || f.High < f.Start || f.High > replication.OffsetMax || f.next >= 0 && !f.Compared:
-			r.stopAt(linklead.WaitsFor("broker %d of the source does not say where its log begins and ends", node))
+			r.failWith(linklead.Refused(f.err))
+		case f.Start < 0 || f.High < f.Start || f.High > replication.OffsetMax || f.nextEpochToQuery >= 0 && !f.Compared:
+			r.failWith(linklead.WaitsFor("broker %d of the source does not say where its log begins and ends", node))
 		default:
 			r.lookup = f
 			r.p.dir.linkSteps.add(r)
@@ -158,7 +158,7 @@ func byTopic(all []*sourceLookup) (topics [][]*sourceLookup, index map[kafka.Top
 	groups := map[string][]*sourceLookup{}
 	index = make(map[kafka.TopicPartition]*sourceLookup, len(all))
 	for _, f := range all {
-		if tp := f.action.p.tp(); index[tp] == nil && f.action.current() {
+		if tp := f.action.p.tp(); index[tp] == nil && f.action.isCurrentAttempt() {
 			index[tp], groups[tp.Topic] = f, append(groups[tp.Topic], f)
 		}
 	}
@@ -197,7 +197,7 @@ func (k *link) detectSwaps(ctx context.Context, node int32, all []*sourceLookup)
 			}
 		}
 		for _, f := range back[r.ResourceName] {
-			if f.Ahead = image.AheadOf(r.ResourceName, theirs); r.ErrorCode != kafka.None {
+			if f.SourceIsStillCopy = image.AwaitsSourcePromotion(r.ResourceName, theirs); r.ErrorCode != kafka.None {
 				f.err = r.ErrorCode
 			}
 		}
@@ -247,7 +247,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 	for _, parts := range topics {
 		t := wire.OffsetForLeaderEpochRequestTopics{Topic: parts[0].action.p.topic.name}
 		for _, f := range parts {
-			entry := wire.OffsetForLeaderEpochRequestPartitions{Partition: f.action.p.index, CurrentLeaderEpoch: f.Epoch, LeaderEpoch: f.next}
+			entry := wire.OffsetForLeaderEpochRequestPartitions{Partition: f.action.p.index, CurrentLeaderEpoch: f.Epoch, LeaderEpoch: f.nextEpochToQuery}
 			t.Partitions = append(t.Partitions, entry)
 		}
 		request.Topics = append(request.Topics, t)
@@ -255,7 +255,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 	response, err := call[*wire.OffsetForLeaderEpochResponse](ctx, k, node, request)
 	if kafka.CodeOf(err) == kafka.UnsupportedVersion { // the source lacks the API, so only the last batch is compared
 		for _, f := range all {
-			f.next = -1
+			f.nextEpochToQuery = -1
 		}
 		return nil
 	}
@@ -268,12 +268,12 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 			case f == nil:
 			case a.ErrorCode == kafka.ClusterAuthorizationFailed:
 				// Before Kafka 2.3, only brokers may send this request. The comparison of the last batch then has to be enough.
-				f.next = -1
+				f.nextEpochToQuery = -1
 			case a.ErrorCode != kafka.None:
 				f.err = a.ErrorCode
 			default:
-				upTo, next := replication.CommonEnd(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.next), Offset: a.EndOffset}, f.action.p.log)
-				f.Common, f.next, f.Compared = min(f.Common, upTo), next, f.Compared || a.LeaderEpoch >= 0
+				upTo, next := replication.CommonEnd(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.nextEpochToQuery), Offset: a.EndOffset}, f.action.p.log)
+				f.CommonEnd, f.nextEpochToQuery, f.Compared = min(f.CommonEnd, upTo), next, f.Compared || a.LeaderEpoch >= 0
 			}
 		}
 	}

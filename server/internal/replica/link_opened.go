@@ -16,19 +16,19 @@ import (
 
 // readAsClient is readAsConsumer for ordinary clients: it hides each "opened" control record, which a linked partition appends when
 // it stops replicating from another cluster and becomes writable.
-func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
+func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, minOneBatch bool, wake *wakeList) error {
 	// A partition whose leader epoch is below PromotedEpoch was never promoted, and so has no opened record.
 	if p.currentRole().epoch < linkproto.PromotedEpoch || p.log == nil || linkproto.IsLink(req.ClientID) {
-		return p.readAsConsumer(req, it, r, maxBytes, first, wake)
+		return p.readAsConsumer(req, it, r, maxBytes, minOneBatch, wake)
 	}
 	from := *it
-	opened, _ := p.log.Opened() // skipping known records only saves a read, so that a consumer at the end does not open an idle log
+	opened, _ := p.log.OpenedRecordOffsets() // skipping known records only saves a read, so that a consumer at the end does not open an idle log
 	for from.LastFetchedEpoch < 0 && opened.Has(from.FetchOffset) && from.FetchOffset < p.highWatermark.Load() {
 		from.FetchOffset++
 	}
-	var passed *record.Header
+	var skippedHeader *record.Header
 	for {
-		err := p.readAsConsumer(req, &from, r, maxBytes, first, wake)
+		err := p.readAsConsumer(req, &from, r, maxBytes, minOneBatch, wake)
 		if kafka.CodeOf(err) == kafka.OffsetOutOfRange && from.FetchOffset == it.FetchOffset && from.FetchOffset+1 == p.logStart() {
 			// A consumer that has read everything waits at the offset of the hidden opened record, and retention may have deleted
 			// that record. Resetting the consumer to the end would skip records that exist, so the last offset before the log start
@@ -46,10 +46,10 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 		if header == nil {
 			break
 		}
-		passed, r.tiered = header, false
+		skippedHeader, r.tiered = header, false
 		from.FetchOffset, from.LastFetchedEpoch = r.Slice.NextOffset, kafka.NoEpoch
 	}
-	opened, _ = p.log.Opened() // load this after the read, so that it covers the high watermark
+	opened, _ = p.log.OpenedRecordOffsets() // load this after the read, so that it covers the high watermark
 	visible := func(end int64) int64 { return max(opened.End(end), min(end, it.FetchOffset)) }
 	r.HighWatermark, r.LastStableOffset = visible(r.HighWatermark), visible(r.LastStableOffset)
 	if r.HighWatermark >= 0 {
@@ -65,9 +65,9 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	}
 	// The consumer is told an end offset that no record would take it to, because the opened record follows a compaction gap or
 	// exists only in object storage. An empty batch advances its position instead.
-	if passed != nil && it.FetchOffset < end && end <= from.FetchOffset {
-		passed.Attributes = 0
-		r.Slice.Range = memoryRange{bytes.NewReader(record.Emptied(nil, passed))}
+	if skippedHeader != nil && it.FetchOffset < end && end <= from.FetchOffset {
+		skippedHeader.Attributes = 0
+		r.Slice.Range = memoryRange{bytes.NewReader(record.Emptied(nil, skippedHeader))}
 	}
 	return nil
 }
@@ -75,21 +75,21 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 // hideOpened shortens a slice, which was read from the offset from, so that it ends before its first opened record, the control
 // record of a linked partition's promotion. If the slice begins with such a record, it becomes empty, skippedHeader is the record's
 // header, and the caller must read again from NextOffset. After an error the slice is empty too.
-func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (passed *record.Header, err error) {
+func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (skippedHeader *record.Header, err error) {
 	if s.Range == nil || p.currentRole().epoch < linkproto.PromotedEpoch {
 		return nil, nil
 	}
-	if opened, unknown := p.log.Opened(); unknown == nil && !tiered && !opened.Within(from, s.NextOffset) {
+	if opened, lookupErr := p.log.OpenedRecordOffsets(); lookupErr == nil && !tiered && !opened.Within(from, s.NextOffset) {
 		return nil, nil
 	}
-	if passed, err = s.EndBeforeOpened(); err != nil {
+	if skippedHeader, err = s.EndBeforeOpenedRecord(); err != nil {
 		s.Range.Release()
 		*s = commitlog.Slice{}
 	}
 	if s.Range != nil {
 		return nil, nil
 	}
-	return passed, err
+	return skippedHeader, err
 }
 
 // waitsAt returns the offset at which a fetch waits for new records. It lies after any control records of promotions (opened records)
@@ -128,7 +128,7 @@ func (m *Manager) ListClientOffsets(q OffsetQuery) (OffsetResult, error) {
 }
 
 func (p *Partition) clientEnd(end int64) int64 {
-	opened, _ := p.log.Opened() // an error is ignored here, because the next fetch reports it
+	opened, _ := p.log.OpenedRecordOffsets() // an error is ignored here, because the next fetch reports it
 	if !opened.Has(end - 1) {
 		return end
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestOneLinkedPartitionMayFillAResponse(t *testing.T) {
 	for rate, want := range map[int64]int32{NoRate: 10 << 20, 16 << 20: 4 << 20, 1000: 1 << 20} {
-		k := link{attached: map[kafka.TopicIDPartition]*sourceFetch{{}: {}}}
+		k := link{activeFetches: map[kafka.TopicIDPartition]*sourceFetch{{}: {}}}
 		k.throttle.SetRate(rate)
 		partitions := []wire.FetchRequestPartitions{{PartitionMaxBytes: 1 << 20}}
 		k.raisePartitionLimits(&wire.FetchRequest{MaxBytes: 10 << 20, Topics: []wire.FetchRequestTopics{{Partitions: partitions}}})

@@ -59,8 +59,8 @@ func (s *diskSpace) get() vfs.Usage {
 	return s.usage
 }
 
-// used returns the fraction of the disk that is in use, or 0 while that is not known.
-func (s *diskSpace) used() float64 {
+// usedFraction returns the fraction of the disk that is in use, or 0 while that is not known.
+func (s *diskSpace) usedFraction() float64 {
 	if u := s.get(); u.Total > 0 {
 		return 1 - float64(u.Free)/float64(u.Total)
 	}

@@ -45,7 +45,7 @@ func TestDirectoryTakenAway(t *testing.T) {
 				check(t, "append", n.append("u", 0, -1, "x").Err, nil)
 			}
 			synctest.Wait()
-			check(t, "lost", p.disk.Lost(), true)
+			check(t, "lost", p.disk.FilesLost(), true)
 		},
 		"a checkpoint": func(t *testing.T, n *node, p *Partition) {
 			n.m.dirs[0].Checkpoint() // it is in use still
@@ -251,7 +251,7 @@ func TestReplicaThatComesBack(t *testing.T) {
 		n.apply(partitionRecord(idT, 0, 2, 1))
 		check(t, "append", n.append("t", 0, -1, "new 0").BaseOffset, 0)
 		check(t, "append", n.append("t", 0, -1, "new 1").BaseOffset, 1)
-		if err := n.m.dirs[0].CompactFloor(); err != nil {
+		if err := n.m.dirs[0].RewriteDurableFloorFile(); err != nil {
 			t.Fatal(err)
 		}
 		for what, disk := range map[string]*vfs.Mem{"killed": killed(mem), "power": mem.CrashClone(vfs.CrashOptions{})} {

@@ -72,7 +72,7 @@ func (m *Manager) Observe() (o Observation) {
 			if !p.disk.Online() || hung[p.dir] {
 				continue
 			}
-			untiered = untiered || r.leading && p.lacksTier()
+			untiered = untiered || r.leading && p.lacksObjectStorage()
 			if s := p.linkStatus(); s != nil && s.Link != "" {
 				o.Linked = append(o.Linked, LinkedPartition{Wait{Partition: p.tp()}, *s, p.highWatermark.Load() < p.log.EndOffset()})
 			}
@@ -106,7 +106,7 @@ func (p *Partition) describeDamage() string {
 	switch {
 	case p.log == nil:
 		return "is offline: its log in " + p.dir.Path + " is damaged or could not be created"
-	case p.disk.Lost():
+	case p.disk.FilesLost():
 		return "is offline: files of its log in " + p.dir.Path + " are gone"
 	}
 	if d := p.log.FirstDamage(); d != nil {
@@ -155,7 +155,7 @@ func (p *Partition) leaderWait(r *role, w *Wait) bool {
 		return false
 	}
 	*w = Wait{Partition: p.tp(), Position: high}
-	switch awaited := p.awaited(end); {
+	switch awaited := p.awaitedFollowers(end); {
 	case r.laterLogEpoch > 0:
 		w.For = "the controller to raise its leader epoch: the log has a later one, so the metadata is from an earlier moment"
 	case r.underMinISR(p.topic.settings.Load()):
@@ -171,7 +171,7 @@ func (p *Partition) leaderWait(r *role, w *Wait) bool {
 	return true
 }
 
-func (p *Partition) awaited(offset int64) []int32 {
+func (p *Partition) awaitedFollowers(offset int64) []int32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leaderState == nil {
@@ -209,7 +209,7 @@ func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
 		switch {
 		case unreachable[r.leader]:
 			waits = append(waits, Wait{Partition: p.tp(), Position: end, For: fmt.Sprintf("a response from its leader, node %d", r.leader)})
-		case followerHeld && p.fetchesThrottled(), arrivalHeld && r.isArriving(m.nodeID):
+		case followerHeld && p.isFollowerThrottled(), arrivalHeld && r.isAddingReplica(m.nodeID):
 		default:
 			what := fmt.Sprintf("its leader, node %d, to send the records from offset %d on, or to count it as in sync", r.leader, end)
 			waits = append(waits, Wait{Partition: p.tp(), Position: together, For: what})

@@ -59,11 +59,11 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	}
 	// This special timestamp is not Kafka's. It requests the offset after the last record that consumers receive
 	// (readable_records.go).
-	if q.Timestamp == TimestampReadableEnd {
+	if q.Timestamp == QueryLastReadableEnd {
 		end, err := p.readableEnd(role.epoch, q.Isolation)
 		return OffsetResult{Offset: end, Timestamp: -1, LeaderEpoch: -1}, err
 	}
-	if err := p.checkStartKnown(role); err != nil {
+	if err := p.checkTieredOffsetsKnown(role); err != nil {
 		return none, err
 	}
 	if q.Timestamp != kafka.TimestampLatest && q.Timestamp != kafka.TimestampEarliestLocal {
@@ -86,18 +86,18 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	}
 	// limit is the offset up to which the caller may see the log. endUncertainErr is set if committed records may exist beyond limit,
 	// and is returned in place of any result that such records could change.
-	limit, unknown := p.log.EndOffset(), error(nil)
+	limit, endUncertainErr := p.log.EndOffset(), error(nil)
 	if q.ReplicaID == consumerReplica {
 		if !p.highWatermarkKnown() { // check this before reading the high watermark, which can only rise
-			unknown = kafka.OffsetNotAvailable.Errorf("the high watermark of the new leader of %s has not caught up yet", p.tp())
+			endUncertainErr = kafka.OffsetNotAvailable.Errorf("the high watermark of the new leader of %s has not caught up yet", p.tp())
 		}
 		limit = p.highWatermark.Load()
 		if q.Isolation == kafka.ReadCommitted {
 			limit = p.lastStable(limit)
 		}
 	}
-	if unknown == nil && q.ReplicaID != debuggingReplica {
-		unknown = p.checkLeader(role, o.confirmed)
+	if endUncertainErr == nil && q.ReplicaID != debuggingReplica {
+		endUncertainErr = p.checkLeader(role, o.confirmed)
 	}
 	if q.ReplicaID == consumerReplica && (q.Timestamp >= 0 || q.Timestamp == kafka.TimestampMax) {
 		// A partition that used to replicate from another cluster may end with a control record that marks the end of that
@@ -106,12 +106,12 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	}
 	switch q.Timestamp {
 	case kafka.TimestampLatest:
-		if unknown != nil {
-			return none, unknown
+		if endUncertainErr != nil {
+			return none, endUncertainErr
 		}
 		return OffsetResult{Offset: limit, Timestamp: -1, LeaderEpoch: role.epoch}, nil
 	case kafka.TimestampEarliest, kafka.TimestampEarliestLocal: // without tiered storage the local log is all there is
-		if err := p.assignEpoch(role); err != nil && !p.log.EndsEarly() { // a log whose last records are missing is read-only
+		if err := p.assignEpoch(role); err != nil && !p.log.IsMissingLastRecords() { // a log whose last records are missing is read-only
 			return none, err
 		}
 		start := p.log.StartOffset()
@@ -119,8 +119,8 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 	case kafka.TimestampLatestTiered, kafka.TimestampEarliestPendingUpload:
 		return none, nil // the topic is not tiered
 	case kafka.TimestampMax:
-		if unknown != nil { // a record above the high watermark may have a later timestamp
-			return none, unknown
+		if endUncertainErr != nil { // a record above the high watermark may have a later timestamp
+			return none, endUncertainErr
 		}
 		at, found, err := p.log.MaxTimestampOffset(limit)
 		return foundAt(at, found, none), p.readError(err)
@@ -129,8 +129,8 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 		return none, nil
 	}
 	at, found, err := p.log.OffsetForTimestamp(q.Timestamp, limit)
-	if err == nil && !found && unknown != nil {
-		return none, unknown
+	if err == nil && !found && endUncertainErr != nil {
+		return none, endUncertainErr
 	}
 	return foundAt(at, found, none), p.readError(err)
 }
@@ -162,7 +162,7 @@ func (o OffsetHandler) OffsetForLeaderEpoch(topic string, partition, currentEpoc
 	if err := p.checkReader(role, currentEpoch, true); err != nil {
 		return EpochEnd{-1, -1}, err
 	}
-	if err := p.checkStartKnown(role); err != nil {
+	if err := p.checkTieredOffsetsKnown(role); err != nil {
 		return EpochEnd{-1, -1}, err
 	}
 	end, err := p.epochEndFor(role, epoch)

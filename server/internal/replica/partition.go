@@ -30,8 +30,8 @@ type Partition struct {
 	index int32
 	// createdAt is when the replica was added to this node, in seconds of the manager's clock. bytesProduced and bytesConsumed count
 	// the bytes from producers and to consumers since MeasureTraffic last read them (traffic.go).
-	createdAt       int32
-	written, served atomic.Int64
+	createdAt                    int32
+	bytesProduced, bytesConsumed atomic.Int64
 
 	// role is the partition's leader, epochs and ISR according to the metadata, and is never nil. It changes under mu. mu is never
 	// held during I/O, so a change of role never waits for a disk. commitlog.Log.SetWriter keeps appends of a past epoch out of the
@@ -43,29 +43,29 @@ type Partition struct {
 	following   fetcher.Slot
 	// handover is set while this replica prepares to pass its leadership to another one (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
-	// ackedAlone is the end offset of the last records that this leader has accepted without waiting for its followers: with acks=0,
+	// ackedWithoutISREnd is the end offset of the last records that this leader has accepted without waiting for its followers: with acks=0,
 	// or acknowledged above the high watermark. A leader resigns, which means that it gives up its leadership, when no follower can
 	// reach it. nextResignation is the earliest time at which the leader may resign again, and is guarded by mu (resign.go).
-	ackedAlone      atomic.Int64
-	nextResignation time.Duration
+	ackedWithoutISREnd atomic.Int64
+	nextResignation    time.Duration
 	// deletions are the DeleteRecords requests that wait for followers to save the log start offset (delete_records.go). It changes
 	// under mu, and is nil while there are none.
 	deletions atomic.Pointer[[]*pendingDeletion]
 	// linkLeader is set while this replica leads a linked partition, which replicates from another cluster (link_leader.go).
 	linkLeader atomic.Pointer[linkLeader]
-	// generation is the link generation of the log, a number that changes when a linked topic is re-replicated from scratch, or 0
+	// linkGeneration is the link generation of the log, a number that changes when a linked topic is re-replicated from scratch, or 0
 	// (link_generation.go). Guarded by Manager.replicaSetMu.
-	generation int64
-	// boundaryDue is the first leader epoch in which this follower has yet to compare its last batch with the leader's. That
+	linkGeneration int64
+	// boundaryCheckFromEpoch is the first leader epoch in which this follower has yet to compare its last batch with the leader's. That
 	// comparison detects a divergence that leader epochs cannot show (boundary_batch.go).
-	boundaryDue atomic.Int32
-	// uncompared is true for a log that had records at startup, until its last batch has matched a leader's or the log was emptied.
+	boundaryCheckFromEpoch atomic.Int32
+	// lastBatchUnchecked is true for a log that had records at startup, until its last batch has matched a leader's or the log was emptied.
 	// It matters only if the broker has started without its metadata, so that the records may be from a different history of the
 	// cluster (restored_history.go).
-	uncompared atomic.Bool
-	// basisDue is the first leader epoch in which this follower has yet to verify its compaction basis against the leader's. The
+	lastBatchUnchecked atomic.Bool
+	// basisCheckFromEpoch is the first leader epoch in which this follower has yet to verify its compaction basis against the leader's. The
 	// basis records what compaction has removed from the log (compaction_basis.go).
-	basisDue atomic.Int32
+	basisCheckFromEpoch atomic.Int32
 	// leaderAwaitsFlush is true if the last fetch response said that the leader waits for the fsyncs of this follower.
 	leaderAwaitsFlush atomic.Bool
 	// unverified is true from the start of the node until this replica is known to have all committed records, because the disk may
@@ -114,14 +114,14 @@ type Partition struct {
 	// recopying is set while the replica leaves the ISR to be re-replicated at an operator's request (recopy.go). acks=1 then waits
 	// for the high watermark.
 	recopying atomic.Bool
-	// leavesBefore is 0, or one more than the partition epoch in which an operator's re-replication (recopy.go) last asked the
+	// mayLeaveISRBeforeEpoch is 0, or one more than the partition epoch in which an operator's re-replication (recopy.go) last asked the
 	// controller to remove this replica from the ISR. In an earlier partition epoch than that, the controller may still accept the
-	// request, so acks=1 waits for the high watermark (mayLeave).
-	leavesBefore atomic.Int32
-	// lostBefore is one more than the partition epoch in which this replica last reported its log as lost (reportLost), or 0 if it
+	// request, so acks=1 waits for the high watermark (mayLeaveISR).
+	mayLeaveISRBeforeEpoch atomic.Int32
+	// reportedLostBeforeEpoch is one more than the partition epoch in which this replica last reported its log as lost (reportLost), or 0 if it
 	// never has or has withdrawn the report. In an earlier partition epoch than that, the controller may have elected another leader
 	// already (hasResigned).
-	lostBefore atomic.Int32
+	reportedLostBeforeEpoch atomic.Int32
 }
 
 // Durable implements logdir.Owner.
@@ -173,7 +173,7 @@ func (r *role) linked() bool { return r.link != metadata.LinkNone }
 
 // copiesSource reports whether the log is a copy of a link's source: its last leader epochs and its open transactions are those of
 // another cluster.
-func (r *role) copiesSource() bool { return r.linked() && r.link != metadata.LinkClosing }
+func (r *role) copiesSource() bool { return r.linked() && r.link != metadata.LinkBecomingReadOnly }
 
 // soleReplica reports whether the partition has no other replica.
 func (r *role) soleReplica() bool { return len(r.replicas) <= 1 }
@@ -223,7 +223,7 @@ func (p *Partition) setRole(r role, w *wakeList) {
 	}
 	p.mu.Lock()
 	old := p.role.Load()
-	r.leaderSince, r.leaderSinceTime = r.epoch, p.dir.manager.wall()
+	r.leaderSince, r.leaderSinceTime = r.epoch, p.dir.manager.wallTime()
 	if old.leading && (r.leading || r.removed) {
 		r.leaderSince, r.leaderSinceTime = old.leaderSince, old.leaderSinceTime
 	}
@@ -248,12 +248,12 @@ func (p *Partition) setRole(r role, w *wakeList) {
 		p.wakeFetches(w)
 	}
 	if r.leading && !old.leading && p.log != nil {
-		p.clampBasis()
+		p.clampCompactionBasis()
 	}
 	p.dir.manager.reports.noteRole(p, &r)
 	p.dir.manager.follow(p, &r)
 	p.updateLinkLeader(&r)
-	p.advance(w)
+	p.onLogAdvanced(w)
 }
 
 // ensureEpoch records the role's leader epoch in the log if that has not happened yet. It must precede the first append in that

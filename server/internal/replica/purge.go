@@ -28,7 +28,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query ve
 		if query.DryRun || d.Offline() {
 			continue
 		}
-		if _, err := d.SaveStarts(); err != nil { // a segment is not deleted until a log start offset above it is saved
+		if _, err := d.SaveLogStartOffsets(); err != nil { // a segment is not deleted until a log start offset above it is saved
 			return nil, err
 		}
 	}

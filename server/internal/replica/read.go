@@ -22,28 +22,28 @@ import (
 
 // read fills in r, the response for one partition of a fetch. minOneBatch says that the first batch is returned even if it exceeds
 // maxBytes.
-func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
+func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, minOneBatch bool, wake *wakeList) error {
 	if req.ReplicaID == consumerReplica {
-		return p.readAsClient(req, it, r, maxBytes, first, wake)
+		return p.readAsClient(req, it, r, maxBytes, minOneBatch, wake)
 	}
-	return p.readLog(req, it, r, maxBytes, first, wake)
+	return p.readLog(req, it, r, maxBytes, minOneBatch, wake)
 }
 
 // partitionRead is the state of the read of one partition for a fetch. requested is the partition's entry in the request, and out is
 // its entry in the response.
 type partitionRead struct {
 	*Partition
-	req *FetchRequest
-	it  *FetchPartition
-	out *FetchedPartition
+	req       *FetchRequest
+	requested *FetchPartition
+	out       *FetchedPartition
 	// readRole is the replica's role when the read began, which the whole response is based on. remote is nil unless the reader may
 	// get records from object storage.
 	readRole *role
 	remote   *tiering.Partition
 	// from is the first offset to read. minOneBatch says that the first batch is returned even if it exceeds maxBytes.
-	from     int64
-	maxBytes int
-	first    bool
+	from        int64
+	maxBytes    int
+	minOneBatch bool
 	// aborted are the aborted transactions of the slice from the local log.
 	aborted []commitlog.AbortedTxn
 	// wake collects the requests that a follower's position unblocks. It is nil when a fetch reads again after waiting.
@@ -56,9 +56,9 @@ func fetchRequestOf(it *FetchPartition) replication.FetchRequest {
 }
 
 // readLog fills in the response for one partition from this replica's log. It fails if the log is truncated during the read.
-func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
+func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, minOneBatch bool, wake *wakeList) error {
 	generation := p.logGeneration()
-	x := partitionRead{Partition: p, req: req, it: it, out: r, readRole: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
+	x := partitionRead{Partition: p, req: req, requested: it, out: r, readRole: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, minOneBatch: minOneBatch, wake: wake}
 	if err := x.checkAccess(); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (p *Partition) logGeneration() uint32 {
 func (x *partitionRead) respond() error {
 	r := x.out
 	// Nearest is the preferred read replica (KIP-392).
-	r.Nearest = x.preferredReadReplica(x.req, x.readRole, x.it.FetchOffset)
+	r.Nearest = x.preferredReadReplica(x.req, x.readRole, x.requested.FetchOffset)
 	if r.Nearest == kafka.NoNode {
 		if err := x.checkDivergence(); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (x *partitionRead) respond() error {
 // checkAccess returns an error unless this replica may serve the reader. It also sets the log start offset that applies to that
 // reader.
 func (x *partitionRead) checkAccess() (err error) {
-	it, reader := x.it, x.req.ReplicaID
+	it, reader := x.requested, x.req.ReplicaID
 	if !it.TopicID.IsZero() && it.TopicID != x.topic.id {
 		return kafka.InconsistentTopicID
 	}
@@ -121,7 +121,7 @@ func (x *partitionRead) checkAccess() (err error) {
 		return err
 	}
 	if it.FetchOffset > 0 {
-		if err := x.checkStartKnown(x.readRole); err != nil {
+		if err := x.checkTieredOffsetsKnown(x.readRole); err != nil {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func (x *partitionRead) checkAccess() (err error) {
 
 // checkDivergence sets the diverging epoch in the response, unless the reader's log is a prefix of this one (KIP-595).
 func (x *partitionRead) checkDivergence() error {
-	q, start := fetchRequestOf(x.it), x.out.LogStartOffset
+	q, start := fetchRequestOf(x.requested), x.out.LogStartOffset
 	if q.LastEpoch < 0 {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (x *partitionRead) checkDivergence() error {
 // recordFollower records the position of a follower whose log agrees with this one. A follower that still has to compare its last
 // batch with this leader's (boundary_batch.go) has no valid position yet, and gets only that batch.
 func (x *partitionRead) recordFollower() error {
-	it := x.it
+	it := x.requested
 	if x.req.ReplicaID < 0 {
 		return nil
 	}
@@ -204,10 +204,10 @@ func (x *partitionRead) recordFollower() error {
 func (x *partitionRead) fillWatermarks() (limit int64) {
 	high := x.highWatermark.Load()
 	x.out.HighWatermark, x.out.LastStableOffset = high, x.lastStable(high)
-	switch x.req.view() {
-	case viewStable:
+	switch x.req.readerVisibility() {
+	case visibleToLastStable:
 		return x.out.LastStableOffset
-	case viewAll:
+	case visibleToLogEnd:
 		return x.log.EndOffset()
 	}
 	return high
@@ -220,32 +220,32 @@ func (x *partitionRead) readRecords() error {
 	if x.withholdIfNoSpace(limit) {
 		return nil
 	}
-	if x.maxBytes < 0 && x.it.FetchOffset >= r.LogStartOffset && x.it.FetchOffset < limit {
+	if x.maxBytes < 0 && x.requested.FetchOffset >= r.LogStartOffset && x.requested.FetchOffset < limit {
 		return fmt.Errorf("read %s: at most %d bytes are asked for", x.tp(), x.maxBytes) // UNKNOWN_SERVER_ERROR, as in Kafka
 	}
-	throttled := reader >= 0 && x.sendsThrottled()
+	throttled := reader >= 0 && x.isLeaderThrottled()
 	if throttled && x.mayThrottle(x.readRole, reader) {
 		// held is for how long the throttle withholds the records. Piece is the throttle's size limit for one read.
 		r.held = throttles.leader.Delay(time.Now())
 		if r.held > 0 {
 			return nil
 		}
-		x.maxBytes, x.first = min(x.maxBytes, throttles.leader.Piece()), true
+		x.maxBytes, x.minOneBatch = min(x.maxBytes, throttles.leader.Piece()), true
 	}
 	// A replica that a reassignment adds has a throttle of its own until it is in sync (throttle.go).
-	arriving := x.readRole.isArriving(reader)
-	if arriving {
+	addingReplica := x.readRole.isAddingReplica(reader)
+	if addingReplica {
 		if piece := throttles.sending.Piece(); piece < x.maxBytes {
-			x.maxBytes, x.first = piece, true
+			x.maxBytes, x.minOneBatch = piece, true
 		}
 	}
-	basis := x.basis()
+	basis := x.compactionBasis()
 	slice, tiered, err := x.readSlice(limit)
 	if err != nil || tiered {
 		return err
 	}
-	if arriving && slice.Range != nil {
-		r.held = x.admitArrival(&slice, x.from, x.mayThrottle(x.readRole, reader))
+	if addingReplica && slice.Range != nil {
+		r.held = x.throttleAddingReplica(&slice, x.from, x.mayThrottle(x.readRole, reader))
 		if r.held > 0 {
 			slice.Range.Release()
 			return nil
@@ -258,7 +258,7 @@ func (x *partitionRead) readRecords() error {
 	slice.PinForResponse()
 	r.Slice = slice
 	// Urgent records are exempt from the commit delay, which makes fetches wait for a group commit (commit_delay.go).
-	r.urgent = slice.Range != nil && (throttled || arriving || x.from < x.it.FetchOffset)
+	r.urgent = slice.Range != nil && (throttled || addingReplica || x.from < x.requested.FetchOffset)
 	if throttled && slice.Range != nil {
 		throttles.leader.Count(int(slice.Range.Len()), time.Now())
 	}
@@ -273,18 +273,18 @@ func (x *partitionRead) readRecords() error {
 func (x *partitionRead) readSlice(limit int64) (s commitlog.Slice, tiered bool, err error) {
 	x.disk.Touch()
 	if x.remote != nil && x.from < x.log.StartOffset() {
-		next, err := fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
+		next, err := fetchTiered(x.remote, x.req, x.requested, x.out, x.maxBytes, x.minOneBatch, x.wake == nil)
 		if err != nil || x.out.Slice.Range != nil || next == x.from {
 			return s, true, err
 		}
 		x.from = next
 	}
-	s, x.aborted, err = x.log.ReadIsolated(x.from, x.maxBytes, limit, x.first, x.req.Isolation)
+	s, x.aborted, err = x.log.ReadIsolated(x.from, x.maxBytes, limit, x.minOneBatch, x.req.Isolation)
 	switch {
 	case err == nil:
 		return s, false, nil
-	case x.remote != nil && x.isBelow(err, x.from): // retention has deleted the local segment in the meantime
-		_, err = fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
+	case x.remote != nil && x.isBelowLocalStart(err, x.from): // retention has deleted the local segment in the meantime
+		_, err = fetchTiered(x.remote, x.req, x.requested, x.out, x.maxBytes, x.minOneBatch, x.wake == nil)
 		return s, true, err
 	}
 	return s, false, x.readFailed(err)

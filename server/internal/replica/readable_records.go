@@ -86,11 +86,11 @@ func (p *Partition) batchFrom(offset, limit int64) (batch []byte, aborted []comm
 	return batch, aborted, slice.NextOffset, nil
 }
 
-// TimestampReadableEnd is a special timestamp for ListOffsets. It requests the offset after the last record that a consumer with
+// QueryLastReadableEnd is a special timestamp for ListOffsets. It requests the offset after the last record that a consumer with
 // read_committed receives, because many clients never commit a later offset. Only nodes of the cluster may request it.
-const TimestampReadableEnd int64 = -20_400
+const QueryLastReadableEnd int64 = -20_400
 
-// ReadableEndPending is the result for TimestampReadableEnd if the search has reached its limit without finding such a record. The
+// ReadableEndPending is the result for QueryLastReadableEnd if the search has reached its limit without finding such a record. The
 // next request continues the search.
 const ReadableEndPending int64 = -1
 

@@ -79,7 +79,7 @@ const (
 
 // nextRepairStep decides from the partition's metadata what this node, whose id is self, does next about its corrupt replica.
 // partlyReadable says that a part of the log can still be read.
-func nextRepairStep(part *metadata.Partition, self int32, serves bool) repairStep {
+func nextRepairStep(part *metadata.Partition, self int32, partlyReadable bool) repairStep {
 	dir, _ := part.Directory(self)
 	electable := slices.Contains(part.ISR, self) || slices.Contains(part.ELR, self)
 	others := len(part.ISR) > 1 || len(part.ISR) == 1 && part.ISR[0] != self
@@ -87,10 +87,10 @@ func nextRepairStep(part *metadata.Partition, self int32, serves bool) repairSte
 	case len(part.Replicas) < 2:
 		return repairWait
 	case dir != kafka.LostDirectory:
-		if others || !serves {
+		if others || !partlyReadable {
 			return repairReport
 		}
-	case electable && serves:
+	case electable && partlyReadable:
 		return repairServe
 	case !electable && part.Leader != kafka.NoNode && part.Leader != self:
 		return repairRebuild
@@ -119,8 +119,8 @@ func (p *Partition) yieldTo(follower replication.ISRMember) {
 
 // reportCorrupt returns the next repair step of a corrupt replica. If that step involves a report to the controller, it sends the
 // report, at most once in each partition epoch.
-func (m *Manager) reportCorrupt(p *Partition, part *metadata.Partition, serves bool) repairStep {
-	do := nextRepairStep(part, m.nodeID, serves)
+func (m *Manager) reportCorrupt(p *Partition, part *metadata.Partition, partlyReadable bool) repairStep {
+	do := nextRepairStep(part, m.nodeID, partlyReadable)
 	if do != repairReport && do != repairServe || m.cluster == nil || p.dir.Offline() {
 		return do
 	}

@@ -28,7 +28,7 @@ const (
 // error the replica keeps its log, and rejoins the ISR by itself. With Watch in the request, Recopy only reports the progress.
 func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	p, err := m.find("", id, partition)
-	switch hosted := m.hosts(m.image.Load(), kafka.TopicIDPartition{TopicID: id, Partition: partition}); {
+	switch hosted := m.hostsReplica(m.image.Load(), kafka.TopicIDPartition{TopicID: id, Partition: partition}); {
 	case err != nil && hosted && query.Watch: // the replica's new, empty log is being created
 		return &verifyproto.Copy{}, nil
 	case err != nil:
@@ -74,7 +74,7 @@ func (p *Partition) recopy(ctx context.Context, query verifyproto.RecopyAsk) (*v
 	}
 	if !p.currentRole().removed {
 		m.cluster.AssignDirectory(p.key(), p.dir.ID)
-		p.lostBefore.Store(0)
+		p.reportedLostBeforeEpoch.Store(0)
 		if err == nil {
 			err = verifyproto.Refuse(kafka.FencedLeaderEpoch, "the leader has changed meanwhile; the replica keeps its log")
 		}
@@ -115,7 +115,7 @@ func (p *Partition) checkRecopy(ctx context.Context, query verifyproto.RecopyAsk
 		return err
 	case p.isCorrupt():
 		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is damaged, and is rebuilt by itself")
-	case m.moves.of(p) != nil:
+	case m.moves.moveOf(p) != nil:
 		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is moving to another log directory")
 	case !p.dir.hasFreeSpace(p.log.Size()): // the old log would be deleted before the new one is complete
 		return verifyproto.Refuse(kafka.KafkaStorageError, "the old log and the new one would fill more than %.0f%% of the disk of %s",
@@ -142,7 +142,7 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 		case repairReport:
 			if reported != part.PartitionEpoch && p.replicatedUpTo(acknowledged) {
 				reported = part.PartitionEpoch
-				p.leavesBefore.Store(reported + 1)
+				p.mayLeaveISRBeforeEpoch.Store(reported + 1)
 				p.reportLost(reported)
 			}
 		default:
@@ -158,12 +158,12 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 	}
 }
 
-// mayLeave reports whether an operator's re-replication may end this replica's leadership, in which case acks=1 must wait for the
+// mayLeaveISR reports whether an operator's re-replication may end this replica's leadership, in which case acks=1 must wait for the
 // high watermark. The controller may accept the request to leave the ISR even after that request has timed out on this broker, so the
 // result stays true for the rest of the partition epoch in which it was sent. That does not apply while the ISR is below
 // min.insync.replicas, because acks=1 would then wait forever.
-func (p *Partition) mayLeave(r *role) bool {
-	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.underMinISR(p.topic.settings.Load())
+func (p *Partition) mayLeaveISR(r *role) bool {
+	return p.recopying.Load() || r.partitionEpoch < p.mayLeaveISRBeforeEpoch.Load() && !r.underMinISR(p.topic.settings.Load())
 }
 
 // replicatedUpTo reports whether the ISR has the records before an offset. It returns true if this replica does not lead any
@@ -171,5 +171,5 @@ func (p *Partition) mayLeave(r *role) bool {
 func (p *Partition) replicatedUpTo(offset int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leaderState == nil || p.isrHas(offset)
+	return p.leaderState == nil || p.isrHasRecordsBefore(offset)
 }

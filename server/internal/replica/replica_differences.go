@@ -93,15 +93,15 @@ func (d *logDir) loadDifferences() {
 			"cannot be read)",
 			"file", d.File(differencesFile), "err", err)
 	}
-	d.differing.list.Store(&list)
+	d.differingReplicas.list.Store(&list)
 }
 
 // changeDifferences removes the entries for which drop returns true, adds others, and writes the file. The change takes effect in
 // memory even if the write fails.
 func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add ...Difference) error {
-	d.differing.saveMu.Lock()
-	defer d.differing.saveMu.Unlock()
-	old, list := d.differing.all(), map[kafka.TopicIDPartition]Difference{}
+	d.differingReplicas.saveMu.Lock()
+	defer d.differingReplicas.saveMu.Unlock()
+	old, list := d.differingReplicas.all(), map[kafka.TopicIDPartition]Difference{}
 	for key, one := range old {
 		if !drop(key) {
 			list[key] = one
@@ -113,7 +113,7 @@ func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add .
 	for _, one := range add {
 		list[one.key()] = one
 	}
-	d.differing.list.Store(&list)
+	d.differingReplicas.list.Store(&list)
 	saved := differencesJSON{Replicas: []Difference{}}
 	for _, key := range sortedKeys(list) {
 		saved.Replicas = append(saved.Replicas, list[key])
@@ -128,13 +128,13 @@ func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add .
 // pruneDifferences forgets the replicas that have left this node.
 func (d *logDir) pruneDifferences() {
 	image := d.manager.image.Load()
-	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hosts(image, key) }); err != nil {
+	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hostsReplica(image, key) }); err != nil {
 		d.log.Warn("the list of divergent replicas could not be written, so a restart forgets the results of `millrace cluster verify`; "+
 			"check the disk and its free space", "file", d.File(differencesFile), "err", err)
 	}
 }
 
-func (m *Manager) hosts(image *metadata.Image, key kafka.TopicIDPartition) bool {
+func (m *Manager) hostsReplica(image *metadata.Image, key kafka.TopicIDPartition) bool {
 	part := image.TopicByID(key.TopicID).Partition(key.Partition)
 	return part != nil && part.HasReplica(m.nodeID)
 }
@@ -142,7 +142,7 @@ func (m *Manager) hosts(image *metadata.Image, key kafka.TopicIDPartition) bool 
 // differs reports whether a replica is listed as differing. It checks all log directories, because the replica may have moved.
 func (m *Manager) differs(key kafka.TopicIDPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *logDir) bool {
-		_, listed := d.differing.all()[key]
+		_, listed := d.differingReplicas.all()[key]
 		return listed
 	})
 }
@@ -156,7 +156,7 @@ func (p *Partition) recordVerifyResult(query *verifyproto.MarkAsk) error {
 		m.log.Info("a replica no longer differs from the other replicas of its partition", "partition", p.tp())
 	}
 	for _, d := range m.dirs {
-		d.omitted.set(p.key(), "")
+		d.incompleteComparisons.set(p.key(), "")
 		switch {
 		case d == p.dir && query.Differs != "":
 			m.log.Warn("a replica differs from the others of its partition: a comparison found different records, described in the "+
@@ -175,8 +175,8 @@ func (p *Partition) recordVerifyResult(query *verifyproto.MarkAsk) error {
 func (m *Manager) Differences() (all []Difference) {
 	image := m.image.Load()
 	for _, d := range m.dirs {
-		for key, one := range d.differing.all() {
-			if m.hosts(image, key) {
+		for key, one := range d.differingReplicas.all() {
+			if m.hostsReplica(image, key) {
 				one.Topic = image.TopicByID(key.TopicID).Name
 				all = append(all, one)
 			}

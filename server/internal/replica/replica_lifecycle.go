@@ -42,7 +42,7 @@ func (m *Manager) claimLoadedLogs(fresh []*Partition, meta *metadata.Topic) (res
 		if p.attach(); damaged {
 			m.markCorrupt(p)
 		}
-		if m.claimedOutdated(p, meta.Partitions[p.index]) {
+		if m.loadedLogIsOutdated(p, meta.Partitions[p.index]) {
 			m.toReplace = append(m.toReplace, p)
 		}
 	}
@@ -77,7 +77,7 @@ func (m *Manager) addInitialReplicas(fresh []*Partition, meta *metadata.Topic, w
 		// The disk may be an older copy, so the replica is not yet known to have all committed records (unverified_leader.go), and
 		// its last batch has not been compared with a leader's (restored_history.go).
 		p.unverified.Store(true)
-		p.uncompared.Store(p.log != nil && p.log.StartOffset() < p.log.EndOffset())
+		p.lastBatchUnchecked.Store(p.log != nil && p.log.StartOffset() < p.log.EndOffset())
 		if m.mustRestoreFallback(p, meta.Partitions[p.index]) && !slices.Contains(m.toReplace[known:], p) {
 			m.toReplace = append(m.toReplace, p)
 		}
@@ -157,7 +157,7 @@ func (m *Manager) publish(parts []*Partition, meta *metadata.Topic, wake *wakeLi
 	parts[0].topic.putAll(parts)
 	for _, p := range parts {
 		part := meta.Partitions[p.index]
-		p.markGeneration(part.Copy().Generation)
+		p.markGeneration(part.LinkCopy().Generation)
 		p.setRole(m.roleOf(part), wake)
 		if dir, _ := part.Directory(m.nodeID); dir != p.dir.ID && p.log != nil && m.cluster != nil {
 			m.cluster.AssignDirectory(p.key(), p.dir.ID)
@@ -186,7 +186,7 @@ func (m *Manager) retire(p *Partition, wake *wakeList) {
 // disk has reached deleteAtOnceUsage.
 func (m *Manager) deleteLog(p *Partition) {
 	delay := p.LogConfig().FileDeleteDelay
-	if p.dir.space.used() >= deleteAtOnceUsage {
+	if p.dir.space.usedFraction() >= deleteAtOnceUsage {
 		delay = 0
 	}
 	if p.log != nil {

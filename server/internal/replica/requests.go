@@ -78,7 +78,7 @@ type AppendEntry struct {
 	// Records alias the request. Offsets and epochs are patched in place. Not kept after Append returns.
 	Records []byte
 	// Guard is what BeginVerification returned for the records.
-	Guard commitlog.Guard
+	Guard commitlog.VerificationGuard
 
 	// Err is nil or carries a code: kafka.CodeOf. Append skips an entry that already has an error, and leaves its answer as it is.
 	Err error

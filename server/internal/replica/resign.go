@@ -28,24 +28,24 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	if state == replication.NoResignation {
 		return false
 	}
-	if h := p.currentHandover(r, now); h != nil && h.offered {
+	if h := p.currentHandover(r, now); h != nil && h.electionRequested {
 		return h.mayBeAccepted.Load()
 	}
 	// Without a lease, a recent confirmation of its session by the controller (lease.go), this broker's metadata may be too old to
 	// show that the followers are fenced. A leader on a full disk cannot wait for a lease, because it may be unable to store any more
 	// metadata. It relies on the controller's check of the followers instead.
-	if !m.hasLease() && !p.dir.Full() || !p.isrHasAcknowledged() {
+	if !m.hasLease() && !p.dir.Full() || !p.isrHasAckedRecords() {
 		return false
 	}
 	if state == replication.ResignationPending || now < p.nextResignation {
 		return true
 	}
 	h := p.beginHandover(r.partitionEpoch, successor, now)
-	if !p.isrHasAcknowledged() { // check again: acks=1 could still be acknowledged early until the handover began
+	if !p.isrHasAckedRecords() { // check again: acks=1 could still be acknowledged early until the handover began
 		p.abortHandover(h, now)
 		return false
 	}
-	h.unreachable = true
+	h.isResignation = true
 	p.nextResignation = now + resignInterval
 	for _, node := range r.isr {
 		if node != m.nodeID {
@@ -55,20 +55,20 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	return true
 }
 
-// isrHasAcknowledged reports whether the in-sync followers have all records that producers consider written, and so will not send
+// isrHasAckedRecords reports whether the in-sync followers have all records that producers consider written, and so will not send
 // again. The caller holds mu.
-func (p *Partition) isrHasAcknowledged() bool {
-	p.waitMu.Lock() // wait for a collectReady that began before the handover, and may still raise ackedAlone
-	end := p.ackedAlone.Load()
+func (p *Partition) isrHasAckedRecords() bool {
+	p.waitMu.Lock() // wait for a collectReady that began before the handover, and may still raise ackedWithoutISREnd
+	end := p.ackedWithoutISREnd.Load()
 	p.waitMu.Unlock()
-	return p.isrHas(end)
+	return p.isrHasRecordsBefore(end)
 }
 
-// noteAckedAlone records that the records before position were accepted without waiting for the followers. It only raises ackedAlone.
-func (p *Partition) noteAckedAlone(position int64) {
+// noteAckedWithoutISR records that the records before position were accepted without waiting for the followers. It only raises ackedWithoutISREnd.
+func (p *Partition) noteAckedWithoutISR(position int64) {
 	for {
-		old := p.ackedAlone.Load()
-		if old >= position || p.ackedAlone.CompareAndSwap(old, position) {
+		old := p.ackedWithoutISREnd.Load()
+		if old >= position || p.ackedWithoutISREnd.CompareAndSwap(old, position) {
 			return
 		}
 	}

@@ -65,7 +65,7 @@ func (c *cutLeader) fillDisk(t *testing.T) {
 	disk := c.nodes[1].fs.(*vfs.Mem)
 	usage, _ := disk.Usage("d1")
 	disk.SetCapacity(usage.Total - usage.Free + 512<<10)
-	check(t, "full", c.nodes[1].m.dirs[0].Admit(1<<30) != nil, true)
+	check(t, "full", c.nodes[1].m.dirs[0].CheckFreeSpace(1<<30) != nil, true)
 }
 
 func (c *cutLeader) leader() int32 { return c.nodes[1].m.image.Load().Partition(idT, 0).Leader }

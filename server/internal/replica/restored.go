@@ -108,7 +108,7 @@ func (p *Partition) withdrawObjection() {
 func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 	for _, d := range m.dirs {
 		if !d.Offline() {
-			stamps = append(stamps, metadata.DirectoryStamp{Directory: d.ID, Stamp: d.Stamp()})
+			stamps = append(stamps, metadata.DirectoryStamp{Directory: d.ID, Stamp: d.LastUsedTimestamp()})
 		}
 	}
 	return stamps
@@ -151,7 +151,7 @@ func (m *Manager) raiseStamps() (raised func() bool) {
 	for _, d := range m.dirs {
 		writing.Add(1)
 		begun := d.Go(func() {
-			d.RaiseStamp()
+			d.AdvanceLastUsedTimestamp()
 			writing.Add(-1)
 		})
 		if !begun {

@@ -35,11 +35,11 @@ const historyCheckInterval = 5 * time.Second
 
 // historyCheck is the in-memory state of the marker files unregisteredFile and uncomparedFile.
 type historyCheck struct {
-	// unregistered is true if Load has found unregisteredFile, so that the broker must register with untrusted logs.
-	unregistered bool
-	// uncompared is true from a start with either marker file until all partitions of this broker have had all their replicas in
+	// mustRegisterUntrusted is true if Load has found unregisteredFile, so that the broker must register with untrusted logs.
+	mustRegisterUntrusted bool
+	// logsUnchecked is true from a start with either marker file until all partitions of this broker have had all their replicas in
 	// sync. Until then, the broker's logs may differ from those of the other replicas at the same offsets and leader epochs.
-	uncompared atomic.Bool
+	logsUnchecked atomic.Bool
 }
 
 // NoteMissingMetadata creates unregisteredFile in each log directory that has logs. It returns the files that did not exist before,
@@ -75,9 +75,9 @@ func (d *logDir) hasFile(name string) bool {
 // loadHistory reads the directory's marker files into Manager.history.
 func (d *logDir) loadHistory() {
 	h := &d.manager.history
-	h.unregistered = h.unregistered || d.hasFile(unregisteredFile)
-	if h.unregistered || d.hasFile(uncomparedFile) {
-		h.uncompared.Store(true)
+	h.mustRegisterUntrusted = h.mustRegisterUntrusted || d.hasFile(unregisteredFile)
+	if h.mustRegisterUntrusted || d.hasFile(uncomparedFile) {
+		h.logsUnchecked.Store(true)
 	}
 }
 
@@ -85,7 +85,7 @@ func (d *logDir) loadHistory() {
 // controller must not assume that this broker's logs are complete.
 func (m *Manager) RegistrationEpoch() int64 {
 	epoch := m.PreviousBrokerEpoch()
-	if m.history.unregistered || epoch < 0 && m.broker.DistrustsUncleanStop {
+	if m.history.mustRegisterUntrusted || epoch < 0 && m.broker.DistrustsUncleanStop {
 		return replication.UntrustedBrokerEpoch
 	}
 	return epoch
@@ -104,10 +104,10 @@ func (d *logDir) watchHistory() {
 	if d.hasFile(unregisteredFile) {
 		err = d.FS().Rename(d.File(unregisteredFile), d.File(uncomparedFile))
 	}
-	if m.history.uncompared.Load() && !allInSync(m.image.Load(), m.nodeID) {
+	if m.history.logsUnchecked.Load() && !allInSync(m.image.Load(), m.nodeID) {
 		d.After(historyCheckInterval, d.watchHistory)
 	} else {
-		m.history.uncompared.Store(false)
+		m.history.logsUnchecked.Store(false)
 		if d.hasFile(uncomparedFile) {
 			err = errors.Join(err, d.FS().Remove(d.File(uncomparedFile)))
 		}
@@ -134,5 +134,5 @@ func allInSync(image *metadata.Image, broker int32) bool {
 // mayHaveOtherHistory reports whether the log may end with records from a different history of the cluster: the broker has started
 // without metadata, and this log has not been compared with a leader's yet.
 func (p *Partition) mayHaveOtherHistory() bool {
-	return p.uncompared.Load() && p.dir.manager.history.uncompared.Load()
+	return p.lastBatchUnchecked.Load() && p.dir.manager.history.logsUnchecked.Load()
 }

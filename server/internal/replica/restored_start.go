@@ -48,7 +48,7 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 		p.dir.log.Info("the replica chosen by unclean recovery has applied a DeleteRecords that it had missed",
 			"partition", p.tp(), "start", a.StartOffset)
 	}
-	p.dir.SaveStartsAsync(func(err error) {
+	p.dir.SaveLogStartOffsetsAsync(func(err error) {
 		if err != nil {
 			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying. "+
 				"Check the disk", "partition", p.tp(), "err", err)

@@ -40,7 +40,7 @@ func TestATopicIsDeletedAndCopiedWithItsIDInASnapshot(t *testing.T) {
 
 // A snapshot that an earlier release wrote lacks the generation of a promoted topic, and the controller still has it.
 func TestAPromotedTopicKeepsItsRecordsWhenItsGenerationReturns(t *testing.T) {
-	states := map[string]metadata.LinkState{"in a snapshot": metadata.LinkNone, "when it is linked back": metadata.LinkClosing}
+	states := map[string]metadata.LinkState{"in a snapshot": metadata.LinkNone, "when it is linked back": metadata.LinkBecomingReadOnly}
 	for name, state := range states {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestATopicIsDeletedAndCopiedWithItsIDWhileTheBrokerIsDown(t *testing.T) {
 		kept  bool
 	}{
 		"the copy runs":                      {metadata.LinkCopying, time.Second, false},
-		"it is being promoted":               {metadata.LinkOpening, time.Second, false},
+		"it is being promoted":               {metadata.LinkBecomingWritable, time.Second, false},
 		"a younger log has only lost a mark": {metadata.LinkCopying, -time.Second, true},
 	} {
 		inBubble(t, name, func(t *testing.T) {

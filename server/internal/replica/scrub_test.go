@@ -97,7 +97,7 @@ func TestALogThatTakesLongerThanARunDoesNotKeepTheOthersUnchecked(t *testing.T) 
 		defer close(ended)
 		scrubber.Pass()
 	}()
-	until(t, "the scrubber reads the large log", func() bool { return scrubber.Checked() > 0 })
+	until(t, "the scrubber reads the large log", func() bool { return scrubber.CheckedBytes() > 0 })
 	n.close()
 	<-ended
 	last, err := vfs.ReadFile(disk, file)

@@ -50,7 +50,7 @@ func (l *LeaderLog) leader() (*Partition, error) {
 	case !r.leading || r.leaderSince > l.epoch:
 		return nil, kafka.NotLeaderOrFollower
 	default:
-		return p, p.checkStartKnown(r)
+		return p, p.checkTieredOffsetsKnown(r)
 	}
 }
 
@@ -58,9 +58,9 @@ func (l *LeaderLog) leader() (*Partition, error) {
 // watermark.
 func sharedView(readCommitted bool) visibility {
 	if readCommitted {
-		return viewStable
+		return visibleToLastStable
 	}
-	return viewCommitted
+	return visibleToHighWatermark
 }
 
 // End returns the offset after the last record that consumers can read: the high watermark or, with readCommitted, the last stable
@@ -134,17 +134,17 @@ func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne
 				continue
 			}
 		} else if s, aborted, err = p.readLocal(offset, maxBytes, readCommitted, minOne); err != nil {
-			if p.tiering.Load() != nil && p.isBelow(err, offset) { // retention has deleted the local segment in the meantime
+			if p.tiering.Load() != nil && p.isBelowLocalStart(err, offset) { // retention has deleted the local segment in the meantime
 				s.NextOffset = offset
 				continue
 			}
 			break
 		}
-		var passed *record.Header
-		if passed, err = p.hideOpened(&s, offset, tiered); err != nil {
+		var skippedHeader *record.Header
+		if skippedHeader, err = p.hideOpened(&s, offset, tiered); err != nil {
 			break
 		}
-		if passed != nil {
+		if skippedHeader != nil {
 			continue
 		}
 		return s, aborted, nil
@@ -187,7 +187,7 @@ func (p *Partition) tieringAt(offset int64) (*tiering.Partition, error) {
 func (l *LeaderLog) Sent(bytes int) {
 	p := l.replica()
 	p.topic.bytesOut.Add(int64(bytes))
-	p.served.Add(int64(bytes))
+	p.bytesConsumed.Add(int64(bytes))
 }
 
 // LogStart returns the first offset that consumers can read, or -1 while that is not known.

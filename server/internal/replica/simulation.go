@@ -86,7 +86,7 @@ const (
 // Simulate puts the manager under the control of the simulator. Call it before Load.
 func (m *Manager) Simulate(c *Simulation) {
 	m.simulation = c
-	m.commitDelay.now = m.wall
+	m.commitDelay.now = m.wallTime
 	m.commitDelay.after = func(delay time.Duration, release func()) {
 		if c.Delayed != nil {
 			c.Delayed()
@@ -98,7 +98,7 @@ func (m *Manager) Simulate(c *Simulation) {
 		m.tiers.Simulate(c.After)
 	}
 	for _, d := range m.dirs {
-		d.Simulate(logdir.Simulation{After: c.After, Now: m.wall, SkipSyncs: m.hasPlantedBug(AcksUnsynced),
+		d.Simulate(logdir.Simulation{After: c.After, Now: m.wallTime, SkipSyncs: m.hasPlantedBug(AcksUnsynced),
 			AlwaysUnderLoad: c.UnderLoad, JournalBytes: c.JournalBytes, Volume: c.Volume})
 	}
 }
@@ -196,6 +196,6 @@ func comparePartitions(a, b *Partition) int { return compareKeys(a.key(), b.key(
 // MeasureDisks makes each log directory check now whether its disk is full. A simulation writes too little to trigger that check.
 func (m *Manager) MeasureDisks() {
 	for _, d := range m.dirs {
-		_ = d.Admit(1 << 30) // more than a directory writes between two measurements
+		_ = d.CheckFreeSpace(1 << 30) // more than a directory writes between two measurements
 	}
 }

@@ -272,7 +272,7 @@ func TestCrashFindsSegmentsThatWentTooEarly(t *testing.T) {
 	for seed := range uint64(6) {
 		r := &retentionRun{t: t}
 		r.run(seed, func(p *Partition) {
-			if _, err := p.log.StartSaved(math.MaxInt64, time.Now()); err != nil {
+			if _, err := p.log.MarkStartOffsetSaved(math.MaxInt64, time.Now()); err != nil {
 				t.Error(err)
 			}
 		})
@@ -425,7 +425,7 @@ func TestRestartWithoutASavedStart(t *testing.T) {
 		n.apply(partitionRecord(idT, 0, 1, 2, 1))
 		p, _ := n.m.find("t", idT, 0)
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Err: shortage})
-		check(t, "restart fails", errors.Is(p.restart(1, 0), shortage), true)
+		check(t, "restart fails", errors.Is(p.truncateFullyAndStartAt(1, 0), shortage), true)
 		check(t, "copies are refused", kafka.CodeOf(p.beforeReplicatedAppend(1)), kafka.KafkaStorageError)
 		fail.Clear()
 		p.dir.SpaceFreed()

@@ -65,8 +65,8 @@ type strayLog struct {
 	Log        *logdir.StrayState `json:"log,omitempty"`
 	Generation int64              `json:"generation,omitempty"`
 
-	// placed is true once a metadata image has assigned this replica to this node since the node started.
-	placed bool
+	// wasAssigned is true once a metadata image has assigned this replica to this node since the node started.
+	wasAssigned bool
 }
 
 func (a *strayLog) key() kafka.TopicIDPartition {
@@ -194,7 +194,7 @@ func (d *logDir) updateStray(directory string, change func(*strayLog)) {
 
 // strayEntry returns a list entry for this replica's log, with a new name for its stray directory.
 func (p *Partition) strayEntry() strayLog {
-	a := strayLog{Directory: commitlog.StrayDirName(p.tp()), Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, placed: true}
+	a := strayLog{Directory: commitlog.StrayDirName(p.tp()), Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, wasAssigned: true}
 	a.Epoch, a.Committed = p.lastCommitted()
 	return a
 }
@@ -262,7 +262,7 @@ func (a *strayLog) actionFor(part *metadata.Partition, self int32) strayAction {
 		if !slices.Contains(part.ISR, self) {
 			return strayRetain
 		}
-	case !a.placed:
+	case !a.wasAssigned:
 		return strayLeaveToOperator
 	}
 	return strayDelete
@@ -281,16 +281,16 @@ func (a *strayLog) isContainedIn(log *commitlog.Log) bool {
 // retained as it is. The caller holds replicaSetMu.
 func (m *Manager) queueStrayCleanup(image *metadata.Image) {
 	for _, d := range m.dirs {
-		due := false
+		needsCleanup := false
 		d.strays.mu.Lock()
 		for i := range d.strays.logs {
 			a := &d.strays.logs[i]
 			part := image.TopicByID(a.TopicID).Partition(a.Partition)
-			due = a.actionFor(part, m.nodeID) != strayRetain || due
-			a.placed = a.placed || part != nil && part.HasReplica(m.nodeID)
+			needsCleanup = a.actionFor(part, m.nodeID) != strayRetain || needsCleanup
+			a.wasAssigned = a.wasAssigned || part != nil && part.HasReplica(m.nodeID)
 		}
 		d.strays.mu.Unlock()
-		if due && !d.Offline() {
+		if needsCleanup && !d.Offline() {
 			m.jobs = append(m.jobs, d.Queue(d.cleanUpStrays))
 		}
 	}
@@ -322,7 +322,7 @@ func (d *logDir) cleanUpStrays() {
 				"partition", tp, "dir", d.File(a.Directory), "committed", a.Committed)
 			d.forgetStray(a.Directory)
 		case strayEndFallback:
-			d.updateStray(a.Directory, func(a *strayLog) { a.endFallback(m.wall()) })
+			d.updateStray(a.Directory, func(a *strayLog) { a.endFallback(m.wallTime()) })
 		}
 	}
 }

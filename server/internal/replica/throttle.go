@@ -75,14 +75,14 @@ type throttledList struct {
 }
 
 // has reports whether the setting lists the replica of a partition on a broker. The parsed text is kept in cache.
-func (text throttledText) has(of *atomic.Pointer[throttledList], partition, broker int32) bool {
+func (text throttledText) has(cache *atomic.Pointer[throttledList], partition, broker int32) bool {
 	switch text {
 	case "":
 		return false
 	case "*":
 		return true
 	}
-	list := of.Load()
+	list := cache.Load()
 	if list == nil || list.text != string(text) {
 		list = &throttledList{string(text), make(map[[2]int32]struct{})}
 		for _, pair := range config.ParseList(string(text)) {
@@ -93,7 +93,7 @@ func (text throttledText) has(of *atomic.Pointer[throttledList], partition, brok
 				list.pairs[[2]int32{number, id}] = struct{}{}
 			}
 		}
-		of.Store(list)
+		cache.Store(list)
 	}
 	_, has := list.pairs[[2]int32{partition, broker}]
 	return has
@@ -102,21 +102,21 @@ func (text throttledText) has(of *atomic.Pointer[throttledList], partition, brok
 // throttledText is the unparsed value of a topic setting *.replication.throttled.replicas: "*", or a list of partition:broker pairs.
 type throttledText string
 
-// sendsThrottled reports whether the records that this leader sends for the partition count towards
+// isLeaderThrottled reports whether the records that this leader sends for the partition count towards
 // leader.replication.throttled.rate.
-func (p *Partition) sendsThrottled() bool {
+func (p *Partition) isLeaderThrottled() bool {
 	m := p.dir.manager
 	return m.throttles.leader.Limited() && p.topic.settings.Load().LeaderThrottled.has(&p.topic.leaderThrottled, p.index, m.nodeID)
 }
 
-// fetchesThrottled reports whether the records that this follower fetches count towards follower.replication.throttled.rate.
-func (p *Partition) fetchesThrottled() bool {
+// isFollowerThrottled reports whether the records that this follower fetches count towards follower.replication.throttled.rate.
+func (p *Partition) isFollowerThrottled() bool {
 	m := p.dir.manager
 	return m.throttles.follower.Limited() && p.topic.settings.Load().FollowerThrottled.has(&p.topic.followerThrottled, p.index, m.nodeID)
 }
 
-// isArriving reports whether a reassignment is adding the replica on a node, and that replica is not in the ISR yet.
-func (r *role) isArriving(node int32) bool {
+// isAddingReplica reports whether a reassignment is adding the replica on a node, and that replica is not in the ISR yet.
+func (r *role) isAddingReplica(node int32) bool {
 	return r.reassignment != nil && slices.Contains(r.reassignment.Adding, node) && !slices.Contains(r.isr, node)
 }
 
@@ -128,13 +128,13 @@ func (p *Partition) mayThrottle(r *role, node int32) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leaderState == nil || !p.leaderState.Awaits(node)
+	return p.leaderState == nil || !p.leaderState.HighWatermarkWaitsFor(node)
 }
 
-// admitArrival applies the throttle to a slice that was read for a replica that a reassignment adds. It either counts the bytes and
+// throttleAddingReplica applies the throttle to a slice that was read for a replica that a reassignment adds. It either counts the bytes and
 // returns 0, or returns how long the replica must wait. The last slice of a log that the replica has begun to fetch is never delayed.
 // Otherwise the replica might never reach the high watermark while other replicas use up the rate.
-func (p *Partition) admitArrival(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
+func (p *Partition) throttleAddingReplica(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
 	throttle, now := &p.dir.manager.throttles.sending, time.Now()
 	if mayHold && (s.HitMaxBytes || s.MoreSegments || from <= p.log.StartOffset()) {
 		wait = throttle.Delay(now)

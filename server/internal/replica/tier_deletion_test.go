@@ -92,7 +92,7 @@ func endTiering(t *testing.T, before func(*node)) {
 		n.copied("t")
 		log := n.partition("t").log
 		hasPast := func() bool {
-			history, err := log.History()
+			history, err := log.EpochHistory()
 			check(t, "reading the epochs", err, nil)
 			return history[0].Start < log.StartOffset()
 		}

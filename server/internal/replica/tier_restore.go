@@ -14,14 +14,14 @@ import (
 // Until the leader knows what object storage has, it refuses producers, whose records would reuse offsets, and consumers, which would
 // reset their offsets. Clients retry. In leader epoch 0 no earlier leader can have written anything, so a new topic does not wait.
 
-// checkStartKnown returns an error if this replica leads a tiered partition with an empty log, and does not know yet at which offset
+// checkTieredOffsetsKnown returns an error if this replica leads a tiered partition with an empty log, and does not know yet at which offset
 // the records in object storage end. It does not wait.
-func (p *Partition) checkStartKnown(r *role) error {
+func (p *Partition) checkTieredOffsetsKnown(r *role) error {
 	if !r.leading || r.epoch == 0 || !r.mayTier() {
 		return nil
 	}
 	if p.dir.manager.tiers == nil {
-		if p.lacksTier() && p.log.EndOffset() == 0 {
+		if p.lacksObjectStorage() && p.log.EndOffset() == 0 {
 			return p.errNoTier()
 		}
 		return nil
@@ -39,8 +39,8 @@ func (p *Partition) checkStartKnown(r *role) error {
 // HasLogs reports whether Load has found a log. Call it before the first image.
 func (m *Manager) HasLogs() bool { return m.disks.HasLogs() }
 
-// lacksTier reports whether the topic is tiered, and this broker has no object storage.
-func (p *Partition) lacksTier() bool {
+// lacksObjectStorage reports whether the topic is tiered, and this broker has no object storage.
+func (p *Partition) lacksObjectStorage() bool {
 	m := p.dir.manager
 	return m.tiers == nil && p.topic.settings.Load().Tier.Enabled && !m.hasPlantedBug(HidesTieredRecords)
 }
@@ -54,7 +54,7 @@ func (p *Partition) errNoTier() error {
 // storage, and this broker has none configured. The client would otherwise mistake the start of the local log for the start of the
 // partition.
 func (p *Partition) checkRemoteReadable(r *role, replica int32, from int64) error {
-	if replica < 0 && r.leading && p.lacksTier() && from < p.log.StartOffset() {
+	if replica < 0 && r.leading && p.lacksObjectStorage() && from < p.log.StartOffset() {
 		return p.errNoTier()
 	}
 	return nil
@@ -105,10 +105,10 @@ func (p *Partition) beginAt(epoch int32, at int64) (begun bool, err error) {
 	if err := p.log.Follow(epoch).RestartAt(at); err != nil {
 		return false, err
 	}
-	if x := p.dir.manager.moves.of(p); x != nil {
-		x.stale.Store(true)
+	if x := p.dir.manager.moves.moveOf(p); x != nil {
+		x.originalTruncated.Store(true)
 	}
-	p.disk.SaveRestart() // after an error, the next append tries again
+	p.disk.SaveStartOffsetAfterReset() // after an error, the next append tries again
 	return true, nil
 }
 

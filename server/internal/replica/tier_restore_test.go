@@ -146,7 +146,7 @@ func TestACrashWhileALogBeginsBehindObjectStorage(t *testing.T) {
 	var disks []*vfs.Mem
 	var whats []string
 	n := tieredNode(t, fail, copyOf(t, memory), nil)
-	if _, err := n.m.dirs[0].SaveStarts(); err != nil { // without that file, logs begin where their first segment does
+	if _, err := n.m.dirs[0].SaveLogStartOffsets(); err != nil { // without that file, logs begin where their first segment does
 		t.Fatal(err)
 	}
 	fail.Add(&vfs.Rule{Ops: vfs.OpRename | vfs.OpRemove | vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir, Hook: func(op vfs.Op, name string) {

@@ -25,7 +25,7 @@ type tieredReplica struct{ *Partition }
 func (p tieredReplica) TierConfig() *tiering.Config { return &p.topic.settings.Load().Tier }
 func (p tieredReplica) Counts() *tiering.Counts     { return p.topic.tierCounts() }
 func (p tieredReplica) ReadFailed(err error) error  { return p.readFailed(err) }
-func (p tieredReplica) StartMoved()                 { p.changed() }
+func (p tieredReplica) StartMoved()                 { p.activateInFetchSessions() }
 func (p tieredReplica) Replicated() bool            { return len(p.currentRole().replicas) > 1 }
 
 // FollowerStarts implements tiering.Replica.
@@ -158,7 +158,7 @@ func (p *Partition) clientStart(r *role) int64 {
 
 // wasCompacted reports whether any of the local log has been compacted, on this replica or on one from which it was replicated.
 func (p *Partition) wasCompacted() bool {
-	return max(p.basis().Offset, p.disk.FirstDirty()) > p.log.StartOffset()
+	return max(p.compactionBasis().Offset, p.disk.FirstDirty()) > p.log.StartOffset()
 }
 
 // logStart returns the first offset that clients can read. That is the start of the records in object storage if it is known, and
@@ -176,11 +176,11 @@ func (p *Partition) logStart() int64 {
 // fetchTiered fills in a consumer's response for one partition from object storage. next is the offset after the records, or the
 // offset at which to continue if compaction has left none. waited means that the fetch has already waited, so a temporary failure is
 // returned as an error instead of making it wait again.
-func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first, waited bool) (next int64, err error) {
-	if maxBytes <= 0 && !first {
+func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, minOneBatch, waited bool) (next int64, err error) {
+	if maxBytes <= 0 && !minOneBatch {
 		return it.FetchOffset, nil
 	}
-	s, aborted, err := t.Read(it.FetchOffset, max(0, maxBytes), first, nil)
+	s, aborted, err := t.Read(it.FetchOffset, max(0, maxBytes), minOneBatch, nil)
 	if errors.Is(err, tier.ErrComing) || !waited && tiering.MayCome(err) {
 		// The records are still being loaded from object storage, so the fetch waits.
 		r.coming = true
@@ -196,8 +196,8 @@ func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r 
 	return s.NextOffset, nil
 }
 
-// isBelow reports whether an error of the local log says that the offset lies below its start, so that object storage may have it.
-func (p *Partition) isBelow(err error, offset int64) bool {
+// isBelowLocalStart reports whether an error of the local log says that the offset lies below its start, so that object storage may have it.
+func (p *Partition) isBelowLocalStart(err error, offset int64) bool {
 	return kafka.CodeOf(err) == kafka.OffsetOutOfRange && offset < p.log.StartOffset()
 }
 

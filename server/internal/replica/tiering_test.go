@@ -64,7 +64,7 @@ func number(i int) string { return fmt.Sprintf("record %06d", i) }
 func (n *node) trim() {
 	for _, d := range n.m.dirs {
 		d.janitor.Pass()
-		d.SaveStarts()
+		d.SaveLogStartOffsets()
 	}
 }
 
@@ -79,7 +79,7 @@ func (n *node) copied(topic string) *tiering.Partition {
 			return false
 		}
 		t.Round()
-		closed, err := p.log.ClosedFrom(max(t.Copied(), p.log.StartOffset()))
+		closed, err := p.log.ClosedSegmentsFrom(max(t.Copied(), p.log.StartOffset()))
 		return err == nil && len(closed) == 0
 	})
 	n.trim()

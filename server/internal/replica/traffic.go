@@ -46,15 +46,15 @@ func (m *Manager) MeasureTraffic() {
 	now, before, busy := m.now(), t.last(), map[*Partition]Traffic{}
 	for p := range m.topics.replicas() {
 		old, was := before[p]
-		if !was && p.written.Load() == 0 && p.served.Load() == 0 {
+		if !was && p.bytesProduced.Load() == 0 && p.bytesConsumed.Load() == 0 {
 			continue
 		}
 		age := now - time.Duration(p.createdAt)*time.Second
-		since, written := min(now-t.at, age), p.written.Swap(0)
+		elapsed, written := min(now-t.at, age), p.bytesProduced.Swap(0)
 		traffic := Traffic{
-			Written:       average(old.Written, written, since, age, longPeriod),
-			WrittenLately: average(old.WrittenLately, written, since, age, shortPeriod),
-			Read:          average(old.Read, p.served.Swap(0), since, age, shortPeriod),
+			Written:       average(old.Written, written, elapsed, age, longPeriod),
+			WrittenLately: average(old.WrittenLately, written, elapsed, age, shortPeriod),
+			Read:          average(old.Read, p.bytesConsumed.Swap(0), elapsed, age, shortPeriod),
 		}
 		if traffic.Written >= 1 || traffic.WrittenLately >= 1 || traffic.Read >= 1 {
 			busy[p] = traffic
@@ -71,11 +71,11 @@ const minPeriod = time.Minute
 // average returns the new value of a moving average, in bytes per second, over the given period. previous is its last value, elapsed
 // is the time since that value was computed, and bytes is what was transferred in that time. While age, the age of the replica, is
 // below the period, the result is the mean since the replica was created.
-func average(old float64, bytes int64, since, age, period time.Duration) float64 {
-	window := max(min(age, period), since)
-	kept := old * (window - since).Seconds()
+func average(previous float64, bytes int64, elapsed, age, period time.Duration) float64 {
+	window := max(min(age, period), elapsed)
+	kept := previous * (window - elapsed).Seconds()
 	if age <= period {
-		kept = old * max(age-since, minPeriod).Seconds() // all bytes up to the previous measurement
+		kept = previous * max(age-elapsed, minPeriod).Seconds() // all bytes up to the previous measurement
 	}
 	return (kept + float64(bytes)) / max(window, minPeriod).Seconds()
 }

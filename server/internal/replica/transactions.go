@@ -12,7 +12,7 @@ import (
 
 // BeginVerification begins the check that a producer has added this partition to its transaction (KIP-890), for the first batch of an
 // entry. This node must lead the partition. See commitlog.Log.BeginVerification.
-func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implicit bool) (commitlog.Guard, error) {
+func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implicit bool) (commitlog.VerificationGuard, error) {
 	for {
 		p, err := m.find(e.Topic, e.TopicID, e.Partition)
 		if err != nil {
@@ -28,7 +28,7 @@ func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implic
 	}
 }
 
-func (p *Partition) beginVerification(first *record.Header, implicit bool) (commitlog.Guard, error) {
+func (p *Partition) beginVerification(first *record.Header, implicit bool) (commitlog.VerificationGuard, error) {
 	switch r := p.currentRole(); {
 	case r.removed:
 		return commitlog.NoGuard, kafka.UnknownTopicOrPartition

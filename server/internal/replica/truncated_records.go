@@ -62,7 +62,7 @@ func (p follower) discardRecords(epoch int32, do replication.FollowerAction, lea
 		p.saveUncommittedTail(from)
 	}
 	if whole {
-		return p.restart(epoch, do.To)
+		return p.truncateFullyAndStartAt(epoch, do.To)
 	}
 	return p.truncate(epoch, do.To)
 }
@@ -121,7 +121,7 @@ func (p *Partition) reportTruncation(do replication.FollowerAction, from, high i
 // newTruncatedStray returns a list entry for records of this replica that are kept for strayRetention.
 func (p *Partition) newTruncatedStray() strayLog {
 	a := p.strayEntry()
-	a.Kind, a.UntilMs = strayTruncated, p.dir.manager.wall().Add(strayRetention).UnixMilli()
+	a.Kind, a.UntilMs = strayTruncated, p.dir.manager.wallTime().Add(strayRetention).UnixMilli()
 	return a
 }
 
@@ -188,7 +188,7 @@ func (p *Partition) closeAsStray(a strayLog, start, firstDirty int64) {
 		p.dir.log.Warn("the broker could not close a replica's old log before re-replicating the partition. If the leader fails before "+
 			"the replica has caught up, the broker cannot fall back to the old log. Check the disk (a quarantined log did not close "+
 			"cleanly)", "partition", p.tp(), "err", err)
-		a.endFallback(p.dir.manager.wall())
+		a.endFallback(p.dir.manager.wallTime())
 		s.End = p.log.EndOffset()
 	}
 	s.Start, a.Log = max(s.Start, start), &s
@@ -213,7 +213,7 @@ func (m *Manager) fallbackFor(p *Partition, part *metadata.Partition) (best *str
 	}
 	for _, d := range m.dirs {
 		for _, a := range d.strayLogs() {
-			if a.Kind == strayFallback && a.key() == p.key() && a.Generation == part.Copy().Generation && hasMore(*a.Log, has) && !d.Offline() {
+			if a.Kind == strayFallback && a.key() == p.key() && a.Generation == part.LinkCopy().Generation && hasMore(*a.Log, has) && !d.Offline() {
 				best, in, has = &a, d, *a.Log
 			}
 		}
@@ -293,7 +293,7 @@ func (d *logDir) reopenStray(p *Partition, directory string, saved logdir.StrayS
 			"empty and records may be lost; keep a copy of the directory, and check the disk",
 			"partition", p.tp(), "dir", d.File(directory), "err", err)
 		d.forgetStray(directory) // it may be the last copy, so it is left to the operator
-		p.disk.ChangeBasis(func(logdir.CompactionBasis) logdir.CompactionBasis { return logdir.CompactionBasis{} })
+		p.disk.UpdateCompactionBasis(func(logdir.CompactionBasis) logdir.CompactionBasis { return logdir.CompactionBasis{} })
 		d.manager.createLogs(d, []*Partition{p})
 	}
 }
@@ -316,7 +316,7 @@ func (a *strayLog) endFallback(now time.Time) {
 func (a *strayLog) actionForTruncated(part *metadata.Partition, self int32) strayAction {
 	here := part != nil && part.HasReplica(self)
 	switch {
-	case !here && a.placed:
+	case !here && a.wasAssigned:
 		return strayDelete
 	case a.Kind == strayFallback && (!here || part.RecoveryState == 0 && slices.Contains(part.ISR, self)):
 		return strayEndFallback
@@ -334,7 +334,7 @@ func (d *logDir) strayExpiryReason(a *strayLog) string {
 	switch {
 	case start >= a.Log.End:
 		return "the partition has deleted these offsets"
-	case a.Kind == strayTruncated && d.manager.wall().UnixMilli() >= a.UntilMs:
+	case a.Kind == strayTruncated && d.manager.wallTime().UnixMilli() >= a.UntilMs:
 		return "it was kept for a day"
 	case !d.hasFreeSpace(0):
 		return "the disk lacks space"

@@ -57,7 +57,7 @@ func (s *story) options(o *Options) {
 	o.Broker.Fetcher.Wait = time.Second
 	o.Cleaner = func(*metadata.Image) cleaner.Config {
 		c := cleaner.DefaultConfig()
-		c.MaxHold, c.Enabled = shortHold, !s.idle[id].Load()
+		c.MaxExtraTombstoneRetention, c.Enabled = shortHold, !s.idle[id].Load()
 		return c
 	}
 }
@@ -235,7 +235,7 @@ func TestALongCopyEnds(t *testing.T) {
 		s.compact(1, 1)
 		time.Sleep(shortHold)
 		s.compact(1, 2)
-		check(t, "a tombstone has gone", s.partition(1).basis().Purged > 0, true)
+		check(t, "a tombstone has gone", s.partition(1).compactionBasis().Purged > 0, true)
 
 		var end int64
 		advance := func() {
@@ -549,15 +549,15 @@ func TestACrashDoesNotLowerTheBasisOfACopy(t *testing.T) {
 		s.compact(1, 1)
 		s.reach[2].Store(2)
 		time.Sleep(time.Minute)
-		first := s.partition(2).basis()
+		first := s.partition(2).compactionBasis()
 		s.compact(1, 1)
 		s.reach[2].Store(3)
 		until(t, "the next batch is flushed", func() bool { return s.partition(2).log.Flushed() == 3 })
-		want, disk := s.partition(2).basis(), s.nodes[2].fs.(*vfs.Mem).CrashClone(vfs.CrashOptions{})
+		want, disk := s.partition(2).compactionBasis(), s.nodes[2].fs.(*vfs.Mem).CrashClone(vfs.CrashOptions{})
 		check(t, "the basis has risen", want.Offset > first.Offset, true)
 		s.away(2)
 		s.restart(2, func(*vfs.Mem) *vfs.Mem { return disk })
-		check(t, "the basis after a power cut", s.partition(2).basis(), want)
+		check(t, "the basis after a power cut", s.partition(2).compactionBasis(), want)
 	})
 }
 

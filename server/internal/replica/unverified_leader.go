@@ -22,10 +22,10 @@ import (
 // older copy of its disk, and the replica was elected before it had been in sync with another leader. The state lasts until the
 // replica applies a fetch response of another leader, or rejoins the ISR under one.
 type unverifiedLeadership struct {
-	// since is the leader epoch in which the unverified replica was elected.
-	since int32
+	// electedEpoch is the leader epoch in which the unverified replica was elected.
+	electedEpoch int32
 	// yield decides whether this leader gives way to a follower with a longer log. It is guarded by the partition's mu. acksAlone is
-	// true once yield.MayAckAlone has returned true, which saves later appends from taking that lock.
+	// true once yield.MayAckWithoutFollowers has returned true, which saves later appends from taking that lock.
 	yield     replication.LeaderYield
 	acksAlone atomic.Bool
 	// dispute has the followers that may be asking the controller to replace this leader, because it lacks their records. It is
@@ -40,7 +40,7 @@ func (p *Partition) updateVerification(old, r *role) {
 	switch {
 	case !p.unverified.Load():
 	case r.leading && !r.soleReplica() && p.unverifiedLeader.Load() == nil:
-		p.unverifiedLeader.Store(&unverifiedLeadership{since: r.epoch})
+		p.unverifiedLeader.Store(&unverifiedLeadership{electedEpoch: r.epoch})
 	case r.leader != self && r.leader != kafka.NoNode && old.replicas != nil && !slices.Contains(old.isr, self) && slices.Contains(r.isr, self):
 		p.unverified.Store(false)
 		p.unverifiedLeader.Store(nil)
@@ -51,11 +51,11 @@ func (p *Partition) updateVerification(old, r *role) {
 // truncation. It matters only for an unverified replica, one that is not known to have had all committed records since its broker
 // started. A matching log that has records of the leader's epoch and reaches the leader's high watermark has all committed records.
 // This is how a replica that never left the ISR becomes verified.
-func (p follower) verifyAgainstLeader(epoch int32, agrees bool, high int64) {
+func (p follower) verifyAgainstLeader(epoch int32, logMatches bool, high int64) {
 	if !p.unverified.Load() {
 		return
 	}
-	proven := agrees && p.log.LastEpoch() == epoch && p.log.EndOffset() >= high
+	proven := logMatches && p.log.LastEpoch() == epoch && p.log.EndOffset() >= high
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role.Load().epoch == epoch {
@@ -88,8 +88,8 @@ func (x *partitionRead) divergenceHint(q replication.FetchRequest, end int64) re
 		return replication.NoHint
 	}
 	x.raiseDispute()
-	_, electedWith := x.log.EndOffsetForEpoch(d.since - 1)
-	if q.LastEpoch >= d.since || end != electedWith || q.End <= end || x.highWatermark.Load() > end || !x.readRole.electable(x.req.ReplicaID) {
+	_, electedWith := x.log.EndOffsetForEpoch(d.electedEpoch - 1)
+	if q.LastEpoch >= d.electedEpoch || end != electedWith || q.End <= end || x.highWatermark.Load() > end || !x.readRole.electable(x.req.ReplicaID) {
 		return replication.LeaderMayLack
 	}
 	x.mu.Lock()
@@ -107,7 +107,7 @@ func (x *partitionRead) raiseDispute() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	d.dispute.Raise(x.req.ReplicaID, m.now(), m.leaseTerm())
-	x.changed() // from now on, empty responses to consumers have no high watermark
+	x.activateInFetchSessions() // from now on, empty responses to consumers have no high watermark
 }
 
 // disputed reports whether a follower may be asking the controller to replace this leader.
@@ -118,7 +118,7 @@ func (p *Partition) disputed() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return d.dispute.Open(p.dir.manager.now(), p.dir.manager.leaseTerm())
+	return d.dispute.IsOpen(p.dir.manager.now(), p.dir.manager.leaseTerm())
 }
 
 // noteFollowerAgreed tells an unverified leader that a follower's log is a prefix of its own, so that this follower has no reason to
@@ -139,6 +139,6 @@ func (p *Partition) mayAckAlone() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	d.acksAlone.Store(d.yield.MayAckAlone(p.dir.manager.now()))
+	d.acksAlone.Store(d.yield.MayAckWithoutFollowers(p.dir.manager.now()))
 	return d.acksAlone.Load()
 }

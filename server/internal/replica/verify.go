@@ -34,7 +34,7 @@ const (
 
 // queryNode runs a verification job on another broker, and polls until it has the result. checkStillNeeded is called before each
 // poll, and aborts the job by returning the reason why the result is no longer needed.
-func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.Ask, wanted func() error) (verifyproto.Answer, error) {
+func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.Ask, checkStillNeeded func() error) (verifyproto.Answer, error) {
 	if c := m.simulation; c != nil {
 		return c.RunVerifyJob(node, query)
 	}
@@ -43,7 +43,7 @@ func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.A
 	}
 	read, moved := int64(0), time.Now()
 	send := func(ctx context.Context, request []byte) ([]byte, error) {
-		if err := wanted(); err != nil {
+		if err := checkStillNeeded(); err != nil {
 			return nil, err
 		}
 		if query.Compare == nil && time.Since(moved) > maxJobStall {
@@ -62,21 +62,21 @@ func (m *Manager) queryNode(ctx context.Context, node int32, query verifyproto.A
 
 // compare compares the replicas of a partition that this node leads, as a verifyproto.CompareAsk requests. It adds the bytes that it
 // reads on this node to bytesRead.
-func (p *Partition) compare(ctx context.Context, query verifyproto.CompareAsk, read *atomic.Int64) (*verifyproto.Result, error) {
+func (p *Partition) compare(ctx context.Context, query verifyproto.CompareAsk, bytesRead *atomic.Int64) (*verifyproto.Result, error) {
 	if query.Background { // the scrubbers of all replicas may request a comparison at the same time
-		done, err := p.dir.manager.verifier.takeTurn(ctx, p)
+		done, err := p.dir.manager.verifier.beginBackgroundComparison(ctx, p)
 		if err != nil {
 			return nil, err
 		}
 		defer done()
 	}
-	result, err := compare.Partition(ctx, &comparedPartition{p, read}, query)
+	result, err := compare.Partition(ctx, &comparedPartition{p, bytesRead}, query)
 	if err != nil {
 		return nil, err
 	}
 	result.Topic, result.Partition = p.topic.name, p.index
 	if !query.Background && p.topic.settings.Load().Tier.Enabled { // the scrubber skips this: a leader lists its objects daily anyway
-		p.auditTier(ctx, query, read, result)
+		p.auditTier(ctx, query, bytesRead, result)
 		result.Judge()
 	}
 	return result, nil

@@ -51,7 +51,7 @@ func (m *Manager) runVerifyJob(ctx context.Context, query verifyproto.Ask, read 
 	case query.Digest != nil:
 		response.Digest, err = p.digest(ctx, query.Digest, read)
 	case query.Key != nil:
-		defer p.keepCold()()
+		defer p.closeAgainIfIdle()()
 		pace, done := m.verifier.limiterFor(0, read)
 		defer done()
 		response.Key, err = digest.Source{Log: p.log, Limiter: pace}.KeyAt(ctx, query.Key.Offset)
@@ -63,9 +63,9 @@ func (m *Manager) runVerifyJob(ctx context.Context, query verifyproto.Ask, read 
 	return response, err
 }
 
-// keepCold returns a function to call after reading the log. If the log's files were closed before the read (the log was "cold"),
+// closeAgainIfIdle returns a function to call after reading the log. If the log's files were closed before the read (the log was "cold"),
 // that function closes them again. That keeps a comparison from leaving idle logs open.
-func (p *Partition) keepCold() func() {
+func (p *Partition) closeAgainIfIdle() func() {
 	if p.log.Hot() {
 		return func() {}
 	}
@@ -85,21 +85,21 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.
 	if !query.Deep {
 		return new(p.state(nil)), nil
 	}
-	defer p.keepCold()()
-	expired, err := p.expired()
+	defer p.closeAgainIfIdle()()
+	expired, err := p.retentionExpiredOffset()
 	s := p.state(p.openTransactions())
 	s.Expired, s.Expendable = expired, expired
 	// Compaction makes segments smaller and may remove their newest records. Retention by size or time can then delete different
 	// segments on each replica, so any committed record may be missing on another one.
-	if c := p.wholeConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
+	if c := p.configWithTotalRetention(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
 		s.Expendable = s.High
 	}
 	return &s, err
 }
 
-// wholeConfig returns the log's configuration, but with the retention of the whole partition instead of the local retention of a
+// configWithTotalRetention returns the log's configuration, but with the retention of the whole partition instead of the local retention of a
 // tiered topic. Local retention deletes only records that object storage has.
-func (p *Partition) wholeConfig() commitlog.Config {
+func (p *Partition) configWithTotalRetention() commitlog.Config {
 	s := p.topic.settings.Load()
 	c := s.log
 	if c.Tiered {
@@ -115,11 +115,11 @@ var incarnationSeed = maphash.MakeSeed()
 // state returns the replica's offsets and flags for a comparison, without reading any file. The caller must have obtained the list of
 // open transactions before this call, so that the markers of all other transactions lie below State.End.
 func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
-	m, c := p.dir.manager, p.wholeConfig()
+	m, c := p.dir.manager, p.configWithTotalRetention()
 	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: c.Compact, High: p.highWatermark.Load()}
 	s.Start, s.End = p.log.Bounds()
 	s.Filled = c.Delete && 0 <= c.RetentionBytes && c.RetentionBytes <= p.log.Size()
-	s.Intact = max(p.basis().Offset, p.disk.FirstDirty())
+	s.Intact = max(p.compactionBasis().Offset, p.disk.FirstDirty())
 	s.Life = maphash.Comparable(incarnationSeed, p) + uint64(p.log.TruncationGeneration())
 	if t := p.tiering.Load(); t != nil {
 		if s.TierEnd = -1; t.Loaded() {
@@ -128,13 +128,13 @@ func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
 	}
 	at := time.Duration(p.comparedAt.Load())
 	s.Scrubs, s.Due = m.broker.ScrubBytesPerSecond > 0, at == 0 || m.now()-at >= m.broker.ScrubInterval
-	s.Marked, s.Noted = m.differs(p.key()), p.dir.omitted.has(p.key())
+	s.Marked, s.Noted = m.differs(p.key()), p.dir.incompleteComparisons.has(p.key())
 	s.Unsound = p.isCorrupt() || p.recopying.Load()
 	return s
 }
 
 func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
-	if _, undecided := p.log.FirstUnstable(); !undecided { // this opens an idle log, which LateTransactions does not
+	if _, hasOpenTxn := p.log.FirstUnstable(); !hasOpenTxn { // this opens an idle log, which LateTransactions does not
 		return nil
 	}
 	for _, t := range p.log.LateTransactions(time.UnixMilli(math.MaxInt64)) {
@@ -147,13 +147,13 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 // clockSkew is how far the clock by which another broker applies retention is assumed to be ahead at most.
 const clockSkew = 5 * time.Minute
 
-// expired returns the offset below which the records are older than retention.ms, allowing for clockSkew (verifyproto.State.Expired).
-func (p *Partition) expired() (int64, error) {
-	c, high := p.wholeConfig(), p.highWatermark.Load()
+// retentionExpiredOffset returns the offset below which the records are older than retention.ms, allowing for clockSkew (verifyproto.State.Expired).
+func (p *Partition) retentionExpiredOffset() (int64, error) {
+	c, high := p.configWithTotalRetention(), p.highWatermark.Load()
 	if !c.Delete || c.RetentionMs < 0 {
 		return 0, nil
 	}
-	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wall().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
+	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wallTime().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
 	if !found {
 		return high, err
 	}
@@ -163,7 +163,7 @@ func (p *Partition) expired() (int64, error) {
 // digest reads a range of the log and computes its digest, which the leader compares with those of the other replicas.
 func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, read *atomic.Int64) (*verifyproto.Digest, error) {
 	m := p.dir.manager
-	defer p.keepCold()()
+	defer p.closeAgainIfIdle()()
 	pace, done := m.verifier.limiterFor(query.Rate, read)
 	defer done()
 	if query.Background {
@@ -172,8 +172,8 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, re
 	source := digest.Source{Log: p.log, Limiter: pace}
 	if query.Kind == verifyproto.OfTable {
 		select {
-		case m.verifier.tables <- struct{}{}:
-			defer func() { <-m.verifier.tables }()
+		case m.verifier.keyTableSlot <- struct{}{}:
+			defer func() { <-m.verifier.keyTableSlot }()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -183,7 +183,7 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, re
 	}
 	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
 		// Open the log first. Otherwise the scrub would close an idle log's files again before the rest of the digest is read.
-		if _, err := p.log.History(); err != nil {
+		if _, err := p.log.EpochHistory(); err != nil {
 			return err
 		}
 		begun := m.now()

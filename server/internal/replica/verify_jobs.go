@@ -29,13 +29,13 @@ const maxVerifyJobs = 256
 type verifier struct {
 	transport VerifyTransport
 	memory    *budget.Budget // may be nil
-	// tables is a semaphore that allows one table of keys, for the digest of a compacted log, in memory at a time.
-	tables chan struct{}
+	// keyTableSlot is a semaphore that allows one table of keys, for the digest of a compacted log, in memory at a time.
+	keyTableSlot chan struct{}
 
 	mu   sync.Mutex
 	jobs map[uint64]*verifyJob
-	// turns has a channel for each partition that this leader is comparing for a scrubber. It is closed when that comparison ends.
-	turns map[*Partition]chan struct{}
+	// backgroundComparisons has a channel for each partition that this leader is comparing for a scrubber. It is closed when that comparison ends.
+	backgroundComparisons map[*Partition]chan struct{}
 	// pauses has the time at which each pause of compaction expires.
 	pauses map[cleanerPause]time.Duration
 	// throttles has one rate limiter for each rate, which all jobs with that rate share.
@@ -54,8 +54,8 @@ type sharedThrottle struct {
 }
 
 func (v *verifier) init(transport VerifyTransport, memory *budget.Budget) {
-	v.transport, v.memory, v.tables = transport, memory, make(chan struct{}, 1)
-	v.jobs, v.turns = map[uint64]*verifyJob{}, map[*Partition]chan struct{}{}
+	v.transport, v.memory, v.keyTableSlot = transport, memory, make(chan struct{}, 1)
+	v.jobs, v.backgroundComparisons = map[uint64]*verifyJob{}, map[*Partition]chan struct{}{}
 	v.pauses, v.throttles = map[cleanerPause]time.Duration{}, map[int64]*sharedThrottle{}
 }
 
@@ -136,21 +136,21 @@ func (v *verifier) forget(id uint64, job *verifyJob) {
 	}
 }
 
-// takeTurn waits until no other background comparison of the partition is running. The caller must call done when its own has ended.
-func (v *verifier) takeTurn(ctx context.Context, p *Partition) (done func(), err error) {
+// beginBackgroundComparison waits until no other background comparison of the partition is running. The caller must call done when its own has ended.
+func (v *verifier) beginBackgroundComparison(ctx context.Context, p *Partition) (done func(), err error) {
 	for {
 		v.mu.Lock()
-		turn, taken := v.turns[p]
+		turn, taken := v.backgroundComparisons[p]
 		if !taken {
 			turn = make(chan struct{})
-			v.turns[p] = turn
+			v.backgroundComparisons[p] = turn
 		}
 		v.mu.Unlock()
 		if !taken {
 			return func() {
 				v.mu.Lock()
 				defer v.mu.Unlock()
-				delete(v.turns, p)
+				delete(v.backgroundComparisons, p)
 				close(turn)
 			}, nil
 		}

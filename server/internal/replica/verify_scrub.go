@@ -30,7 +30,7 @@ import (
 // directory.
 const maxScrubWait = time.Hour
 
-// scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.Sharing, and counts the partitions that were
+// scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.ReplicaComparisons, and counts the partitions that were
 // compared and those that were left out.
 type scrubPass struct {
 	dir               *logDir
@@ -40,7 +40,7 @@ type scrubPass struct {
 
 // beginScrub starts a pass of the scrubber, and sorts its logs by priority: first the replicas that differed from the others, then
 // those that the last pass could not compare, then the most recently created ones.
-func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
+func (d *logDir) beginScrub(logs []*logdir.Log) scrub.ReplicaComparisons {
 	type rank struct {
 		urgency   int
 		createdAt int32
@@ -56,7 +56,7 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 		switch {
 		case d.manager.differs(p.key()):
 			r.urgency = 2
-		case d.omitted.has(p.key()):
+		case d.incompleteComparisons.has(p.key()):
 			r.urgency = 1
 		}
 		ranks[l] = r
@@ -70,7 +70,7 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 
 func (s *scrubPass) Counts() (compared, leftOut int) { return s.compared, s.leftOut }
 
-// Covers implements scrub.Sharing. It requests a comparison of the log's replicas unless there has been one within the scrub
+// Covers implements scrub.ReplicaComparisons. It requests a comparison of the log's replicas unless there has been one within the scrub
 // interval, and reports whether the scrubber can skip the log.
 func (s *scrubPass) Covers(l *logdir.Log) bool {
 	p, owned := l.Owner().(*Partition)
@@ -83,7 +83,7 @@ func (s *scrubPass) Covers(l *logdir.Log) bool {
 	m, r := s.dir.manager, p.currentRole()
 	// There is nothing to compare for a sole replica. An out-of-sync one is reported by the scrubbers of the in-sync replicas.
 	if len(r.replicas) < 2 || !slices.Contains(r.isr, m.nodeID) {
-		s.dir.omitted.set(p.key(), "")
+		s.dir.incompleteComparisons.set(p.key(), "")
 		return false
 	}
 	result, err := s.compare(p, r)
@@ -104,7 +104,7 @@ func (s *scrubPass) Covers(l *logdir.Log) bool {
 
 func (s *scrubPass) leaveOut(p *Partition, why string) {
 	s.leftOut++
-	s.dir.omitted.set(p.key(), why)
+	s.dir.incompleteComparisons.set(p.key(), why)
 }
 
 func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) {
@@ -127,12 +127,12 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	if r.leading {
 		return p.compare(ctx, query, new(atomic.Int64))
 	}
-	checked, moved := s.dir.scrubber.Checked(), m.now()
+	checked, moved := s.dir.scrubber.CheckedBytes(), m.now()
 	response, err := m.queryNode(ctx, r.leader, verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Compare: &query}, func() error {
 		if now := p.currentRole(); now.removed || now.leader != r.leader {
 			return errors.New("it no longer leads")
 		}
-		if now := s.dir.scrubber.Checked(); now != checked {
+		if now := s.dir.scrubber.CheckedBytes(); now != checked {
 			checked, moved = now, m.now()
 		}
 		if m.now()-moved > maxScrubWait {
@@ -186,15 +186,15 @@ type Uncompared struct {
 	Why   string
 }
 
-// Uncompared lists the topics with partitions whose replicas the scrubbers could not compare, in no particular order. It reads memory
+// UncomparedTopics lists the topics with partitions whose replicas the scrubbers could not compare, in no particular order. It reads memory
 // only.
-func (m *Manager) Uncompared() []Uncompared {
+func (m *Manager) UncomparedTopics() []Uncompared {
 	image, topics := m.image.Load(), map[kafka.TopicID]Uncompared{}
 	for _, d := range m.dirs {
-		d.omitted.mu.Lock()
-		for key, why := range d.omitted.why {
-			if !m.hosts(image, key) {
-				delete(d.omitted.why, key)
+		d.incompleteComparisons.mu.Lock()
+		for key, why := range d.incompleteComparisons.why {
+			if !m.hostsReplica(image, key) {
+				delete(d.incompleteComparisons.why, key)
 				continue
 			}
 			u := topics[key.TopicID]
@@ -204,7 +204,7 @@ func (m *Manager) Uncompared() []Uncompared {
 			u.Count++
 			topics[key.TopicID] = u
 		}
-		d.omitted.mu.Unlock()
+		d.incompleteComparisons.mu.Unlock()
 	}
 	return slices.Collect(maps.Values(topics))
 }

@@ -83,7 +83,7 @@ func unevenlyCleaned(script string) func(*trio) {
 			time.Sleep(time.Millisecond)
 			c.clean(3)
 		}
-		if c.at(3).basis().Offset == 0 || c.at(3).log.Size() == c.at(1).log.Size() {
+		if c.at(3).compactionBasis().Offset == 0 || c.at(3).log.Size() == c.at(1).log.Size() {
 			c.t.Error("node 3 has not compacted")
 		}
 	}
@@ -463,17 +463,17 @@ func TestTheCleanersRestWhileTablesAreCompared(t *testing.T) {
 	withTrio(t, nil, compacting, func(c *trio) {
 		c.writeAll("a=1 a=2 | b=1")
 		c.clean(1)
-		busy := c.nodes[2].m.verifier.tables
+		busy := c.nodes[2].m.verifier.keyTableSlot
 		busy <- struct{}{} // with the table of another partition, for longer than a lease
 		time.AfterFunc(2*verifyproto.Lease, func() {
 			c.clean(2)
-			check(t, "compacted meanwhile", c.at(2).basis().Offset, 0)
+			check(t, "compacted meanwhile", c.at(2).compactionBasis().Offset, 0)
 			<-busy
 		})
 		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{})), "equal")
 		check(t, "it has waited", len(busy), 0)
 		c.clean(2)
-		check(t, "compacted afterwards", c.at(2).basis().Offset, 2)
+		check(t, "compacted afterwards", c.at(2).compactionBasis().Offset, 2)
 	})
 }
 
@@ -506,7 +506,7 @@ func TestScrubbersCompareWithoutReadingTwice(t *testing.T) {
 		for id, n := range c.nodes {
 			check(t, fmt.Sprint("passes over node ", id), float64(n.m.Dirs()[0].Scrubbed)/float64(c.at(id).log.Size()), 4)
 			check(t, "compared in the last pass", c.at(id).state(nil).Due, false)
-			check(t, "left out", n.m.Uncompared(), []Uncompared{})
+			check(t, "left out", n.m.UncomparedTopics(), []Uncompared{})
 		}
 	})
 }
@@ -543,7 +543,7 @@ func TestAScrubberSaysWhatItLeftOut(t *testing.T) {
 				c.lead(1, 2, 3)
 				v.prepare(c)
 				c.at(2).dir.scrubber.Pass()
-				left := c.nodes[2].m.Uncompared()
+				left := c.nodes[2].m.UncomparedTopics()
 				if len(left) != 1 || !strings.HasPrefix(left[0].Why, v.why) || !strings.Contains(c.nodes[2].logs.String(), "not_compared=1") {
 					t.Errorf("left out: %+v", left)
 				}
@@ -551,7 +551,7 @@ func TestAScrubberSaysWhatItLeftOut(t *testing.T) {
 				c.old = 0
 				c.lead(1, 2, 3)
 				c.verify(verifyproto.CompareAsk{})
-				check(t, "after a complete comparison", c.nodes[2].m.Uncompared(), []Uncompared{})
+				check(t, "after a complete comparison", c.nodes[2].m.UncomparedTopics(), []Uncompared{})
 			})
 		})
 	}
@@ -572,7 +572,7 @@ func TestAScrubberLeavesOutWhatItCannotAfford(t *testing.T) {
 		}{{0, false, "spent its allowance"}, {compare.AllowanceFor(0) - exchange, true, "compacted part costs more"}} {
 			pass := &scrubPass{dir: p.dir, allowance: v.allowance}
 			check(t, "the log is read", pass.Covers(p.disk), v.covers)
-			check(t, v.why, strings.Contains(c.nodes[1].m.Uncompared()[0].Why, v.why), true)
+			check(t, v.why, strings.Contains(c.nodes[1].m.UncomparedTopics()[0].Why, v.why), true)
 		}
 	})
 }
@@ -664,11 +664,11 @@ func TestAScrubberDoesNotWaitForALeaderForEver(t *testing.T) {
 	withTrio(t, scrubbing, nil, func(c *trio) {
 		c.writeAll("a=1")
 		c.lead(1, 2, 3)
-		done, _ := c.nodes[1].m.verifier.takeTurn(c.t.Context(), c.at(1)) // as a comparison that hangs
+		done, _ := c.nodes[1].m.verifier.beginBackgroundComparison(c.t.Context(), c.at(1)) // as a comparison that hangs
 		defer done()
 		time.Sleep(90 * time.Minute)
 		check(t, "its own log is scrubbed", c.nodes[2].m.Dirs()[0].Scrubbed, c.at(2).log.Size())
-		check(t, "left out", len(c.nodes[2].m.Uncompared()), 1)
+		check(t, "left out", len(c.nodes[2].m.UncomparedTopics()), 1)
 	})
 }
 
@@ -785,7 +785,7 @@ func TestTheReadableEndIsFoundBehindAnyTail(t *testing.T) {
 	withTrio(t, nil, nil, func(c *trio) {
 		c.write(1, "a=1 "+strings.Repeat("7:a=2 ", readableEndReads+10)+"7-")
 		c.lead(1)
-		query := OffsetQuery{Topic: "t", CurrentLeaderEpoch: kafka.NoEpoch, Timestamp: TimestampReadableEnd}
+		query := OffsetQuery{Topic: "t", CurrentLeaderEpoch: kafka.NoEpoch, Timestamp: QueryLastReadableEnd}
 		for _, want := range []int64{ReadableEndPending, 1, 1} {
 			found, err := c.nodes[1].m.ListOffsets(query)
 			check(t, "the error", err, nil)

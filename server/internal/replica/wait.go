@@ -45,8 +45,8 @@ func (w *wakeList) empty() bool { return len(w.appends) == 0 && len(w.fetches) =
 
 // add adds a fetch to the list, but only once, even if several of its partitions have changed.
 func (w *wakeList) add(f *parkedFetch) {
-	if f.due.Load() != w {
-		f.due.Store(w)
+	if f.queuedIn.Load() != w {
+		f.queuedIn.Store(w)
 		w.fetches = append(w.fetches, f)
 	}
 }
@@ -64,7 +64,7 @@ func (w *wakeList) run() {
 	}
 	for i, f := range w.fetches {
 		w.fetches[i] = nil
-		f.due.CompareAndSwap(w, nil) // clear this before the check, so that a later change triggers another one
+		f.queuedIn.CompareAndSwap(w, nil) // clear this before the check, so that a later change triggers another one
 		f.wake()
 	}
 	w.appends, w.fetches = w.appends[:0], w.fetches[:0]
@@ -138,7 +138,7 @@ func (req *AppendRequest) release() bool {
 // In Kafka, a client's timeout applies only to the other replicas: the leader's own write never times out, and some clients send a
 // timeout of 0. So if the request waits for no other replica, its timeout is at least fsyncTimeout, the time that an fsync of the
 // local disk may take.
-func (req *AppendRequest) arm(sync time.Duration) {
+func (req *AppendRequest) arm(fsyncTimeout time.Duration) {
 	if req.Timeout == noTimeout {
 		return
 	}
@@ -146,7 +146,7 @@ func (req *AppendRequest) arm(sync time.Duration) {
 	timeout := req.Timeout
 	// others is true if the request waits for other replicas.
 	if !req.others {
-		timeout = max(timeout, sync)
+		timeout = max(timeout, fsyncTimeout)
 	}
 	if req.timer == nil {
 		req.timer = time.AfterFunc(timeout, req.expire)
@@ -193,7 +193,7 @@ type fetchInterest struct {
 
 func (p *Partition) interest(req *FetchRequest, it *FetchPartition, r *FetchedPartition) fetchInterest {
 	return fetchInterest{
-		partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset, epoch: p.currentRole().epoch, view: req.view(),
+		partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset, epoch: p.currentRole().epoch, view: req.readerVisibility(),
 	}
 }
 
@@ -205,11 +205,11 @@ type watcher struct {
 	throttled bool
 	// awaitsRemote is true while the records are being loaded from object storage. The end of that load wakes the fetch.
 	awaitsRemote atomic.Bool
-	// found is how many bytes were available at the last check, when the readable records ended at the offset checkedEnd. Only the
+	// availableBytes is how many bytes were available at the last check, when the readable records ended at the offset checkedEnd. Only the
 	// goroutine that checks the fetch uses them.
-	found, seen int64
-	queued      bool
-	next, prev  *watcher
+	availableBytes, checkedEnd int64
+	queued                     bool
+	next, prev                 *watcher
 }
 
 type watchQueue struct{ head, tail *watcher }
@@ -249,8 +249,8 @@ type parkedFetch struct {
 	mu       sync.Mutex
 	watchers []*watcher
 	timer    atomic.Pointer[time.Timer]
-	// due is the wakeList that this fetch was last added to, until that list checks it.
-	due atomic.Pointer[wakeList]
+	// queuedIn is the wakeList that this fetch was last added to, until that list checks it.
+	queuedIn atomic.Pointer[wakeList]
 	// postponedBy is the number of the group commit (commitDelay) that this fetch has waited for, or 0. Guarded by commitDelay.mu.
 	postponedBy uint64
 	// wakeups counts the wake-ups since a goroutine began to check the fetch. It is 0 while no goroutine is checking.
@@ -278,7 +278,7 @@ func (f *parkedFetch) watched() []*watcher {
 // wake checks whether the fetch can complete, and sends its response if so. Only one goroutine checks at a time, and it repeats the
 // check if further wake-ups have arrived in the meantime.
 func (f *parkedFetch) wake() {
-	if f.ended.Load() || f.manager.commitDelay.postpones(f) || f.wakeups.Add(1) > 1 {
+	if f.ended.Load() || f.manager.commitDelay.delaysWakeUp(f) || f.wakeups.Add(1) > 1 {
 		return
 	}
 	for {

@@ -4,7 +4,7 @@ package replication
 // waits for, these are the slowest: their position is at or below the high watermark, and below offset.
 func (l *LeaderState) AwaitedFollowers(offset int64) (nodes []int32) {
 	for i := range l.followers {
-		if p := &l.followers[i]; l.awaits(p) && l.countedOffset(p) <= l.highWatermark && l.countedOffset(p) < offset {
+		if p := &l.followers[i]; l.highWatermarkWaitsFor(p) && l.countedOffset(p) <= l.highWatermark && l.countedOffset(p) < offset {
 			nodes = append(nodes, p.node)
 		}
 	}

@@ -27,8 +27,8 @@ func (l *LeaderState) writableMembers() (known, unknown int) {
 	return known, unknown
 }
 
-// leavesAsFull reports whether a member leaves the ISR because its disk is full.
-func (l *LeaderState) leavesAsFull(p *followerState) bool {
+// leavesISRForFullDisk reports whether a member leaves the ISR because its disk is full.
+func (l *LeaderState) leavesISRForFullDisk(p *followerState) bool {
 	if !p.position.DiskFull {
 		return false
 	}
@@ -36,9 +36,9 @@ func (l *LeaderState) leavesAsFull(p *followerState) bool {
 	return known >= l.minISR
 }
 
-// staysOutAsFull reports whether a replica must not join the ISR because its disk is full, so that it might have to leave again at
+// staysOutOfISRForFullDisk reports whether a replica must not join the ISR because its disk is full, so that it might have to leave again at
 // once.
-func (l *LeaderState) staysOutAsFull(p *followerState) bool {
+func (l *LeaderState) staysOutOfISRForFullDisk(p *followerState) bool {
 	if !p.position.DiskFull {
 		return false
 	}
@@ -46,9 +46,9 @@ func (l *LeaderState) staysOutAsFull(p *followerState) bool {
 	return known+unknown >= l.minISR
 }
 
-// SuccessorIfFull returns the follower that takes over because the leader's disk is full, and false if the leader stays. As in an
+// SuccessorIfDiskFull returns the follower that takes over because the leader's disk is full, and false if the leader stays. As in an
 // election after a failure, it picks the first suitable replica in the assignment, which distributes the partitions over the brokers.
-func (l *LeaderState) SuccessorIfFull() (node int32, ok bool) {
+func (l *LeaderState) SuccessorIfDiskFull() (node int32, ok bool) {
 	if !l.diskFull {
 		return 0, false
 	}

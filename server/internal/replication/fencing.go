@@ -38,8 +38,8 @@ type PeerPoll struct {
 	// Superseded and Confirmed count partitions that this broker leads according to its own metadata. A partition is superseded if
 	// another broker knows a later leader. Otherwise it is confirmed if another broker names this one as the leader.
 	Superseded, Confirmed int
-	// LeadsAlone says that the broker leads a partition that has no other replica.
-	LeadsAlone bool
+	// LeadsUnreplicatedPartition says that the broker leads a partition that has no other replica.
+	LeadsUnreplicatedPartition bool
 }
 
 // replaced reports whether the poll shows that other brokers have taken over. Leader epochs have priority over the reports of
@@ -72,8 +72,8 @@ type FencingDetector struct {
 	isolatedAt       time.Duration // when the broker last became Isolated; 0 for never
 }
 
-// Leased records that the broker has a lease from the controller, which returns it to Serving.
-func (j *FencingDetector) Leased() {
+// ResetToServing records that the broker has a lease from the controller, which returns it to Serving.
+func (j *FencingDetector) ResetToServing() {
 	*j = FencingDetector{SessionTimeout: j.SessionTimeout, isolatedAt: j.isolatedAt}
 }
 
@@ -86,7 +86,7 @@ func (j *FencingDetector) Polled(p PeerPoll) FencingState {
 			j.state = Replaced
 		}
 	case p.Fenced+p.Unfenced > 0 || p.Silent == 0:
-		j.Leased()
+		j.ResetToServing()
 	default:
 		// One poll without responses is not enough, because a pause of this process also makes a poll time out.
 		if lasted := j.silent.extend(p); lasted >= j.SessionTimeout && j.silent.polls > 1 {
@@ -99,7 +99,7 @@ func (j *FencingDetector) Polled(p PeerPoll) FencingState {
 
 func (j *FencingDetector) stateWithoutResponses(p PeerPoll) FencingState {
 	switch since := p.Ended - j.isolatedAt; {
-	case p.LeadsAlone:
+	case p.LeadsUnreplicatedPartition:
 		return Serving
 	case j.isolatedAt == 0, j.isolatedAt <= j.silent.begun && since >= isolatedEvery:
 		j.isolatedAt = p.Ended

@@ -15,7 +15,7 @@ func TestStanding(t *testing.T) {
 		'd': {Fenced: 1, Unfenced: 1},
 		'e': {Fenced: 1, Unfenced: 1, Superseded: 1},
 		's': {Silent: 2},
-		'a': {Silent: 2, LeadsAlone: true},
+		'a': {Silent: 2, LeadsUnreplicatedPartition: true},
 		'-': {},
 	}
 	for _, row := range []struct{ name, polls, want string }{
@@ -38,7 +38,7 @@ func TestStanding(t *testing.T) {
 				p.Ended = p.Begun + 2*time.Second
 				j.Polled(p)
 			} else {
-				j.Leased()
+				j.ResetToServing()
 			}
 			got += string(".RI"[j.state])
 		}

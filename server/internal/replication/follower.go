@@ -55,12 +55,12 @@ type Follower struct {
 	Basis CompactionBasis
 	// BasisCheckPending is true while the follower does not know whether the leader has the newer records, below Basis.Offset, for
 	// the values that compaction has removed. It becomes false when the leader of this epoch confirms that, or sends records.
-	BasisDue bool
+	BasisCheckPending bool
 	// OpenTransaction is true if the log waits for the marker of a transaction. That is possible even if all its records are deleted.
 	OpenTransaction bool
-	// BoundaryDue is true if the last batch of the log must be compared with the leader's, and was not compared in this epoch. That
+	// BoundaryCheckPending is true if the last batch of the log must be compared with the leader's, and was not compared in this epoch. That
 	// applies to a batch that may come from the source of a link, or from a different history of the cluster metadata.
-	BoundaryDue bool
+	BoundaryCheckPending bool
 }
 
 // FollowState says what a follower requests from its leader with the next fetch.
@@ -84,9 +84,9 @@ const (
 // State returns the first check of its log that the follower must still pass before it fetches records, or Fetching if there is none.
 func (f *Follower) State() FollowState {
 	switch {
-	case f.Membership == Unelectable && f.BasisDue && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
+	case f.Membership == Unelectable && f.BasisCheckPending && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
 		return VerifyingBasis
-	case f.Membership != InSync && f.BoundaryDue:
+	case f.Membership != InSync && f.BoundaryCheckPending:
 		return VerifyingBoundary
 	}
 	return Fetching
@@ -172,12 +172,12 @@ type FollowerStep uint8
 
 // The actions of a follower after a fetch response. "To" is the offset in FollowerAction.To.
 const (
-	StepFetch    FollowerStep = iota // change nothing, and fetch again
-	StepAppend                       // append the records
-	StepTruncate                     // truncate the log so that it ends at To
-	StepRestart                      // give up the whole log, and re-replicate from To
-	StepWait                         // fetch again later: the leader or this broker needs newer metadata
-	StepObject                       // keep the records from To on, which may be committed, and request another leader
+	StepFetch            FollowerStep = iota // change nothing, and fetch again
+	StepAppend                               // append the records
+	StepTruncate                             // truncate the log so that it ends at To
+	StepRestart                              // give up the whole log, and re-replicate from To
+	StepWait                                 // fetch again later: the leader or this broker needs newer metadata
+	StepRequestNewLeader                     // keep the records from To on, which may be committed, and request another leader
 )
 
 // TruncationCause is the reason why a follower gives up some or all of its records.
@@ -224,9 +224,9 @@ type FollowerAction struct {
 	Cause TruncationCause
 	// Verified is the verification that the response has completed for this leader epoch, or Fetching if there is none.
 	Verified FollowState
-	// Agrees is true if the follower's log is a prefix of the leader's. The leader's high watermark and log start offset
+	// IsPrefixOfLeader is true if the follower's log is a prefix of the leader's. The leader's high watermark and log start offset
 	// then apply to it.
-	Agrees bool
+	IsPrefixOfLeader bool
 }
 
 func truncate(to int64, c TruncationCause) FollowerAction {
@@ -250,12 +250,12 @@ func (f *Follower) HandleResponse(a *FetchResponse) FollowerAction {
 	case a.Diverging.Epoch >= 0:
 		return f.handleDiverging(a)
 	case !a.HasRecords:
-		return FollowerAction{Step: StepFetch, Agrees: true}
+		return FollowerAction{Step: StepFetch, IsPrefixOfLeader: true}
 	case (f.Log.StartOffset() < f.Log.EndOffset() || f.OpenTransaction) && !f.Basis.canContinueFrom(f.Log.EndOffset(), a.Basis):
 		// Even if this replica is electable, its log cannot be complete, because the leader compacts only committed records.
 		return restart(a.Start, MissedTombstones)
 	}
-	do := FollowerAction{Step: StepAppend, Agrees: true}
+	do := FollowerAction{Step: StepAppend, IsPrefixOfLeader: true}
 	if a.Boundary == BoundaryAbsent {
 		do.Verified = VerifyingBoundary
 	}
@@ -303,7 +303,7 @@ func (f *Follower) handleOutOfRange(a *FetchResponse) FollowerAction {
 	case a.Start > log.EndOffset(): // the leader has deleted what would come next
 		return restart(a.Start, OutOfRange)
 	case f.Membership != Unelectable && 0 <= a.Start && a.Start < f.Committed && log.StartOffset() == log.EndOffset():
-		return FollowerAction{Step: StepObject, To: a.Start} // the leader may lack committed records
+		return FollowerAction{Step: StepRequestNewLeader, To: a.Start} // the leader may lack committed records
 	case a.Start >= 0 && log.StartOffset() == log.EndOffset(): // an unclean election: the leader's log ends before this one begins
 		return restart(a.Start, OutOfRange)
 	}
@@ -323,10 +323,10 @@ func (f *Follower) handleDiverging(a *FetchResponse) FollowerAction {
 	case f.Membership != Unelectable && max(to, a.Start) < f.Committed:
 		// The leader lacks committed records, so it has started on an older copy of its disk. An unelectable replica cannot conclude
 		// that: its high watermark may date from before an unclean election, which empties the ISR and the ELR.
-		return FollowerAction{Step: StepObject, To: to}
+		return FollowerAction{Step: StepRequestNewLeader, To: to}
 	case f.Membership != Unelectable && a.Hint == LeaderYields && found == a.Diverging.Epoch && to == a.Diverging.Offset && to < f.Log.EndOffset():
 		// This log extends the leader's, and the leader may have started on an older copy of its disk (unverified_leader.go).
-		return FollowerAction{Step: StepObject, To: to}
+		return FollowerAction{Step: StepRequestNewLeader, To: to}
 	case f.Membership == Unelectable && a.Start >= 0 && a.Hint == CannotCompare:
 		return restart(a.Start, Incomparable)
 	case f.Membership == Unelectable && a.Start >= 0 && to < f.Basis.Offset:

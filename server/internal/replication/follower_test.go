@@ -70,7 +70,7 @@ func (c command) follow(f *Follower) string {
 		for s := range strings.SplitSeq(c.set["epochs"], ",") {
 			log.epochs = append(log.epochs, c.at(s))
 		}
-		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, BoundaryDue: c.has("copy"), OpenTransaction: c.has("undecided")}
+		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisCheckPending: true, BoundaryCheckPending: c.has("copy"), OpenTransaction: c.has("undecided")}
 	case "follow":
 		f.Epoch, f.Membership, f.Committed = int32(c.given("epoch", 0)), Unelectable, c.given("committed", 0)
 		if c.has("eligible") {
@@ -118,7 +118,7 @@ func (c command) told(f *Follower) string {
 		}
 	}
 	do := f.HandleResponse(&a)
-	if do.Step == StepObject {
+	if do.Step == StepRequestNewLeader {
 		return fmt.Sprintf("object: the leader lacks records from %d on", do.To)
 	}
 	said := [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait", StepTruncate: "truncate to", StepRestart: "restart at"}[do.Step]
@@ -131,7 +131,7 @@ func (c command) told(f *Follower) string {
 	if do.Verified != Fetching {
 		said += "; done " + stateNames[do.Verified]
 	}
-	if do.Agrees {
+	if do.IsPrefixOfLeader {
 		said += "; take the leader's watermark"
 	}
 	return said

@@ -19,15 +19,15 @@ type IdleSession interface {
 
 // RepeatsPosition reports whether a member of the ISR reports once more that it has the whole log, up to leaderEnd.
 // LeaderState.Fetched would then update only the follower's timestamps.
-func (l *LeaderState) RepeatsPosition(f FollowerPosition, end int64) bool {
+func (l *LeaderState) RepeatsPosition(f FollowerPosition, leaderEnd int64) bool {
 	p := l.follower(f.Node)
-	return p != nil && p.position == f && p.leaderEndAtFetch == end && f.Appended == end && slices.Contains(l.isr, f.Node)
+	return p != nil && p.position == f && p.leaderEndAtFetch == leaderEnd && f.Appended == leaderEnd && slices.Contains(l.isr, f.Node)
 }
 
 // MarkIdle makes the requests of a session count as fetches of the follower, until the next call of Fetched. It returns false, and
 // marks nothing, if RepeatsPosition is false or the follower is idle already.
-func (l *LeaderState) MarkIdle(f FollowerPosition, end int64, s IdleSession) bool {
-	if !l.RepeatsPosition(f, end) || l.IsIdle(f.Node) {
+func (l *LeaderState) MarkIdle(f FollowerPosition, leaderEnd int64, s IdleSession) bool {
+	if !l.RepeatsPosition(f, leaderEnd) || l.IsIdle(f.Node) {
 		return false
 	}
 	l.follower(f.Node).session = s
@@ -53,7 +53,7 @@ func (p *followerState) refreshFromSession() bool {
 	return idle
 }
 
-// Quiescent reports whether the periodic calls of ProposeISR and AwaitJoins have nothing to do, as long as the sessions keep
+// Quiescent reports whether the periodic calls of ProposeISR and UpdateJoiningFollowers have nothing to do, as long as the sessions keep
 // fetching. That is so when all followers in the ISR are idle, the other replicas have stopped fetching, and no proposal is pending.
 func (l *LeaderState) Quiescent(now time.Duration, lags LagLimits) bool {
 	for i := range l.followers {

@@ -9,7 +9,7 @@ import "time"
 
 const (
 	// joinLag is how far behind the high watermark, in time, a replica outside the ISR may be to count as close to joining. It also
-	// bounds the wait for such a replica: the first call of AwaitJoins after that time ends the wait.
+	// bounds the wait for such a replica: the first call of UpdateJoiningFollowers after that time ends the wait.
 	joinLag = time.Second
 	// joinGracePeriod is how long a close replica tries to join on its own, before the high watermark waits for it and
 	// delays producers.
@@ -21,26 +21,26 @@ type joinProgress struct {
 	begun bool
 	// targetOffset is the offset that the replica must reach next. It is the value that the high watermark had at targetSetAt.
 	// closeSince is the time since which the replica has reached each such target within joinLag.
-	mark          int64
-	marked, since time.Duration
+	targetOffset            int64
+	targetSetAt, closeSince time.Duration
 	// awaited is true while the high watermark waits for the replica.
 	awaited bool
 }
 
-// AwaitJoins decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
+// UpdateJoiningFollowers decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
 // because nothing else ends such a wait. isEligible reports whether the newest metadata shows a broker as unfenced and with that
 // broker epoch. The high watermark waits for no other replica, because the controller would not let it join.
-func (l *LeaderState) AwaitJoins(now time.Duration, current func(ISRMember) bool) {
+func (l *LeaderState) UpdateJoiningFollowers(now time.Duration, isEligible func(ISRMember) bool) {
 	for i := range l.followers {
 		p := &l.followers[i]
 		switch c, at := &p.join, l.countedOffset(p); {
 		case l.InMaximalISR(p.node) || at < 0 || p.position.DiskFull:
 			*c = joinProgress{}
-		case !c.begun || now-c.marked > joinLag:
-			*c = joinProgress{begun: true, mark: l.highWatermark, marked: now, since: now}
-		case !c.awaited && at >= c.mark:
-			c.mark, c.marked = l.highWatermark, now
-			c.awaited = at < l.highWatermark && now-c.since >= joinGracePeriod && l.mayPropose(now) && current(ISRMember{p.node, p.brokerEpoch})
+		case !c.begun || now-c.targetSetAt > joinLag:
+			*c = joinProgress{begun: true, targetOffset: l.highWatermark, targetSetAt: now, closeSince: now}
+		case !c.awaited && at >= c.targetOffset:
+			c.targetOffset, c.targetSetAt = l.highWatermark, now
+			c.awaited = at < l.highWatermark && now-c.closeSince >= joinGracePeriod && l.mayPropose(now) && isEligible(ISRMember{p.node, p.brokerEpoch})
 		}
 	}
 	l.advanceHighWatermark()

@@ -32,20 +32,20 @@ type LeaderState struct {
 	shutdownOffset int64
 	// minLogStart is the log start offset that a replica must have saved to join the ISR (log_start.go).
 	minLogStart int64
-	// backlogEnd is localOffset at the time when the ISR fell below minISR, and 0 while the ISR is not below it. A replica must reach
+	// joinOffsetBelowMinISR is localOffset at the time when the ISR fell below minISR, and 0 while the ISR is not below it. A replica must reach
 	// this offset to join. The high watermark stands still meanwhile, so otherwise a follower that receives no records would join at
 	// the high watermark, drop out again, and so on.
-	backlogEnd int64
+	joinOffsetBelowMinISR int64
 	// silenceNoticedAt is when the leader noticed that all followers in the ISR have stopped fetching, or 0 (resign.go).
 	silenceNoticedAt time.Duration
 
-	isr            []int32 // as committed by the controller
-	partitionEpoch int32
-	minISR         int
-	countsFlushed  bool // flushed offsets count towards the high watermark, not appended ones
-	diskFull       bool // the leader's disk refuses writes (disk_full.go)
-	committedOnly  bool // a bug that only the simulator plants (PlantCommittedOnly)
-	recovering     bool // elected uncleanly, and the controller has not yet recorded the recovery (KIP-704)
+	isr                       []int32 // as committed by the controller
+	partitionEpoch            int32
+	minISR                    int
+	countsFlushed             bool // flushed offsets count towards the high watermark, not appended ones
+	diskFull                  bool // the leader's disk refuses writes (disk_full.go)
+	plantedIgnoresProposedISR bool // a bug that only the simulator plants (PlantCommittedOnly)
+	recovering                bool // elected uncleanly, and the controller has not yet recorded the recovery (KIP-704)
 
 	followers []followerState
 
@@ -163,9 +163,9 @@ func (l *LeaderState) ApplyState(r *PartitionState, now time.Duration) {
 		}
 	}
 	if len(r.ISR) >= r.MinISR {
-		l.backlogEnd = 0
+		l.joinOffsetBelowMinISR = 0
 	} else if len(l.isr) >= l.minISR {
-		l.backlogEnd = l.localOffset
+		l.joinOffsetBelowMinISR = l.localOffset
 	}
 	l.isr, l.partitionEpoch, l.recovering = r.ISR, r.PartitionEpoch, r.Recovering
 	l.minISR, l.countsFlushed = r.MinISR, r.Durable
@@ -190,7 +190,7 @@ func (l *LeaderState) HasEpochStart() bool { return l.epochStart >= 0 }
 func (l *LeaderState) Truncated(end int64) {
 	l.epochStart, l.highWatermark, l.localOffset = min(l.epochStart, end), min(l.highWatermark, end), min(l.localOffset, end)
 	l.shutdownOffset, l.minLogStart = min(l.shutdownOffset, end), 0
-	l.backlogEnd = min(l.backlogEnd, end)
+	l.joinOffsetBelowMinISR = min(l.joinOffsetBelowMinISR, end)
 	for i := range l.followers {
 		l.followers[i].position.Appended, l.followers[i].position.Flushed = -1, -1
 	}
@@ -244,29 +244,29 @@ func (l *LeaderState) Fetched(f FollowerPosition, end int64, now time.Duration) 
 	return nil
 }
 
-// Stuck reports whether a follower outside the ISR keeps fetching from the same offset, although records follow it.
-func (l *LeaderState) Stuck(node int32) bool {
+// IsFollowerStuck reports whether a follower outside the ISR keeps fetching from the same offset, although records follow it.
+func (l *LeaderState) IsFollowerStuck(node int32) bool {
 	const timeout = 5 * time.Second
 	p := l.follower(node)
 	return p != nil && p.reportedEnd < p.leaderEndAtFetch && p.lastFetchAt-p.lastAdvancedAt > timeout && !slices.Contains(l.isr, node)
 }
 
-// Starved returns the followers that have requested the same records several times without advancing, although their disks are not
+// StuckFollowersBelowMinISR returns the followers that have requested the same records several times without advancing, although their disks are not
 // full. It returns none unless the ISR is below min.insync.replicas, and so needs them.
-func (l *LeaderState) Starved() (nodes []int32) {
+func (l *LeaderState) StuckFollowersBelowMinISR() (nodes []int32) {
 	const minRepeats = 3
 	for i := range l.followers {
-		if p := &l.followers[i]; len(l.isr) < l.minISR && p.repeatedFetches >= minRepeats && !p.position.DiskFull && l.Stuck(p.node) {
+		if p := &l.followers[i]; len(l.isr) < l.minISR && p.repeatedFetches >= minRepeats && !p.position.DiskFull && l.IsFollowerStuck(p.node) {
 			nodes = append(nodes, p.node)
 		}
 	}
 	return nodes
 }
 
-// WaiveBacklog lets replicas join the ISR at the high watermark, without the uncommitted records that the leader had when the ISR
-// fell below min.insync.replicas (backlogEnd). A leader with a corrupt log may be unable to send its later records, and needs a
+// AllowJoinAtHighWatermark lets replicas join the ISR at the high watermark, without the uncommitted records that the leader had when the ISR
+// fell below min.insync.replicas (joinOffsetBelowMinISR). A leader with a corrupt log may be unable to send its later records, and needs a
 // successor.
-func (l *LeaderState) WaiveBacklog() { l.backlogEnd = 0 }
+func (l *LeaderState) AllowJoinAtHighWatermark() { l.joinOffsetBelowMinISR = 0 }
 
 // HighWatermark returns the offset below which all records are committed.
 func (l *LeaderState) HighWatermark() int64 { return l.highWatermark }
@@ -275,8 +275,8 @@ func (l *LeaderState) HighWatermark() int64 { return l.highWatermark }
 // because object storage has the records before it.
 func (l *LeaderState) MarkCommitted(offset int64) { l.highWatermark = max(l.highWatermark, offset) }
 
-// Proposing reports whether an ISR proposal awaits the controller's response.
-func (l *LeaderState) Proposing() bool { return l.pendingISR != nil }
+// HasPendingISRChange reports whether an ISR proposal awaits the controller's response.
+func (l *LeaderState) HasPendingISRChange() bool { return l.pendingISR != nil }
 
 // FurthestFollower returns the follower with the highest log end offset among those that are in the ISR, can serve a fetch at the
 // given offset, and pass the filter function wanted. It returns kafka.NoNode if there is none.
@@ -291,7 +291,7 @@ func (l *LeaderState) FurthestFollower(offset int64, wanted func(node int32) boo
 }
 
 // PlantCommittedOnly plants a bug for the simulator: the high watermark ignores replicas that were only proposed (KIP-497).
-func (l *LeaderState) PlantCommittedOnly() { l.committedOnly = true }
+func (l *LeaderState) PlantCommittedOnly() { l.plantedIgnoresProposedISR = true }
 
 // HighWatermarkKnown reports whether the high watermark has reached the start of the leader epoch. Until then, an earlier leader may
 // have committed more records than this leader knows (KIP-207).
@@ -307,24 +307,26 @@ func (l *LeaderState) advanceHighWatermark() {
 	}
 	reached := l.localOffset
 	for i := range l.followers {
-		if p := &l.followers[i]; l.awaits(p) {
+		if p := &l.followers[i]; l.highWatermarkWaitsFor(p) {
 			reached = min(reached, l.countedOffset(p))
 		}
 	}
 	l.highWatermark = max(l.highWatermark, reached)
 }
 
-// Awaits reports whether the high watermark waits for a follower.
-func (l *LeaderState) Awaits(node int32) bool {
-	return slices.ContainsFunc(l.followers, func(p followerState) bool { return p.node == node && l.awaits(&p) })
+// HighWatermarkWaitsFor reports whether the high watermark waits for a follower.
+func (l *LeaderState) HighWatermarkWaitsFor(node int32) bool {
+	return slices.ContainsFunc(l.followers, func(p followerState) bool { return p.node == node && l.highWatermarkWaitsFor(&p) })
 }
 
-func (l *LeaderState) awaits(p *followerState) bool { return l.InMaximalISR(p.node) || p.join.awaited }
+func (l *LeaderState) highWatermarkWaitsFor(p *followerState) bool {
+	return l.InMaximalISR(p.node) || p.join.awaited
+}
 
 // InMaximalISR reports whether a replica is in the committed ISR, or in a proposed ISR that the controller may have accepted
 // (KIP-497).
 func (l *LeaderState) InMaximalISR(node int32) bool {
-	if planted.Enabled && l.committedOnly {
+	if planted.Enabled && l.plantedIgnoresProposedISR {
 		return slices.Contains(l.isr, node)
 	}
 	return slices.Contains(l.isr, node) || slices.Contains(l.unconfirmedISR, node) ||
@@ -347,7 +349,7 @@ func (l *LeaderState) countedOffset(p *followerState) int64 {
 //
 // isEligible reports whether the newest metadata shows a broker as unfenced, and with the broker epoch that its fetches name
 // (KIP-841, KIP-903). The controller refuses the whole proposal if that is not true of a member.
-func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func(ISRMember) bool) (isr []ISRMember, ok bool) {
+func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, isEligible func(ISRMember) bool) (isr []ISRMember, ok bool) {
 	if !l.mayPropose(now) {
 		return nil, false
 	}
@@ -362,8 +364,8 @@ func (l *LeaderState) ProposeISR(now time.Duration, lags LagLimits, current func
 		// A replica that may have joined is proposed again even if it has stopped fetching. Only a new partition epoch guarantees
 		// that the controller refuses an older request that was delayed in the network.
 		heard := now-p.lastFetchAt <= lags.MaxSilence || slices.Contains(l.unconfirmedISR, p.node)
-		joins := !in && !l.recovering && heard && l.countedOffset(p) >= max(l.highWatermark, l.epochStart, l.shutdownOffset, l.backlogEnd) &&
-			p.position.LogStart >= l.minLogStart && !l.staysOutAsFull(p) && current(m)
+		joins := !in && !l.recovering && heard && l.countedOffset(p) >= max(l.highWatermark, l.epochStart, l.shutdownOffset, l.joinOffsetBelowMinISR) &&
+			p.position.LogStart >= l.minLogStart && !l.staysOutOfISRForFullDisk(p) && isEligible(m)
 		if stays || joins {
 			isr = append(isr, m)
 		}
@@ -403,7 +405,7 @@ func (l *LeaderState) removalReason(p *followerState, now time.Duration, lags La
 	switch {
 	case now-p.lastFetchAt > lags.MaxSilence:
 		return RemovedSilent
-	case l.leavesAsFull(p):
+	case l.leavesISRForFullDisk(p):
 		return RemovedDiskFull
 	case now-p.lastCaughtUpAt > lags.MaxLag:
 		return RemovedLagging

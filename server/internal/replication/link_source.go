@@ -85,7 +85,7 @@ type sourceValidator struct {
 }
 
 // add validates the next batch and adds it to the result. responsePrefix is the response up to the end of that batch.
-func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) {
+func (v *sourceValidator) add(h record.Header, batch, responsePrefix []byte) (err error) {
 	old := h.Magic < 2
 	if old {
 		if batch, h, err = v.convert(batch); err != nil {
@@ -108,7 +108,7 @@ func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) 
 	from := max(v.Next, v.End)
 	v.Gaps = v.Gaps || h.NextOffset() > v.End && (h.BaseOffset > from || h.Thinned())
 	if old || h.LastOffset()-from > math.MaxInt32 {
-		v.Batches, v.copied = v.owned(), true
+		v.Batches, v.copied = v.appendableBatches(), true
 	}
 	for h.LastOffset()-from > math.MaxInt32 {
 		filler := record.Header{
@@ -120,14 +120,14 @@ func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) 
 	if v.copied {
 		v.Batches = append(v.Batches, batch...)
 	} else {
-		v.Batches = sofar
+		v.Batches = responsePrefix
 	}
 	v.Next, v.Epoch = h.NextOffset(), h.LeaderEpoch
 	return nil
 }
 
-// owned returns Batches in a form to which the caller can append without overwriting the response.
-func (v *sourceValidator) owned() []byte {
+// appendableBatches returns Batches in a form to which the caller can append without overwriting the response.
+func (v *sourceValidator) appendableBatches() []byte {
 	if v.copied {
 		return v.Batches
 	}

@@ -10,12 +10,12 @@ import (
 type delaySample struct {
 	offset int64
 	// startedAt is when the measurement started. reportedAt is when the follower reported the offset, or 0 until it has.
-	begun, ended time.Duration
+	startedAt, reportedAt time.Duration
 }
 
 func (s *delaySample) confirm(position int64, now time.Duration) {
-	if s.offset > 0 && s.ended == 0 && position >= s.offset {
-		s.ended = now
+	if s.offset > 0 && s.reportedAt == 0 && position >= s.offset {
+		s.reportedAt = now
 	}
 }
 
@@ -24,14 +24,14 @@ func (s *delaySample) confirm(position int64, now time.Duration) {
 func (l *LeaderState) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
 	for i := range l.followers {
 		p := &l.followers[i]
-		if p.delay.ended > 0 {
-			report(p.node, p.delay.ended-p.delay.begun)
+		if p.delay.reportedAt > 0 {
+			report(p.node, p.delay.reportedAt-p.delay.startedAt)
 			p.delay = delaySample{}
 		}
 		if !slices.Contains(l.isr, p.node) {
 			p.delay = delaySample{}
 		} else if p.delay.offset == 0 && l.highWatermark < l.localOffset && len(l.isr) >= l.minISR && l.countedOffset(p) >= 0 {
-			p.delay = delaySample{offset: l.localOffset, begun: now}
+			p.delay = delaySample{offset: l.localOffset, startedAt: now}
 			p.delay.confirm(l.countedOffset(p), now)
 		}
 	}

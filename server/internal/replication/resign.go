@@ -20,8 +20,8 @@ const (
 	// ResignationPending keeps the ISR from shrinking. The followers stop fetching at different moments. If the leader removed the
 	// first of them from the ISR, too few would remain to take over.
 	ResignationPending
-	// ResignationDue says that the followers have not fetched for so long that the leader should resign now.
-	ResignationDue
+	// ResignNow says that the followers have not fetched for so long that the leader should resign now.
+	ResignNow
 )
 
 // fencingMargin is the time for a broker to notice that a timeout has passed, and for the controller to fence it.
@@ -32,8 +32,8 @@ const fencingMargin = time.Second
 // diskStallTimeout is how long a disk may hang before its broker requests to be fenced. The leader also waits for that timeout,
 // because otherwise it could hand the partition to a follower whose disk hangs. isSilentSince reports whether a broker is unfenced
 // and has not fetched any partition since the given time.
-func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.Duration,
-	unreachable func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
+func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, diskStallTimeout time.Duration,
+	isSilentSince func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
 	if l.minISR < 2 || len(l.isr)-1 < l.minISR {
 		return NoResignation, 0
 	}
@@ -45,7 +45,7 @@ func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.
 			continue
 		}
 		p.refreshFromSession()
-		if p.lastFetchAt >= since || p.position.DiskFull || !unreachable(p.node, since) {
+		if p.lastFetchAt >= since || p.position.DiskFull || !isSilentSince(p.node, since) {
 			l.silenceNoticedAt = 0
 			return NoResignation, 0
 		}
@@ -57,8 +57,8 @@ func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.
 	}
 	// If the leader's own process was paused, the leader has only just noticed that no fetches arrive. The second condition makes the
 	// leader wait in that case.
-	if now-lastFetch < lags.MaxSilence+stall+fencingMargin || now-l.silenceNoticedAt < stall {
+	if now-lastFetch < lags.MaxSilence+diskStallTimeout+fencingMargin || now-l.silenceNoticedAt < diskStallTimeout {
 		return ResignationPending, successor
 	}
-	return ResignationDue, successor
+	return ResignNow, successor
 }

@@ -20,7 +20,7 @@ func leadWithBacklog() *LeaderState {
 
 func TestAPausedLeaderDoesNotResignAtOnce(t *testing.T) {
 	l := leadWithBacklog()
-	for i, want := range []Resignation{ResignationPending, ResignationPending, ResignationDue} {
+	for i, want := range []Resignation{ResignationPending, ResignationPending, ResignNow} {
 		now := time.Minute + time.Duration(i)*3*time.Second
 		if got, _ := l.Resignation(now, defaultLags, 5*time.Second, func(int32, time.Duration) bool { return true }); got != want {
 			t.Errorf("at %v: got %v, want %v", now, got, want)
@@ -46,7 +46,7 @@ func TestBelowTheMinimumAFollowerNeedsTheBacklog(t *testing.T) {
 			t.Fatal("a follower that receives nothing joins at the high watermark")
 		}
 	}
-	if got := l.Starved(); !slices.Equal(got, []int32{2}) {
+	if got := l.StuckFollowersBelowMinISR(); !slices.Equal(got, []int32{2}) {
 		t.Errorf("starved are %v", got)
 	}
 	now += 2 * defaultLags.MaxSilence // as on a thin line, where each response takes that long

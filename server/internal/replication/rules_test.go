@@ -146,14 +146,14 @@ func (b *board) run(words []string) string {
 		if err := b.lead.Fetched(f, given("end", f.Appended), b.now); err != nil {
 			return err.Error()
 		}
-		b.lead.AwaitJoins(b.now, b.current)
+		b.lead.UpdateJoiningFollowers(b.now, b.current)
 	case "wait":
 		d, err := time.ParseDuration(words[1])
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		b.now += d
-		b.lead.AwaitJoins(b.now, b.current)
+		b.lead.UpdateJoiningFollowers(b.now, b.current)
 	case "propose":
 		isr, ok := b.lead.ProposeISR(b.now, LagLimits{MaxLag: 30 * time.Second, MaxSilence: 3 * time.Second}, b.current)
 		if !ok {

@@ -75,9 +75,9 @@ func (y *LeaderYield) Agreed(node int32) {
 	y.candidates = slices.DeleteFunc(y.candidates, func(id int32) bool { return id == node })
 }
 
-// MayAckAlone reports whether the leader may append a record that it acknowledges without waiting for its followers. Once it has
+// MayAckWithoutFollowers reports whether the leader may append a record that it acknowledges without waiting for its followers. Once it has
 // returned true, the leader no longer offers the leadership to a follower with a longer log.
-func (y *LeaderYield) MayAckAlone(now time.Duration) bool {
+func (y *LeaderYield) MayAckWithoutFollowers(now time.Duration) bool {
 	y.closed = y.closed || len(y.candidates) == 0 || now >= y.until
 	return y.closed
 }
@@ -93,8 +93,8 @@ func (y *LeaderYield) MayAckAlone(now time.Duration) bool {
 //  4. The old leader still has its lease, and tells a consumer that the offsets of those records are out of range.
 type LeaderDispute struct {
 	followers []int32
-	// raised is the time of the last call of Raise. A follower that objects keeps fetching, so a dispute expires if the fetches stop.
-	raised time.Duration
+	// lastRaisedAt is the time of the last call of Raise. A follower that objects keeps fetching, so a dispute expires if the fetches stop.
+	lastRaisedAt time.Duration
 }
 
 // objectionDelay is how long a follower's objection, its request to replace the leader, may take to reach the controller.
@@ -102,11 +102,11 @@ const objectionDelay = 3 * time.Second
 
 // Raise records that a follower may ask the controller to replace this leader, which opens or extends the dispute. Call it for each
 // fetch response that may cause the follower to do so.
-func (d *LeaderDispute) Raise(node int32, now, lease time.Duration) {
-	if !d.Open(now, lease) {
+func (d *LeaderDispute) Raise(node int32, now, leaseTerm time.Duration) {
+	if !d.IsOpen(now, leaseTerm) {
 		d.followers = nil
 	}
-	d.raised = now
+	d.lastRaisedAt = now
 	if !slices.Contains(d.followers, node) {
 		d.followers = append(d.followers, node)
 	}
@@ -117,9 +117,9 @@ func (d *LeaderDispute) Agreed(node int32) {
 	d.followers = slices.DeleteFunc(d.followers, func(id int32) bool { return id == node })
 }
 
-// Open reports whether a follower may be requesting that the controller replace this leader. A dispute lasts longer than any lease
+// IsOpen reports whether a follower may be requesting that the controller replace this leader. A dispute lasts longer than any lease
 // that the controller grants before the objection arrives. leaseTerm is the longest lease that the controller has granted so far. A
 // broker that has just started may learn that duration only after the call of Raise.
-func (d *LeaderDispute) Open(now, lease time.Duration) bool {
-	return len(d.followers) > 0 && now < d.raised+max(yieldTimeout, objectionDelay+lease)
+func (d *LeaderDispute) IsOpen(now, leaseTerm time.Duration) bool {
+	return len(d.followers) > 0 && now < d.lastRaisedAt+max(yieldTimeout, objectionDelay+leaseTerm)
 }

@@ -220,7 +220,7 @@ func (m *Manager) partition(k key) (*partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &partition{key: k, m: m, log: log, stamp: m.image.Load().TopicByID(k.topic).Stamp(), timerAt: never, seen: -1}
+	p := &partition{key: k, m: m, log: log, stamp: m.image.Load().TopicByID(k.topic).IncarnationStamp(), timerAt: never, seen: -1}
 	g.partitions[k] = p
 	m.topics[k.topic]++
 	return p, nil

@@ -103,7 +103,7 @@ func RunTransactions(seed uint64, bug Bug) (Report, error) {
 func (p *part) options() commitlog.Options {
 	return commitlog.Options{
 		Dir: fmt.Sprintf("data/%s-%d", p.Topic, p.Partition), Partition: p.TopicPartition, TopicID: kafka.TopicID{15: 3}, Config: compacted(),
-		StartOffset: -1, Floor: p.floor, Compacted: p.firstDirty, Handles: segment.NewHandles(p.mem, 16),
+		StartOffset: -1, DurableFloor: p.floor, Compacted: p.firstDirty, Handles: segment.NewHandles(p.mem, 16),
 	}
 }
 

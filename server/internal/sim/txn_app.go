@@ -279,7 +279,7 @@ func (w *txnWorld) produce(id string, by txn.Producer, to *part, batch []byte, t
 	}
 	life := w.life
 	write := func() {
-		w.append(to, batch, commitlog.AppendOptions{Origin: commitlog.Client, ProduceVersion: 12, Verified: true, Guard: guard}, taken, done)
+		w.append(to, batch, commitlog.AppendOptions{Origin: commitlog.Client, ProduceVersion: 12, VerifyTransaction: true, Guard: guard}, taken, done)
 	}
 	if guard == commitlog.NoGuard && !early {
 		write()

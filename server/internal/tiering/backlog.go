@@ -78,7 +78,7 @@ func settled(led []*Partition) (n int64) {
 
 func (t *Partition) firstUncopied(known closedSegment, now time.Time) (closedSegment, bool) {
 	from := max(t.Copied(), t.log.StartOffset())
-	end, behind, found := t.log.ClosedAt(from)
+	end, behind, found := t.log.ClosedSegmentEnd(from)
 	switch {
 	case !found:
 		return known, known.end > from && known.end <= t.log.EndOffset()

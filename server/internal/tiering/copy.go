@@ -135,7 +135,7 @@ func (t *Partition) refresh() error {
 type logError struct{ error }
 
 func (t *Partition) logFailed(err error) {
-	if t.ctx.Err() != nil || errors.Is(err, commitlog.ErrWriter) { // the role has just changed
+	if t.ctx.Err() != nil || errors.Is(err, commitlog.ErrWriterFenced) { // the role has just changed
 		return
 	}
 	t.tiers.log.Warn("tiered storage cannot read or update a local log; will retry. Check the disk",
@@ -156,7 +156,7 @@ func (t *Partition) copy(s settings) error {
 		if t.quiet.lasts(state, time.Since(t.tiers.begun), now) {
 			return nil
 		}
-		closed, err := log.ClosedFrom(max(t.Copied(), log.StartOffset()))
+		closed, err := log.ClosedSegmentsFrom(max(t.Copied(), log.StartOffset()))
 		if err != nil {
 			return logError{err}
 		}
@@ -221,8 +221,8 @@ func (t *Partition) upload(c *commitlog.ClosedSegment) error {
 	if err != nil {
 		return err
 	}
-	bytes, aborted, err := t.log.OpenClosed(c)
-	if errors.Is(err, commitlog.ErrReplaced) {
+	bytes, aborted, err := t.log.OpenClosedSegment(c)
+	if errors.Is(err, commitlog.ErrSegmentsChanged) {
 		return nil
 	}
 	if err != nil {
@@ -279,7 +279,7 @@ func (t *Partition) RollIfExpired(now time.Time) error {
 	if c.LocalMs < 0 || !t.replica.LogConfig().Delete {
 		return nil
 	}
-	return t.log.CloseOlder(now.UnixMilli()-c.LocalMs, t.replica.HighWatermark(), now)
+	return t.log.RollIfOlderThan(now.UnixMilli()-c.LocalMs, t.replica.HighWatermark(), now)
 }
 
 // Sizes returns how much is closed and not copied yet, and how many bytes object storage has.

@@ -198,7 +198,7 @@ func (t *Partition) checkEpoch(end int64) error {
 func (t *Partition) local() (tier.Local, error) {
 	ours := tier.Local{LeaderEpoch: t.epoch, InitialEnd: t.initialEnd, BatchAt: t.batchAt}
 	ours.Start, ours.End = t.log.Bounds()
-	history, err := t.log.History()
+	history, err := t.log.EpochHistory()
 	if err != nil {
 		return ours, logError{err}
 	}

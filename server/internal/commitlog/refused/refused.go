@@ -65,7 +65,7 @@ func (b *Batch) key() uint64 { return maphash.Comparable(seed, b.stream) }
 type refusal struct {
 	epoch    int16
 	sequence int32
-	// leaderEpoch is the epoch of the leader that refused the batch because an earlier one may be missing (HoldBack), or
+	// leaderEpoch is the epoch of the leader that refused the batch because an earlier one may be missing (RecordSequenceGap), or
 	// kafka.NoEpoch if it was refused for another reason.
 	leaderEpoch int32
 }
@@ -91,26 +91,26 @@ func (bs *Batches) find(b *Batch) (refusal, bool) {
 // Overtakes reports whether b is later than the last refused batch.
 func (bs *Batches) Overtakes(b *Batch) bool {
 	last, found := bs.find(b)
-	return found && IsLater(b.sequence, last.sequence)
+	return found && IsLaterSequence(b.sequence, last.sequence)
 }
 
-// IsLater reports whether sequence comes after other. Sequence numbers wrap around from math.MaxInt32 to 0.
-func IsLater(sequence, than int32) bool {
-	distance := (sequence - than) & math.MaxInt32
+// IsLaterSequence reports whether sequence comes after other. Sequence numbers wrap around from math.MaxInt32 to 0.
+func IsLaterSequence(sequence, other int32) bool {
+	distance := (sequence - other) & math.MaxInt32
 	return distance > 0 && distance <= math.MaxInt32/2
 }
 
-// WasHeldBack reports whether the last refused batch of b's producer and partition was refused in this leader epoch, and only because
-// an earlier batch may be missing (HoldBack).
-func (bs *Batches) WasHeldBack(b *Batch, leaderEpoch int32) bool {
+// WasRefusedForSequenceGap reports whether the last refused batch of b's producer and partition was refused in this leader epoch, and only because
+// an earlier batch may be missing (RecordSequenceGap).
+func (bs *Batches) WasRefusedForSequenceGap(b *Batch, leaderEpoch int32) bool {
 	last, found := bs.find(b)
 	return found && last.leaderEpoch == leaderEpoch
 }
 
-// HoldBack records that a leader has refused b only because an earlier batch may be missing.
-func (bs *Batches) HoldBack(b *Batch, leaderEpoch int32) { bs.remember(b, leaderEpoch) }
+// RecordSequenceGap records that a leader has refused b only because an earlier batch may be missing.
+func (bs *Batches) RecordSequenceGap(b *Batch, leaderEpoch int32) { bs.remember(b, leaderEpoch) }
 
-// Record records the outcome of appending b, other than a refusal for a gap in the sequence numbers (HoldBack). err is nil if the log
+// Record records the outcome of appending b, other than a refusal for a gap in the sequence numbers (RecordSequenceGap). err is nil if the log
 // has the batch, and otherwise the reason why it was not appended.
 func (bs *Batches) Record(b *Batch, err error) {
 	switch {

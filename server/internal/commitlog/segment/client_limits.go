@@ -34,9 +34,9 @@ func (h *Handle) EndResponsePin() {
 	}
 }
 
-// BeginRebuild waits until one more produced batch may be re-encoded for the directory, for example with another codec. The number is
+// BeginReencode waits until one more produced batch may be re-encoded for the directory, for example with another codec. The number is
 // limited because such a batch stays in memory until it is written, and can be many times as large as its request.
-func (hs *Handles) BeginRebuild() { hs.rebuilds <- struct{}{} }
+func (hs *Handles) BeginReencode() { hs.reencodeSlots <- struct{}{} }
 
-// EndRebuild undoes BeginRebuild, once the re-encoded batch was written or dropped.
-func (hs *Handles) EndRebuild() { <-hs.rebuilds }
+// EndReencode undoes BeginReencode, once the re-encoded batch was written or dropped.
+func (hs *Handles) EndReencode() { <-hs.reencodeSlots }

@@ -51,16 +51,16 @@ const (
 	shortageReportInterval = time.Minute
 )
 
-// OnShortage sets the function that reports a lack of descriptors, at most once a minute. Call it before the first file is used.
-func (hs *Handles) OnShortage(f func(err error)) { hs.shortage.report = f }
+// OnDescriptorShortage sets the function that reports a lack of descriptors, at most once a minute. Call it before the first file is used.
+func (hs *Handles) OnDescriptorShortage(f func(err error)) { hs.shortage.report = f }
 
-// shortage rate-limits the reports that no file descriptor is free.
-type shortage struct {
+// shortageReporter rate-limits the reports that no file descriptor is free.
+type shortageReporter struct {
 	report func(err error)
 	last   atomic.Pointer[time.Time]
 }
 
-func (s *shortage) note(err error) {
+func (s *shortageReporter) note(err error) {
 	now, last := time.Now(), s.last.Load()
 	if s.report != nil && (last == nil || now.Sub(*last) >= shortageReportInterval) && s.last.CompareAndSwap(last, &now) {
 		s.report(err)
@@ -86,7 +86,7 @@ func (hs *Handles) withDescriptor(open func() error) error {
 		if !vfs.IsOutOfFiles(err) {
 			return err
 		}
-		if hs.closeIdle(max(hs.Open()-idleFilesToClose, 0)) > 0 {
+		if hs.closeIdle(max(hs.NumOpen()-idleFilesToClose, 0)) > 0 {
 			continue
 		}
 		hs.shortage.note(err)

@@ -44,7 +44,7 @@ func TestIdleFilesAreGivenBack(t *testing.T) {
 		disk := &fewFiles{FS: vfs.NewMem()}
 		disk.free.Store(3)
 		hs, told := NewHandles(disk, 100), 0
-		hs.OnShortage(func(error) { told++ })
+		hs.OnDescriptorShortage(func(error) { told++ })
 		var all []*Handle
 		for i := range 10 {
 			h := hs.NewHandle(fmt.Sprint("f", i))

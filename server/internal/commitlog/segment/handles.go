@@ -22,12 +22,12 @@ import (
 //
 // When every open file is pinned, the limit is exceeded instead of failing a request. Open shows by how much.
 type Handles struct {
-	fsys   vfs.FS
-	limit  int
-	holder tailManager
+	fsys          vfs.FS
+	limit         int
+	appendBuffers tailManager
 
-	shortage shortage
-	rebuilds chan struct{} // a semaphore for BeginRebuild
+	shortage      shortageReporter
+	reencodeSlots chan struct{} // a semaphore for BeginReencode
 
 	mu            sync.Mutex
 	open          int
@@ -39,7 +39,7 @@ type Handles struct {
 
 // NewHandles makes an empty cache that keeps about limit files open.
 func NewHandles(fsys vfs.FS, limit int) *Handles {
-	hs := &Handles{limit: max(limit, 1), rebuilds: make(chan struct{}, 2*codecs.Limit())}
+	hs := &Handles{limit: max(limit, 1), reencodeSlots: make(chan struct{}, 2*codecs.Limit())}
 	hs.fsys = reclaimingFS{fsys, hs}
 	hs.clean.prev, hs.clean.next = &hs.clean, &hs.clean
 	hs.dirty.prev, hs.dirty.next = &hs.dirty, &hs.dirty
@@ -49,8 +49,8 @@ func NewHandles(fsys vfs.FS, limit int) *Handles {
 // FS is the file system that the files are on.
 func (hs *Handles) FS() vfs.FS { return hs.fsys }
 
-// Open returns how many files are open now.
-func (hs *Handles) Open() int {
+// NumOpen returns how many files are open now.
+func (hs *Handles) NumOpen() int {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	return hs.open
@@ -68,7 +68,7 @@ type Handle struct {
 	listed bool // the handle is in tailManager.listed; tailManager.mu guards this field
 	// views counts the pins that belong to a View. It is incremented after pins, and decremented before it.
 	views atomic.Int32
-	// tail has the appended bytes that are buffered in memory and not yet in the file (held_appends.go). It is nil while the file is
+	// tail has the appended bytes that are buffered in memory and not yet in the file (buffered_appends.go). It is nil while the file is
 	// acquired. Changing it needs openMu, and beginning a tail also needs cache.mu.
 	tail atomic.Pointer[tail]
 
@@ -232,7 +232,7 @@ func (h *Handle) MarkClean() {
 
 // WriteBack writes the in-memory tail to the file. If the file is open, it also starts writing it to the disk, without waiting.
 func (h *Handle) WriteBack() {
-	h.WriteHeld() // Sync will return the same error
+	h.WriteBuffered() // Sync will return the same error
 	if f, _ := h.pin(false); f != nil {
 		defer h.Release()
 		f.WriteBack()
@@ -259,7 +259,7 @@ func (h *Handle) Sync() error {
 func (h *Handle) Rename(path string) error {
 	h.openMu.Lock()
 	defer h.openMu.Unlock()
-	if err := h.cache.withReserve(func() error { return h.cache.fsys.Rename(h.Path(), path) }); err != nil {
+	if err := h.cache.withReservedSpace(func() error { return h.cache.fsys.Rename(h.Path(), path) }); err != nil {
 		return err
 	}
 	h.Moved(path)
@@ -267,9 +267,9 @@ func (h *Handle) Rename(path string) error {
 }
 
 // truncate shortens the pinned file. That needs free space on a copy-on-write file system, so it may release the disk space that the
-// log directory keeps in reserve (Holding.WithReserve).
+// log directory keeps in reserve (AppendBufferConfig.WithReservedSpace).
 func (h *Handle) truncate(f vfs.File, size int64) error {
-	return h.cache.withReserve(func() error { return f.Truncate(size) })
+	return h.cache.withReservedSpace(func() error { return f.Truncate(size) })
 }
 
 // Moved records that the file has another path now, for example because its directory was renamed. It does not touch the file.
@@ -282,7 +282,7 @@ func (h *Handle) Moved(path string) {
 // Remove unlinks the file. Readers that have pinned it can continue. A missing file is not an error.
 func (h *Handle) Remove() error {
 	if h.views.Load() > 1 { // the tail holds one view itself, so there are readers
-		h.WriteHeld() // they need the tail's bytes in the file; if this fails, their reads fail
+		h.WriteBuffered() // they need the tail's bytes in the file; if this fails, their reads fail
 	}
 	err := h.cache.fsys.Remove(h.Path())
 	if isNotExist(err) {

@@ -136,7 +136,7 @@ func (s *Scanner) Next() (Batch, error) {
 		if s.pos > 0 && s.pos < s.end {
 			b, err = s.Next()
 		}
-		if IsBad(err) || err == nil && b.LastOffset() != s.indexEntry.Offset {
+		if IsBadBatch(err) || err == nil && b.LastOffset() != s.indexEntry.Offset {
 			return b, &CorruptIndexError{Base: s.base, Reason: fmt.Sprintf("an entry says that a batch that ends at offset %d begins at position %d", s.indexEntry.Offset, s.indexEntry.Position)}
 		}
 		return b, err
@@ -225,7 +225,7 @@ func (s *Scanner) at(pos int64, n int) ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// IsBad reports whether an error says that a batch is corrupt or incomplete, as opposed to an I/O error.
-func IsBad(err error) bool {
+// IsBadBatch reports whether an error says that a batch is corrupt or incomplete, as opposed to an I/O error.
+func IsBadBatch(err error) bool {
 	return errors.Is(err, record.ErrTorn) || errors.Is(err, record.ErrCorrupt)
 }

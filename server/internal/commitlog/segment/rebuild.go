@@ -24,7 +24,7 @@ func (s *Segment) BeginIndexRebuild() error {
 func (s *Segment) CommitIndexRebuild() error {
 	h := s.Times.h
 	err := s.Times.store()
-	if isShortage(err) {
+	if isOutOfSpaceOrFiles(err) {
 		return nil
 	}
 	if err != nil {
@@ -33,7 +33,7 @@ func (s *Segment) CommitIndexRebuild() error {
 	if err := h.Sync(); err != nil && !isNotExist(err) {
 		return fmt.Errorf("sync %s: %w", h.Path(), err)
 	}
-	if err := h.renameIfExists(strings.TrimSuffix(h.Path(), temporarySuffix)); !isShortage(err) {
+	if err := h.renameIfExists(strings.TrimSuffix(h.Path(), temporarySuffix)); !isOutOfSpaceOrFiles(err) {
 		return err
 	}
 	return nil

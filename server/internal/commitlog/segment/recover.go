@@ -17,9 +17,9 @@ type Recovery struct {
 
 // Recover scans the segment and rebuilds its indexes. The batches below recoveryPoint are known to be durable with their index
 // entries, so of them only those from the last index entry on are read. check is called for every batch that is read, and an error
-// for which IsBad is true ends the scan before that batch. Recover changes only index files. The caller decides whether to truncate
+// for which IsBadBatch is true ends the scan before that batch. Recover changes only index files. The caller decides whether to truncate
 // the bad part.
-func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) (Recovery, error) {
+func (s *Segment) Recover(recoveryPoint int64, indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) (Recovery, error) {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return Recovery{}, err
@@ -29,7 +29,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	if err != nil {
 		return Recovery{}, err
 	}
-	from, err := s.trustIndex(f, trusted, fileSize)
+	from, err := s.trustIndex(f, recoveryPoint, fileSize)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -50,7 +50,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 			err = check(&b, sc.Bytes)
 		}
 		if err != nil {
-			if !IsBad(err) {
+			if !IsBadBatch(err) {
 				return r, fmt.Errorf("read %s: %w", s.Log.Path(), err)
 			}
 			r.Bad = err
@@ -58,7 +58,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 		}
 		// Both indexes are being rebuilt, and this batch may get an offset index entry below the recovery point. After another crash,
 		// recovery would trust the time index up to that entry although it may be incomplete. So it gets its temporary name first.
-		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < trusted {
+		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < recoveryPoint {
 			if err := s.BeginIndexRebuild(); err != nil {
 				return r, err
 			}
@@ -87,7 +87,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 
 // trustIndex keeps the index entries of batches that end below recoveryPoint, and returns the last of them; the scan begins at its
 // batch. If the offset index does not match the log, or the time index is missing or out of order, all entries of both are discarded.
-func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, error) {
+func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
 	forget := func() (OffsetEntry, error) {
 		s.mu.Lock()
@@ -98,12 +98,12 @@ func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, e
 		}
 		return none, s.Times.reset()
 	}
-	if trusted <= s.Base {
+	if recoveryPoint <= s.Base {
 		return forget()
 	}
 	last, n := none, 0
 	err := s.Offsets.Each(func(i int, e OffsetEntry) bool {
-		if e.Offset >= trusted || e.Offset <= last.Offset && n > 0 || e.Position <= last.Position || e.Position >= size {
+		if e.Offset >= recoveryPoint || e.Offset <= last.Offset && n > 0 || e.Position <= last.Position || e.Position >= size {
 			return false
 		}
 		last, n = e, n+1

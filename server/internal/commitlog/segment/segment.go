@@ -222,7 +222,7 @@ func (s *Segment) MaxTime() (TimeEntry, error) {
 	}
 	t, ok, err := s.Times.Last()
 	if err == nil && ok {
-		if err = s.verifyTime(t); IsBad(err) { // a damaged batch does not disprove the entry
+		if err = s.verifyTime(t); IsBadBatch(err) { // a damaged batch does not disprove the entry
 			err = nil
 		}
 	}
@@ -327,7 +327,7 @@ func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 		return false, nil
 	}
 	first, err := s.FirstTimestamp()
-	if IsBad(err) { // the scrubber or a reader reports it; appending after it is still safe
+	if IsBadBatch(err) { // the scrubber or a reader reports it; appending after it is still safe
 		first, err = -1, nil
 	}
 	if err != nil {
@@ -345,10 +345,12 @@ func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 	return waited > o.MaxAge-s.Jitter.Milliseconds(), nil
 }
 
-// MaxSpan is how far an offset may lie above the base of its segment: the indexes store that distance in 32 bits.
-const MaxSpan = math.MaxInt32
+// MaxRelativeOffset is how far an offset may lie above the base of its segment: the indexes store that distance in 32 bits.
+const MaxRelativeOffset = math.MaxInt32
 
-func (s *Segment) canIndex(offset int64) bool { return offset >= s.Base && offset-s.Base <= MaxSpan }
+func (s *Segment) canIndex(offset int64) bool {
+	return offset >= s.Base && offset-s.Base <= MaxRelativeOffset
+}
 
 // checkSpan refuses batches that the indexes could not point to.
 func (s *Segment) checkSpan(batches []byte) error {
@@ -372,7 +374,7 @@ var ErrPartial = errors.New("the segment ends with the incomplete bytes of a fai
 // ErrPartial means that this failed too. Index entries that cannot be written for lack of disk space or of a file descriptor stay in
 // memory, and are retried with the next entry. With mayBuffer, the batches may be buffered in memory, at most until the file is
 // fsynced.
-func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.Time) error {
+func (s *Segment) Append(batches []byte, indexInterval int, mayBuffer bool, now time.Time) error {
 	if _, err := s.MaxTime(); err != nil { // so that timeKnown is set
 		return err
 	}
@@ -380,11 +382,11 @@ func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.
 		return err
 	}
 	at := s.Size()
-	held, err := false, error(nil)
-	if hold {
-		held, err = s.Log.Hold(batches, at)
+	buffered, err := false, error(nil)
+	if mayBuffer {
+		buffered, err = s.Log.BufferAppend(batches, at)
 	}
-	if err == nil && !held {
+	if err == nil && !buffered {
 		err = s.write(batches, at)
 	}
 	if err != nil {
@@ -454,14 +456,14 @@ func (s *Segment) index(b *Batch, interval int64) error {
 	if err2 := s.Times.Append(newest); err == nil {
 		err = err2
 	}
-	if isShortage(err) {
+	if isOutOfSpaceOrFiles(err) {
 		return nil
 	}
 	return err
 }
 
-// isShortage reports whether an error says that the disk is full, or that no file descriptor is free.
-func isShortage(err error) bool {
+// isOutOfSpaceOrFiles reports whether an error says that the disk is full, or that no file descriptor is free.
+func isOutOfSpaceOrFiles(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || vfs.IsOutOfFiles(err)
 }
 
@@ -526,7 +528,7 @@ func (s *Segment) WithOpenFiles(f func() error) error {
 		switch {
 		case err == nil:
 			defer h.Release()
-		case vfs.IsOutOfFiles(err), errors.Is(err, ErrHeld):
+		case vfs.IsOutOfFiles(err), errors.Is(err, ErrDiskFullForBuffered):
 			return err
 		}
 		// Any other error is ignored here: f gets it too if it needs that file.
@@ -569,11 +571,11 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 	}
 }
 
-// Boundary finds where a read must end. The parameters from and max are file positions: the start of the first batch, and the
+// FindReadEnd finds where a read must end. The parameters from and max are file positions: the start of the first batch, and the
 // position that the read must not pass. The result is the last batch boundary at or before max such that all batches before that
 // boundary end below the offset in the parameter limit. next is the offset after the last of those batches, or -1 if there is none.
 // first is the batch at which the read begins, if any.
-func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, first Batch, err error) {
+func (s *Segment) FindReadEnd(from, max, size, limit int64) (position, next int64, first Batch, err error) {
 	f, err := s.Log.View()
 	if err != nil {
 		return from, -1, first, err
@@ -697,8 +699,8 @@ func (s *Segment) handles() [4]*Handle {
 	return [4]*Handle{s.Log, s.Offsets.h, s.Times.h, s.Txns.h}
 }
 
-// Retire renames the segment's files to .deleted. Readers that have pinned them can continue.
-func (s *Segment) Retire() error {
+// RenameToDeleted renames the segment's files to .deleted. Readers that have pinned them can continue.
+func (s *Segment) RenameToDeleted() error {
 	for _, h := range s.handles() {
 		retired := strings.TrimSuffix(strings.TrimSuffix(h.Path(), SwapSuffix), temporarySuffix) + DeletedSuffix
 		if err := h.Rename(retired); err != nil && !isNotExist(err) {

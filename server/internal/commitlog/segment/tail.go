@@ -7,12 +7,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// tail has the last appended bytes of a file, which are buffered in memory and not yet written (held_appends.go). A change needs both
+// tail has the last appended bytes of a file, which are buffered in memory and not yet written (buffered_appends.go). A change needs both
 // Handle.openMu and mu; a read needs one of them. mu is never held during I/O, so a write that hangs stops no reader.
 type tail struct {
-	at    int64 // the file position of its first byte
-	since int64 // tailManager.sweeps when it was created
-	view  View  // keeps the file open, since it could not be reopened if it were moved away
+	at             int64 // the file position of its first byte
+	createdAtSweep int64 // tailManager.sweeps when it was created
+	view           View  // keeps the file open, since it could not be reopened if it were moved away
 
 	mu    sync.Mutex
 	n     int                // its length in bytes
@@ -125,7 +125,7 @@ func (v View) ReadAt(p []byte, position int64) (int, error) {
 // Fd returns a file descriptor from which the bytes before the position end can be sent. If some of them are still in the tail, it
 // writes the tail first.
 func (v View) Fd(end int64) (fd uintptr, ok bool) {
-	if t := v.handle.tail.Load(); t != nil && t.at < end && v.handle.WriteHeld() != nil {
+	if t := v.handle.tail.Load(); t != nil && t.at < end && v.handle.WriteBuffered() != nil {
 		return 0, false
 	}
 	return v.file.Fd()

@@ -43,7 +43,7 @@ func TestAViewEqualsASliceOfBytes(t *testing.T) {
 				x.want("truncate", f.Truncate(int64(len(x.all))), nil)
 				x.h.Release()
 			default:
-				x.append([]int{1, pageBytes, 1 + dice.IntN(500), 1 + dice.IntN(maxHeldAppendBytes+2000)}[dice.IntN(4)])
+				x.append([]int{1, pageBytes, 1 + dice.IntN(500), 1 + dice.IntN(maxBufferedAppendBytes+2000)}[dice.IntN(4)])
 			}
 			at, written := int64(max(0, len(x.all)+100-dice.IntN(40_000))), x.written()
 			got := make([]byte, 1+dice.IntN(30_000))
@@ -56,7 +56,7 @@ func TestAViewEqualsASliceOfBytes(t *testing.T) {
 			if at+int64(n) > written {
 				fromTail++
 			}
-			if held := x.hs.Held(); held > limit || held != x.budget.InUse() || held < int64(len(x.all))-written {
+			if held := x.hs.BufferedBytes(); held > limit || held != x.budget.InUse() || held < int64(len(x.all))-written {
 				t.Fatalf("seed %d, step %d: %d bytes held, %d paid for, limit %d", seed, step, held, x.budget.InUse(), limit)
 			}
 		}
@@ -94,7 +94,7 @@ func TestViewsBesideAWriter(t *testing.T) {
 		})
 	}
 	for at := int64(0); at < int64(len(all)); at += size {
-		if held, err := x.h.Hold(all[at:at+size], at); !held {
+		if held, err := x.h.BufferAppend(all[at:at+size], at); !held {
 			t.Fatal("not held: ", err)
 		}
 		end.Store(at + size)
@@ -104,14 +104,14 @@ func TestViewsBesideAWriter(t *testing.T) {
 
 func TestTheDescriptorOfAViewHasItsBytes(t *testing.T) {
 	hs := NewHandles(vfs.OS, 4)
-	hs.SetHolding(Holding{Budget: budget.New(1 << 20), Limit: 1 << 20})
+	hs.EnableAppendBuffering(AppendBufferConfig{Budget: budget.New(1 << 20), Limit: 1 << 20})
 	h := hs.NewHandle(filepath.Join(t.TempDir(), "log"))
 	defer h.Close()
 	if err := os.WriteFile(h.Path(), []byte("file"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	v := mustView(t, h)
-	h.Hold([]byte("tail"), 4)
+	h.BufferAppend([]byte("tail"), 4)
 	for i, want := range []string{"file", "filetail"} {
 		_, ok := v.Fd(int64(4 + i))
 		if got, _ := os.ReadFile(h.Path()); !ok || string(got) != want {
@@ -128,7 +128,7 @@ func TestWhenASweepWritesATail(t *testing.T) {
 		"a quiet directory": {func(*holding) {}, quietSweeps},
 		"a busy directory":  {func(x *holding) { x.append(1) }, oldSweeps},
 		"short memory":      {func(x *holding) { x.budget.Charge(x.budget.Limit() / 2) }, 1},
-		"a lower limit":     {func(x *holding) { x.hs.LimitHeld(0) }, 1},
+		"a lower limit":     {func(x *holding) { x.hs.SetAppendBufferLimit(0) }, 1},
 	} {
 		x := newHolding(t, 1<<20)
 		x.append(1)

@@ -107,7 +107,7 @@ func (x *TxnIndex) Append(t AbortedTxn) error {
 	x.mu.Lock()
 	x.unwritten = append(x.unwritten, t)
 	x.mu.Unlock()
-	if err := x.Store(); !isShortage(err) {
+	if err := x.Store(); !isOutOfSpaceOrFiles(err) {
 		return err
 	}
 	return nil
@@ -147,10 +147,10 @@ func (x *TxnIndex) All() ([]AbortedTxn, error) {
 	defer x.replaceMu.RUnlock()
 	x.mu.Lock()
 	err := x.load()
-	size, late := x.size, slices.Clone(x.unwritten)
+	size, unwritten := x.size, slices.Clone(x.unwritten)
 	x.mu.Unlock()
 	if err != nil || size == 0 {
-		return late, err
+		return unwritten, err
 	}
 	f, err := x.h.Acquire()
 	if err != nil {
@@ -170,13 +170,13 @@ func (x *TxnIndex) All() ([]AbortedTxn, error) {
 		}
 		all = append(all, t)
 	}
-	return append(all, late...), nil
+	return append(all, unwritten...), nil
 }
 
 // Collect appends to dst the aborted transactions that overlap the offsets [from, to). done says that no later segment can have
 // another one. It checks the entries as ValidatedEntries does.
 func (x *TxnIndex) Collect(dst []AbortedTxn, from, to int64) (all []AbortedTxn, done bool, err error) {
-	entries, err := x.Checked()
+	entries, err := x.ValidatedEntries()
 	if err != nil {
 		return dst, false, err
 	}
@@ -251,11 +251,11 @@ func (x *TxnIndex) Reset() error {
 func (x *TxnIndex) truncateToSize(size int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	late := x.unwritten[:max(size-x.size, 0)/TxnEntryBytes]
+	unwritten := x.unwritten[:max(size-x.size, 0)/TxnEntryBytes]
 	size = min(size, x.size)
 	f, err := x.h.Acquire()
 	if isNotExist(err) {
-		x.size, x.unwritten = 0, late
+		x.size, x.unwritten = 0, unwritten
 		return nil
 	}
 	if err != nil {
@@ -266,7 +266,7 @@ func (x *TxnIndex) truncateToSize(size int64) error {
 		return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkDirty()
-	x.size, x.unwritten, x.dirty = size, late, true
+	x.size, x.unwritten, x.dirty = size, unwritten, true
 	return nil
 }
 
@@ -275,7 +275,7 @@ func (x *TxnIndex) Verify() error {
 	if err := x.VerifySize(); err != nil {
 		return err
 	}
-	_, err := x.Checked()
+	_, err := x.ValidatedEntries()
 	return err
 }
 
@@ -297,8 +297,8 @@ func (x *TxnIndex) VerifySize() error {
 	return nil
 }
 
-// Checked returns every entry in order. The error is an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
-func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
+// ValidatedEntries returns every entry in order. The error is an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
+func (x *TxnIndex) ValidatedEntries() ([]AbortedTxn, error) {
 	entries, err := x.All()
 	if err != nil {
 		return entries, err

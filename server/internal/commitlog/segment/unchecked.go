@@ -3,9 +3,9 @@ package segment
 // A segment tracks which of its bytes an earlier process wrote and no read has verified yet. The log checks the CRCs of those batches
 // before it serves them for the first time.
 
-// Unchecked reports whether some of the bytes between two positions were in the file when it was opened, and have not been verified since.
+// HasUnverifiedBytes reports whether some of the bytes between two positions were in the file when it was opened, and have not been verified since.
 // The disk may have damaged them meanwhile.
-func (s *Segment) Unchecked(from, to int64) bool {
+func (s *Segment) HasUnverifiedBytes(from, to int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return from < s.uncheckedTo && to > s.uncheckedFrom

@@ -122,7 +122,7 @@ func randomID() string {
 // life returns the id and the stamp of a topic, both zero if the topic does not exist.
 func (c *Coordinator) life(name string) (id kafka.TopicID, stamp int64) {
 	if t := c.image.Load().Topic(name); t != nil {
-		return t.ID, t.Stamp()
+		return t.ID, t.IncarnationStamp()
 	}
 	return id, 0
 }

@@ -20,7 +20,7 @@ func (s *Shard) superseded(o Offset, t *metadata.Topic) bool {
 	if o.TopicID.IsZero() {
 		o.TopicID = s.presumed[t.Name]
 	}
-	return o.TopicID != t.ID || t.CreatedAfter(metadata.StampOr(o.TopicStamp, o.CommitMs))
+	return o.TopicID != t.ID || t.CreatedAfter(metadata.StampOrWriteTime(o.TopicStamp, o.CommitMs))
 }
 
 // presumeIDs takes the offsets without a topic id for those of the present topics.
@@ -61,7 +61,7 @@ func (s *Shard) forget() coordinator.Result {
 			// A tombstone would delete the current offset too. An offset that is written again would lie behind a pending one, and so
 			// prevail over it. A later call finds the transaction ended.
 		case committed && t != nil && !s.superseded(o, t):
-			o.TopicID, o.TopicStamp = t.ID, t.Stamp()
+			o.TopicID, o.TopicStamp = t.ID, t.IncarnationStamp()
 			res.Records = append(res.Records, where.record(o))
 		default:
 			res.Records = append(res.Records, where.tombstone())

@@ -80,7 +80,7 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 		return kafka.OffsetMetadataTooLarge
 	}
 	theirs := Offset{Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
-		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, TopicStamp: t.Stamp(), Linked: true}
+		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, TopicStamp: t.IncarnationStamp(), Linked: true}
 	ours, has := s.offsets.get(where)
 	replaceable := replaces(theirs, ours, image, t.Name)
 	same := ours.Offset == theirs.Offset && ours.LeaderEpoch == theirs.LeaderEpoch && ours.Metadata == theirs.Metadata

@@ -89,7 +89,7 @@ func (s *Shard) forgetTopics(now time.Time) coordinator.Result {
 		}
 		res.Records = append(res.Records, tombstone(k))
 		if topic.Partition(k.Partition) != nil {
-			empty := state{start: unknown, complete: unknown, createdMs: now.UnixMilli(), writtenMs: now.UnixMilli(), stamp: topic.Stamp()}
+			empty := state{start: unknown, complete: unknown, createdMs: now.UnixMilli(), writtenMs: now.UnixMilli(), stamp: topic.IncarnationStamp()}
 			res.Records = append(res.Records, empty.snapshot(k))
 		}
 	}

@@ -33,7 +33,7 @@ func (s *Shard) initialize(k Key, q *wire.InitializeShareGroupStateRequestPartit
 		return a, nil, missing(k)
 	}
 	ms := now.UnixMilli()
-	next := state{stateEpoch: q.StateEpoch, start: q.StartOffset, complete: unknown, createdMs: ms, writtenMs: ms, stamp: s.topic(k).Stamp()}
+	next := state{stateEpoch: q.StateEpoch, start: q.StartOffset, complete: unknown, createdMs: ms, writtenMs: ms, stamp: s.topic(k).IncarnationStamp()}
 	if q.StartOffset != unknown { // nothing behind it is done with
 		next.complete = 0
 	}
@@ -110,7 +110,7 @@ func (s *Shard) changed(k Key, t *state, leaderEpoch int32, start int64, complet
 	}
 	next := t.merged(update)
 	next.snapshotEpoch++
-	next.stamp = cmp.Or(t.stamp, s.topic(k).Stamp())
+	next.stamp = cmp.Or(t.stamp, s.topic(k).IncarnationStamp())
 	next.createdMs, next.writtenMs = now.UnixMilli(), now.UnixMilli()
 	return next.snapshot(k)
 }
@@ -156,7 +156,7 @@ func (s *Shard) checkLife(k Key, stamp int64) error {
 	case topic == nil:
 	case topic.CreatedAfter(stamp):
 		return missing(k)
-	case stamp > topic.MaxStamp():
+	case stamp > topic.MaxIncarnationStamp():
 		return kafka.CoordinatorNotAvailable.Errorf("the metadata of the topic %s is older here than at the caller", k.Topic)
 	case s.find(k).superseded(topic):
 		return kafka.CoordinatorNotAvailable.Errorf("the state of a deleted topic with the id %s has yet to be deleted", k.Topic)

@@ -36,7 +36,7 @@ const unknown = -1
 
 // superseded reports whether the state is of a deleted topic whose id a copy has now. Both may be nil.
 func (t *state) superseded(topic *metadata.Topic) bool {
-	return t != nil && topic.CreatedAfter(metadata.StampOr(t.stamp, t.createdMs))
+	return t != nil && topic.CreatedAfter(metadata.StampOrWriteTime(t.stamp, t.createdMs))
 }
 
 // merged is the state after an update.

@@ -31,9 +31,9 @@ type Options struct {
 	Now func() time.Duration
 	// Wall is the wall clock, for the ages of records.
 	Wall func() time.Time
-	// Hold returns how long a log's tombstones and transaction markers are kept beyond their delete horizon, so that lagging replicas
+	// ExtraTombstoneRetention returns how long a log's tombstones and transaction markers are kept beyond their delete horizon, so that lagging replicas
 	// can still fetch them.
-	Hold func(*logdir.Log) time.Duration
+	ExtraTombstoneRetention func(*logdir.Log) time.Duration
 	// Paused reports whether no pass over a log may begin. Once it is true and Slot.Busy is false, the log stays as it is. May be nil.
 	Paused func(*logdir.Log) bool
 }
@@ -117,9 +117,9 @@ type job struct {
 	replacing replacementBound
 	// endOffset, highWatermark and config are the log end offset, the high watermark and the settings at the last scan. rescanAt is
 	// when to scan again even if they have not changed.
-	end, high int64
-	config    *commitlog.Config
-	rescanAt  time.Duration
+	endOffset, highWatermark int64
+	config                   *commitlog.Config
+	rescanAt                 time.Duration
 	// satisfiedRequest is the last value of compaction.requested.ms that was satisfied. pendingRequest is the value being worked on,
 	// which is satisfied once the records below the offset target are compacted.
 	satisfiedRequest, pendingRequest, target int64
@@ -128,8 +128,8 @@ type job struct {
 const (
 	// firstScan is the longest delay before the first scan.
 	firstScan = 5 * time.Second
-	// coldScans is how many idle logs, whose files are closed, one scan may open.
-	coldScans = 16
+	// maxClosedLogsPerScan is how many idle logs, whose files are closed, one scan may open.
+	maxClosedLogsPerScan = 16
 	// retryFailed is the pause after a failure. retryAging is the pause for a log whose records are not old enough yet, or whose
 	// disk is full.
 	retryFailed = 10 * time.Minute
@@ -201,7 +201,7 @@ func (c *Cleaner) runWaiting() {
 // dirtiest returns the job of the log with the highest dirty ratio among those that need compaction, or nil. It marks that job as
 // busy. The result more reports whether other logs need compaction too.
 func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) {
-	ratio, cold := -1.0, coldScans
+	ratio, cold := -1.0, maxClosedLogsPerScan
 	for l, slot := range c.o.Logs {
 		if !d.Active() {
 			return nil, false
@@ -235,7 +235,7 @@ func (j *job) paused() bool { return j.cleaner.o.Paused != nil && j.cleaner.o.Pa
 
 // scan returns the state of the log, or nil if the log is offline or another thread is working on it. opensLeft is how many logs
 // with closed files this scan may still open.
-func (j *job) scan(now time.Time, cold *int) *State {
+func (j *job) scan(now time.Time, opensLeft *int) *State {
 	l, log := j.log, j.log.Records()
 	config, end, high := l.Owner().LogConfig(), log.EndOffset(), l.Owner().HighWatermark()
 	if !j.busy.CompareAndSwap(false, true) {
@@ -243,7 +243,7 @@ func (j *job) scan(now time.Time, cold *int) *State {
 	}
 	defer j.busy.Store(false)
 	j.progress.Add(1)
-	if known := j.state.Load(); known != nil && j.config == config && j.end == end && j.high == high && j.cleaner.o.Now() < j.rescanAt {
+	if known := j.state.Load(); known != nil && j.config == config && j.endOffset == end && j.highWatermark == high && j.cleaner.o.Now() < j.rescanAt {
 		return known
 	}
 	if !l.Online() || l.Removed() {
@@ -251,13 +251,13 @@ func (j *job) scan(now time.Time, cold *int) *State {
 	}
 	closed := !log.Hot()
 	if closed && config.CompactionRequested == j.satisfiedRequest {
-		if *cold == 0 {
+		if *opensLeft == 0 {
 			return nil
 		}
-		*cold--
+		*opensLeft--
 	}
 	s := j.measure(config, now)
-	j.config, j.end, j.high = config, end, high
+	j.config, j.endOffset, j.highWatermark = config, end, high
 	j.state.Store(s)
 	if closed && !s.due {
 		log.Cool()
@@ -272,9 +272,9 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 	if old := j.state.Load(); old != nil {
 		s.Err, s.FailedAt = old.Err, old.FailedAt
 	}
-	wanted := config.CompactionRequested != 0 && config.CompactionRequested != j.satisfiedRequest
+	requested := config.CompactionRequested != 0 && config.CompactionRequested != j.satisfiedRequest
 	var err error
-	if wanted && j.pendingRequest != config.CompactionRequested {
+	if requested && j.pendingRequest != config.CompactionRequested {
 		if err = log.Roll(now); err == nil {
 			j.pendingRequest, j.target = config.CompactionRequested, log.EndOffset()
 			l.SyncNow() // only flushed segments are compacted, and durability=cache flushes late
@@ -284,7 +284,7 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 		s.Cleanable, err = log.Cleanable(l.FirstDirty(), log.LastStable(l.Owner().HighWatermark()), now)
 	}
 	j.rescanAt = math.MaxInt64
-	if config.MinCompactionLagMs > 0 || config.MaxCompactionLagMs < math.MaxInt64 || wanted {
+	if config.MinCompactionLagMs > 0 || config.MaxCompactionLagMs < math.MaxInt64 || requested {
 		j.rescanAt = j.cleaner.o.Now() + retryAging
 	}
 	if err != nil {
@@ -292,11 +292,11 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 		return s
 	}
 	switch {
-	case wanted && s.Dirty == 0 && min(l.Owner().HighWatermark(), log.Flushed()) >= j.target:
+	case requested && s.Dirty == 0 && min(l.Owner().HighWatermark(), log.Flushed()) >= j.target:
 		j.satisfiedRequest = config.CompactionRequested
 		s.SatisfiedRequest = j.satisfiedRequest
 	case s.Dirty == 0:
-	case wanted, s.Ratio() > config.MinCleanableRatio:
+	case requested, s.Ratio() > config.MinCleanableRatio:
 		s.due = true
 	default:
 		s.due = s.Since >= 0 && config.MaxCompactionLagMs < math.MaxInt64 && now.UnixMilli()-s.Since > config.MaxCompactionLagMs
@@ -313,7 +313,7 @@ func (j *job) failed(s *State, err error, now time.Time) {
 	s.due = false
 	switch {
 	case errors.Is(err, context.Canceled) || l.Removed() || log.Err() == nil && d.Context().Err() != nil:
-	case errors.Is(err, commitlog.ErrReplaced):
+	case errors.Is(err, commitlog.ErrSegmentsChanged):
 		j.rescanAt = 0
 	case logdir.IsDiskFailure(err) && log.Err() != nil:
 		d.Fail(err)

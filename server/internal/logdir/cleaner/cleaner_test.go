@@ -61,7 +61,7 @@ func dirtyLog(t *testing.T) *logdir.Log {
 // TestRetryAfterTheClockWasSetBack: the pause after a failure does not depend on the wall clock.
 func TestRetryAfterTheClockWasSetBack(t *testing.T) {
 	var monotonic time.Duration
-	j, cold := &job{cleaner: New(Options{Now: func() time.Duration { return monotonic }}), log: dirtyLog(t)}, coldScans
+	j, cold := &job{cleaner: New(Options{Now: func() time.Duration { return monotonic }}), log: dirtyLog(t)}, maxClosedLogsPerScan
 	tomorrow := time.Now().Add(24 * time.Hour) // what the wall clock shows at the failure
 	j.failed(j.scan(tomorrow, &cold), errors.New("a bad batch"), tomorrow)
 	if j.scan(time.Now(), &cold).due {

@@ -19,8 +19,8 @@ type basisUpdater struct {
 	now        time.Time
 	// clean is the first dirty offset at the start of the pass. extraRetention is how long tombstones and markers stay beyond their
 	// delete horizon.
-	clean int64
-	hold  time.Duration
+	clean          int64
+	extraRetention time.Duration
 	// replacing points to job.replacing, which lasts from one pass to the next.
 	replacing *replacementBound
 	// mayPurge says whether this pass may remove tombstones and transaction markers. It is false if values were already removed in
@@ -46,17 +46,17 @@ func (r *replacementBound) refresh(b logdir.CompactionBasis, generation uint32) 
 	}
 }
 
-// purges reports whether the tombstones or the marker of a batch may be removed. It allows that only in the part of the log that was
+// mayPurgeBatch reports whether the tombstones or the marker of a batch may be removed. It allows that only in the part of the log that was
 // clean before this pass, so a follower that began to replicate during the pass misses none that it needs.
-func (c *basisUpdater) purges(lastOffset, horizon int64) bool {
-	return c.mayPurge && lastOffset < c.clean && c.now.UnixMilli()-horizon >= c.hold.Milliseconds()
+func (c *basisUpdater) mayPurgeBatch(lastOffset, horizon int64) bool {
+	return c.mayPurge && lastOffset < c.clean && c.now.UnixMilli()-horizon >= c.extraRetention.Milliseconds()
 }
 
-// announce durably records in the compaction basis what the cleaner is about to remove.
-func (c *basisUpdater) announce(loss commitlog.Removals) error {
+// recordRemovals durably records in the compaction basis what the cleaner is about to remove.
+func (c *basisUpdater) recordRemovals(removals commitlog.Removals) error {
 	// The basis includes the transaction markers, because an unclean election that drops a marker changes which values count.
-	return c.raise(loss.Covered, loss.Decided, func(b *logdir.CompactionBasis) {
-		if loss.Purged {
+	return c.raise(removals.KeysCollectedTo, removals.TxnsDecidedTo, func(b *logdir.CompactionBasis) {
+		if removals.Purged {
 			b.Clean, b.Purged = max(b.Clean, c.clean), max(b.Purged, c.clean)
 		}
 	})
@@ -72,13 +72,13 @@ func (c *basisUpdater) finish(firstDirty int64) error {
 
 // raise updates the compaction basis, the record of what compaction has removed, and saves it durably. It raises
 // CompactionBasis.Offset to the argument offset and replacementBound.below to the argument covered, and then applies the function
-// change. It returns commitlog.ErrReplaced if the log was truncated since the pass began.
+// change. It returns commitlog.ErrSegmentsChanged if the log was truncated since the pass began.
 func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.CompactionBasis)) error {
 	log, err := c.log.Records(), error(nil)
 	epoch := max(log.EpochAt(offset-1), 0)
-	c.log.ChangeBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
+	c.log.UpdateCompactionBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
 		if log.TruncationGeneration() != c.generation {
-			err = commitlog.ErrReplaced
+			err = commitlog.ErrSegmentsChanged
 			return b
 		}
 		c.replacing.refresh(b, c.generation)
@@ -92,5 +92,5 @@ func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.Compacti
 	if err != nil {
 		return err
 	}
-	return c.log.Dir().SaveBases()
+	return c.log.Dir().SaveCompactionBases()
 }

@@ -18,13 +18,13 @@ type Config struct {
 	LoadFactor               float64 // how much of the memory for keys is used
 	BytesPerSecond           float64 // read and written, by all threads together
 	Backoff                  time.Duration
-	// MaxHold bounds how long tombstones and transaction markers are kept for a replica that is out of sync. It is not configurable.
-	MaxHold time.Duration
+	// MaxExtraTombstoneRetention bounds how long tombstones and transaction markers are kept for a replica that is out of sync. It is not configurable.
+	MaxExtraTombstoneRetention time.Duration
 }
 
-// maxHold lets a broker be down for a week without having to re-replicate its compacted logs. In return, the keys of deleted records
+// maxExtraTombstoneRetention lets a broker be down for a week without having to re-replicate its compacted logs. In return, the keys of deleted records
 // stay in the other replicas for up to that long.
-const maxHold = 7 * 24 * time.Hour
+const maxExtraTombstoneRetention = 7 * 24 * time.Hour
 
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
@@ -45,8 +45,8 @@ func ParseConfig(get func(brokerKey string) string) (Config, error) {
 	}
 	c := Config{
 		Threads: int(v.Int64("log.cleaner.threads")), Backoff: v.Millis("log.cleaner.backoff.ms"),
-		MaxHold:     maxHold,
-		DedupeBytes: v.Int64("log.cleaner.dedupe.buffer.size"), BufferBytes: v.Int64("log.cleaner.io.buffer.size"),
+		MaxExtraTombstoneRetention: maxExtraTombstoneRetention,
+		DedupeBytes:                v.Int64("log.cleaner.dedupe.buffer.size"), BufferBytes: v.Int64("log.cleaner.io.buffer.size"),
 	}
 	var wrong []error
 	for k := range keys.All() {

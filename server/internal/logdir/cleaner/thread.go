@@ -34,7 +34,7 @@ func (t *thread) clean(j *job) {
 	owner, wall := j.log.Owner(), j.cleaner.o.Wall
 	for !j.paused() {
 		err := t.pass(j)
-		j.end = -1 // makes the next scan measure the log again
+		j.endOffset = -1 // makes the next scan measure the log again
 		if err != nil {
 			s := &State{}
 			if old := j.state.Load(); old != nil { // nil if the topic is no longer compacted
@@ -43,7 +43,7 @@ func (t *thread) clean(j *job) {
 			j.failed(s, err, wall())
 			j.state.Store(s)
 			if j.rescanAt > 0 {
-				j.end, j.high = j.log.Records().EndOffset(), owner.HighWatermark()
+				j.endOffset, j.highWatermark = j.log.Records().EndOffset(), owner.HighWatermark()
 			}
 			return
 		}
@@ -68,15 +68,15 @@ func (t *thread) pass(j *job) error {
 	first := l.FirstDirty()
 	// The compaction basis records what compaction has removed from the log. It is saved before this pass removes anything.
 	c := &basisUpdater{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
-	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
+	c.extraRetention, c.replacing = j.cleaner.o.ExtraTombstoneRetention(l), &j.replacing
 	c.replacing.refresh(l.Basis(), generation)
 	c.mayPurge = c.clean >= c.replacing.below
 	done, err := log.Clean(d.Context(), commitlog.CleanOptions{
 		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: c.now, Keys: t.keysFor,
-		MayPurge: c.purges, BeforeReplace: c.announce,
+		MayPurge: c.mayPurgeBatch, BeforeReplace: c.recordRemovals,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
-		Limiter:     j.cleaner, CheckSpace: func(bytes int64) error { return d.Admit(int(bytes)) },
-		PrepareRewrite: func() (func(), error) { return l.PrepareRewrite(logdir.KeepAll) }, Progress: j.advance,
+		Limiter:     j.cleaner, CheckSpace: func(bytes int64) error { return d.CheckFreeSpace(int(bytes)) },
+		PrepareRewrite: func() (func(), error) { return l.PrepareRewrite(logdir.KeepAllRecords) }, Progress: j.advance,
 	})
 	j.total.Store(0)
 	j.cleaner.count(&done, time.Since(begun))

@@ -86,7 +86,7 @@ func (j *Janitor) Pass() {
 	}
 	j.visited.Add(1) // a directory may have no logs
 	if moved {
-		if freed, _ := d.SaveStarts(); freed > 0 { // SaveStarts handles its errors
+		if freed, _ := d.SaveLogStartOffsets(); freed > 0 { // SaveLogStartOffsets handles its errors
 			d.Logger().Info("retention has deleted old segments of a log directory", "dir", d.Path, "bytes", freed)
 		}
 	}
@@ -94,7 +94,7 @@ func (j *Janitor) Pass() {
 
 // retain applies retention to one log, and reports whether its start has moved.
 func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
-	if l.Removed() || l.Lost() {
+	if l.Removed() || l.FilesLost() {
 		return false
 	}
 	log := l.Records()
@@ -107,7 +107,7 @@ func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
 		err = log.UnlinkRetired()
 	}
 	j.UnlinkLater(l)
-	l.CoolIfIdle()
+	l.UnloadIfIdle()
 	if moved = log.StartOffset() != start; moved {
 		j.replicas.Trimmed(l)
 	}
@@ -144,7 +144,7 @@ func (j *Janitor) SkipDelays() {
 // before it can unlink them, and it is queued again if that fails.
 func (x *pendingDeletion) skipDelay(now time.Time) {
 	if x.log != nil {
-		now = now.Add(logdir.FullProbe)
+		now = now.Add(logdir.DiskFullRetryInterval)
 	}
 	if x.at.After(now) {
 		x.at = now
@@ -194,7 +194,7 @@ func (j *Janitor) DeleteDue() {
 		j.routine.Log(d.Logger(), "deleted the files of a log that was scheduled for deletion", partitionName(x.path), "dir", x.path)
 	}
 	if moved {
-		d.SaveStarts() // it handles its errors
+		d.SaveLogStartOffsets() // it handles its errors
 	}
 	d.SpaceFreed()
 	j.mu.Lock()

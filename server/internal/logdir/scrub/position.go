@@ -24,9 +24,9 @@ const saveEveryBytes = 1 << 20
 // that are still unchecked.
 type position struct {
 	dir *logdir.Dir
-	// ahead are the logs after the position, in the order of their names. checked marks those among them that are done.
-	ahead   []*logdir.Log
-	checked map[*logdir.Log]bool
+	// remaining are the logs after the position, in the order of their names. checked marks those among them that are done.
+	remaining []*logdir.Log
+	checked   map[*logdir.Log]bool
 	// savedAt is Scrubber.CheckedBytes at the last write of the file.
 	savedAt int64
 	// saves counts the writes of the file in this pass.
@@ -41,13 +41,13 @@ func resume(dir *logdir.Dir, checkedBytes int64) *position {
 		saved := strings.TrimSpace(string(text))
 		first = slices.IndexFunc(logs, func(l *logdir.Log) bool { return l.Name().String() == saved }) + 1
 	}
-	return &position{dir: dir, ahead: slices.Concat(logs[first:], logs[:first]), checked: map[*logdir.Log]bool{}, savedAt: checkedBytes}
+	return &position{dir: dir, remaining: slices.Concat(logs[first:], logs[:first]), checked: map[*logdir.Log]bool{}, savedAt: checkedBytes}
 }
 
 // begin notes that the check of a log begins. The first large log of a pass is saved as if it were done, so a restart during its check
 // moves it to the end of the next pass. Otherwise a log that takes longer than the time between restarts would keep all others unchecked.
 func (p *position) begin(l *logdir.Log, checkedBytes int64) {
-	if p.saves == 0 && l == p.ahead[0] && l.Records().Size() >= saveEveryBytes {
+	if p.saves == 0 && l == p.remaining[0] && l.Records().Size() >= saveEveryBytes {
 		p.save(l, checkedBytes)
 	}
 }
@@ -56,9 +56,9 @@ func (p *position) begin(l *logdir.Log, checkedBytes int64) {
 func (p *position) advance(done *logdir.Log, checkedBytes int64) {
 	p.checked[done] = true
 	var last *logdir.Log
-	for len(p.ahead) > 0 && p.checked[p.ahead[0]] {
-		last = p.ahead[0]
-		p.ahead = p.ahead[1:]
+	for len(p.remaining) > 0 && p.checked[p.remaining[0]] {
+		last = p.remaining[0]
+		p.remaining = p.remaining[1:]
 		delete(p.checked, last)
 	}
 	if last != nil && checkedBytes-p.savedAt >= saveEveryBytes {

@@ -21,13 +21,13 @@ import (
 
 // Scrubber checks the logs of one directory.
 type Scrubber struct {
-	dir      *logdir.Dir
-	damaged  func(*logdir.Log)
-	throttle quota.Throttle
-	checked  atomic.Int64
-	share    func([]*logdir.Log) Sharing
+	dir             *logdir.Dir
+	onCorruption    func(*logdir.Log)
+	throttle        quota.Throttle
+	checked         atomic.Int64
+	planComparisons func([]*logdir.Log) ReplicaComparisons
 	// damages counts the checks that have found corruption, and readFailures those that have failed with a disk error.
-	damages, unread atomic.Int64
+	damages, readFailures atomic.Int64
 	// reading counts the running checks that are not waiting for their rate limiter. batches counts the batches that all
 	// checks have reached.
 	reading, batches atomic.Int64
@@ -35,7 +35,7 @@ type Scrubber struct {
 
 // ReplicaComparisons lets a pass of the scrubber avoid reading a log twice. A comparison checks that the replicas of a partition
 // have the same records. It also verifies the local log, so the pass can skip that log.
-type Sharing interface {
+type ReplicaComparisons interface {
 	// Covers reports whether a comparison of replicas has checked a log since the last pass. It may run such a comparison first.
 	Covers(*logdir.Log) bool
 	// Counts returns how many partitions were compared completely for this pass, and how many were not.
@@ -51,8 +51,8 @@ const (
 
 // New returns the scrubber of a directory. The scrubber calls onCorruption for every log in which it finds corruption. It calls
 // planComparisons at the start of each pass, and that function may change the order of the pass's logs.
-func New(dir *logdir.Dir, damaged func(*logdir.Log), share func([]*logdir.Log) Sharing) *Scrubber {
-	return &Scrubber{dir: dir, damaged: damaged, share: share}
+func New(dir *logdir.Dir, onCorruption func(*logdir.Log), planComparisons func([]*logdir.Log) ReplicaComparisons) *Scrubber {
+	return &Scrubber{dir: dir, onCorruption: onCorruption, planComparisons: planComparisons}
 }
 
 // Start runs passes with a pause between them, until the directory stops or fails. With a rate of 0 it does nothing.
@@ -70,8 +70,8 @@ func (s *Scrubber) Start(bytesPerSecond int64, pause time.Duration) {
 	s.dir.After(min(firstPass, pause), tick)
 }
 
-// Checked returns how many bytes all passes have read.
-func (s *Scrubber) Checked() int64 { return s.checked.Load() }
+// CheckedBytes returns how many bytes all passes have read.
+func (s *Scrubber) CheckedBytes() int64 { return s.checked.Load() }
 
 // Wait implements commitlog.Limiter. It counts n bytes as checked, and waits as the scrubber's rate limit requires.
 func (s *Scrubber) Wait(ctx context.Context, n int) error {
@@ -101,34 +101,34 @@ func (w progressLimiter) Wait(ctx context.Context, n int) error {
 // Pass checks every log once.
 func (s *Scrubber) Pass() {
 	d, log := s.dir, s.dir.Logger()
-	begun, before, logs := time.Now(), s.Checked(), 0
-	damagedBefore, unreadBefore := s.damages.Load(), s.unread.Load()
+	begun, before, logs := time.Now(), s.CheckedBytes(), 0
+	damagedBefore, unreadBefore := s.damages.Load(), s.readFailures.Load()
 	at := resume(d, before)
-	all := slices.Clone(at.ahead)
-	sharing := s.share(all)
+	all := slices.Clone(at.remaining)
+	comparisons := s.planComparisons(all)
 	for _, l := range all {
 		if !d.Active() {
 			return
 		}
-		if !l.Lost() && !l.Removed() {
+		if !l.FilesLost() && !l.Removed() {
 			logs++
-			at.begin(l, s.Checked())
-			if !sharing.Covers(l) {
+			at.begin(l, s.CheckedBytes())
+			if !comparisons.Covers(l) {
 				_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // Check has handled the error
 			}
 		}
 		if !d.Active() { // the check may have been interrupted
 			return
 		}
-		at.advance(l, s.Checked())
-		if s.unread.Load()-unreadBefore >= maxUnreadableLogs {
+		at.advance(l, s.CheckedBytes())
+		if s.readFailures.Load()-unreadBefore >= maxUnreadableLogs {
 			log.Error("the scrubber has aborted its checksum scan, because it cannot read the disk; check the disk", "dir", d.Path)
 			break
 		}
 	}
-	compared, leftOut := sharing.Counts()
+	compared, leftOut := comparisons.Counts()
 	log.Info("the scrubber has finished its periodic checksum scan of a log directory", "dir", d.Path, "logs", logs,
-		"damaged", s.damages.Load()-damagedBefore, "unread", s.unread.Load()-unreadBefore, "bytes", s.Checked()-before,
+		"damaged", s.damages.Load()-damagedBefore, "unread", s.readFailures.Load()-unreadBefore, "bytes", s.CheckedBytes()-before,
 		"took", time.Since(begun).Round(time.Millisecond), "compared", compared, "not_compared", leftOut)
 }
 
@@ -146,7 +146,7 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 	case err == nil, errors.Is(err, context.Canceled), l.Removed():
 	case vfs.IsOutOfFiles(err): // the next pass reads it
 	case logdir.IsDiskFailure(err):
-		s.unread.Add(1)
+		s.readFailures.Add(1)
 		d.CountDamage()
 		log.Error("the scrubber cannot read a log to verify its checksums; check the disk",
 			"partition", l.Name(), "dir", d.Path, "err", err)
@@ -156,7 +156,7 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 		log.Error("the scrubber found damage: fetches of the corrupt offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
 			"is served. "+commitlog.DamageAdvice,
 			"partition", l.Name(), "dir", d.Path, "err", err)
-		s.damaged(l)
+		s.onCorruption(l)
 	}
 	return err
 }

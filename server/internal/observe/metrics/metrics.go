@@ -405,7 +405,7 @@ func collectDirs(out chan<- prometheus.Metric, r *replica.Manager) {
 		count(dirCuts, d.CommittedTruncations, d.Path)
 		count(dirScrubbed, d.Scrubbed, d.Path)
 		gauge(dirScrubPass, d.ScrubPassSeconds, d.Path)
-		gauge(dirHeld, float64(d.Held), d.Path)
+		gauge(dirHeld, float64(d.BufferedBytes), d.Path)
 		out <- prometheus.MustNewConstHistogram(dirSyncs, d.Syncs.Count, d.Syncs.Seconds, d.Syncs.Buckets, shown([]string{d.Path})...)
 		if d.Free >= 0 {
 			gauge(dirFree, float64(d.Free), d.Path)

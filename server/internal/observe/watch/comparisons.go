@@ -20,7 +20,7 @@ func (f *Watcher) WatchComparisons() {
 			}
 			r.See(finding.ReplicaDiffers, finding.Subject("topic", d.Topic, "partition", strconv.Itoa(int(d.Partition)), "node", self), text)
 		}
-		for _, u := range n.Replicas.Uncompared() {
+		for _, u := range n.Replicas.UncomparedTopics() {
 			text := fmt.Sprintf("The scrubber of node %s has not compared the replicas of %s-%d", self, u.Topic, u.First)
 			if u.Count > 1 {
 				text += fmt.Sprintf(" and of %d more of its partitions", u.Count-1)

@@ -47,7 +47,7 @@ type tail struct {
 	high     int64
 	stable   int64 // the last stable offset; high unless a leader has told it
 	settled  bool  // a leader has told that no transaction is open below high
-	readable int64 // see replica.TimestampReadableEnd; stable until a leader has answered
+	readable int64 // see replica.QueryLastReadableEnd; stable until a leader has answered
 	read     bool
 	exact    bool  // the search has ended at a record, and not at the start of the local log
 	start    int64 // of the log, when a leader last told it
@@ -214,7 +214,7 @@ func (m *LagMeter) updateTails(ctx context.Context, n *observe.Parts, groups []*
 
 // search asks the leaders for the last record below the last stable offset.
 func (m *LagMeter) search(ctx context.Context, n *observe.Parts, partitions partitionSet) {
-	ends := m.ask(ctx, n, partitions, replica.TimestampReadableEnd, kafka.ReadCommitted)
+	ends := m.ask(ctx, n, partitions, replica.QueryLastReadableEnd, kafka.ReadCommitted)
 	starts := m.ask(ctx, n, partitions, kafka.TimestampEarliestLocal, kafka.ReadCommitted)
 	for tp, readable := range ends {
 		t := m.tails[tp]

@@ -83,7 +83,7 @@ func (f *Watcher) LookAtCluster(_ context.Context, r *finding.Round) error {
 	view := f.watch.View(n.Quorum.Describe(), n.Controller.MinInSync, now)
 	view.Balancer = new(finding.BalancerView(standing.Balancer))
 	for i := range view.Nodes {
-		view.Nodes[i].Demoted = controller.Demoted(n.Loader.Image(), view.Nodes[i].ID)
+		view.Nodes[i].Demoted = controller.IsDemoted(n.Loader.Image(), view.Nodes[i].ID)
 	}
 	r.Show(view.Judge())
 	return nil

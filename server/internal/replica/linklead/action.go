@@ -53,14 +53,14 @@ const (
 	StepSkip
 	// StepTruncate saves a copy of the records from From on, and truncates the log to Offset. Report the result with Done.
 	StepTruncate
-	// StepSave saves a copy of the records from From on, but does not truncate. The leader then asks the controller to empty all
+	// StepSaveRecords saves a copy of the records from From on, but does not truncate. The leader then asks the controller to empty all
 	// replicas. Report the result with Done.
-	StepSave
+	StepSaveRecords
 	// StepEmpty empties the log, to re-replicate it from scratch. Report the result with Done.
 	StepEmpty
-	// StepOpen promotes the partition: it aborts open transactions, and appends the "opened" control record, which marks the end of
+	// StepPromote promotes the partition: it aborts open transactions, and appends the "opened" control record, which marks the end of
 	// the replicated records, at Offset. Report the result with Done.
-	StepOpen
+	StepPromote
 )
 
 // Action is a step with its arguments.

@@ -6,8 +6,8 @@
 // Action. Package replica performs that action, and reports the result as the next event:
 //
 //	ApplyRole ──► Evaluate ──┬─► StepLookup ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
-//	                 ▲       │                          └─► StepSkip, StepTruncate, StepSave
-//	                 │       ├─► StepOpen, StepEmpty
+//	                 ▲       │                          └─► StepSkip, StepTruncate, StepSaveRecords
+//	                 │       ├─► StepPromote, StepEmpty
 //	                 │       └─► StepAlterPartition ──► HandleAlterResponse
 //	                 └── every stop and failure, after a pause
 //

@@ -26,7 +26,7 @@ type fetchState struct {
 	// boundary is the header of the log's last batch, until the source has sent the same batch. The log is not changed before then.
 	boundary *record.Header
 	watching bool
-	// truncating is the number of records that the current StepTruncate or StepSave removes.
+	// truncating is the number of records that the current StepTruncate or StepSaveRecords removes.
 	truncating int64
 }
 
@@ -35,11 +35,11 @@ type SourceLog struct {
 	// Epoch is the partition's leader epoch at the source, or -1. Start and High are its log start offset and high watermark.
 	Epoch       int32
 	Start, High int64
-	// Common is the offset up to which the two logs can agree. Compared is true if the source has said where a leader epoch ended.
-	Common   int64
-	Compared bool
-	// Ahead is true during a planned swap of the two clusters' roles, while the source is still a linked copy of this partition.
-	Ahead bool
+	// CommonEnd is the offset up to which the two logs can agree. Compared is true if the source has said where a leader epoch ended.
+	CommonEnd int64
+	Compared  bool
+	// SourceIsStillCopy is true during a planned swap of the two clusters' roles, while the source is still a linked copy of this partition.
+	SourceIsStillCopy bool
 }
 
 // Tail describes the end of the local log, if that has records.
@@ -57,7 +57,7 @@ func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now tim
 		return Action{}
 	}
 	if !f.Compared {
-		f.Common = min(f.Common, f.High)
+		f.CommonEnd = min(f.CommonEnd, f.High)
 	}
 	g := &l.progress
 	l.beginProgress(&log, tail, now)
@@ -66,43 +66,43 @@ func (l *Leader) Found(attempt Attempt, f SourceLog, log Log, tail Tail, now tim
 		g.holeEnd = 0
 	}
 	g.updateCompleteAt(log.High)
-	g.differs = f.Common < log.End && !f.Ahead
+	g.differs = f.CommonEnd < log.End && !f.SourceIsStillCopy
 	g.recordSourceEnd(f.High, log.High, now)
 	switch {
 	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.ledWholeGeneration:
 		// This empty log ends before the progress that an earlier leader has stored, as after an unclean election.
 		return l.handleMissedTombstones(&log)
-	case f.Ahead && (f.Common < log.End || f.Start > log.End):
+	case f.SourceIsStillCopy && (f.CommonEnd < log.End || f.Start > log.End):
 		// The two clusters are swapping their roles. The other one may have records of its own that it has yet to truncate, so
 		// nothing is deleted here.
-		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
+		return l.stopAndRetry(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.CommonEnd, "record")))
 	case f.Start > log.End: // the source has deleted all records of this log, and also the ones that would come next
 		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
-	case f.Common < log.End && l.sourceLeaderMayBeStale(f.Epoch, log.LastEpoch, now):
-		return l.stopAt(WaitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.Epoch, log.LastEpoch))
-	case f.Common < log.End:
-		return l.handleDivergence(f.Common, "the source lacks", &log)
+	case f.CommonEnd < log.End && l.sourceLeaderMayBeStale(f.Epoch, log.LastEpoch, now):
+		return l.stopAndRetry(WaitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.Epoch, log.LastEpoch))
+	case f.CommonEnd < log.End:
+		return l.handleDivergence(f.CommonEnd, "the source lacks", &log)
 	case f.Epoch/linkproto.PromotedEpoch > l.role.Epoch/linkproto.PromotedEpoch:
 		// A later promotion here must choose a leader epoch above the source's range of epochs, even if no record of that range is
 		// left.
-		return l.raiseTo(f.Epoch)
+		return l.requestEpoch(f.Epoch)
 	case inHole: // the source has no records in the remaining offsets, so a fetch would return at once, and empty
-		return l.stopAt(Stop{})
+		return l.stopAndRetry(Stop{})
 	}
 	l.staleLeaderDeadline, l.fetch = time.Time{}, fetchState{active: true, offset: log.End, start: f.Start}
 	if f.Start < log.End && tail.Last != nil {
 		l.fetch.boundary, l.fetch.offset = tail.Last, log.End-1
 	}
-	if !l.byFetch {
+	if !l.stoppedByFetch {
 		l.stop = Stop{}
 	}
-	return l.stampAction(Action{Step: StepFollow, Offset: l.fetch.offset})
+	return l.withAttempt(Action{Step: StepFollow, Offset: l.fetch.offset})
 }
 
-// raiseTo ends the attempt, so that the next one asks the controller to raise the partition's leader epoch to the source's.
-func (l *Leader) raiseTo(epoch int32) Action {
-	l.raise = epoch
-	return l.stopBy(l.fetch.active, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", epoch))
+// requestEpoch ends the attempt, so that the next one asks the controller to raise the partition's leader epoch to the source's.
+func (l *Leader) requestEpoch(epoch int32) Action {
+	l.epochToRequest = epoch
+	return l.recordStop(l.fetch.active, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", epoch))
 }
 
 // staleLeaderTimeout is how long the source's metadata is expected to name a leader that has been replaced.
@@ -111,8 +111,8 @@ const staleLeaderTimeout = 10 * time.Second
 // sourceLeaderMayBeStale reports whether the source's leader may have been replaced without knowing it, and lacks records only for
 // that reason. That is assumed for up to staleLeaderTimeout if sourceEpoch, that leader's epoch, is below localEpoch, the last epoch
 // in the local log.
-func (l *Leader) sourceLeaderMayBeStale(theirs, ours int32, now time.Time) bool {
-	if theirs < 0 || theirs >= ours {
+func (l *Leader) sourceLeaderMayBeStale(sourceEpoch, localEpoch int32, now time.Time) bool {
+	if sourceEpoch < 0 || sourceEpoch >= localEpoch {
 		return false
 	}
 	if l.staleLeaderDeadline.IsZero() {
@@ -137,21 +137,21 @@ func (l *Leader) handleDivergence(common int64, how string, log *Log) Action {
 	if l.config.Tiered {
 		n = max(1, log.ClientEnd-common)
 		reason := fmt.Sprintf("%s %d records that are here, and a tiered copy cannot be cut: `millrace link restart` copies it anew", how, n)
-		return l.stopBy(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: n, Reason: reason})
+		return l.recordStop(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: n, Reason: reason})
 	}
 	if from < log.End && log.ClientEnd <= from { // nothing was written after a promotion, so only its control record is removed
 		n = 0
 	}
 	if n > l.config.TruncateLimit {
 		reason := fmt.Sprintf("%s %d records that are here: `millrace link resume --cut %d` deletes them", how, n, n)
-		return l.stopBy(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: n, Reason: reason})
+		return l.recordStop(l.fetch.active, Stop{Cause: Diverged, RequiredLimit: n, Reason: reason})
 	}
 	a := Action{Step: StepTruncate, From: common, Offset: common}
 	if l.fetch.truncating = n; l.config.Compact && common < log.ClientEnd {
 		a.Offset = 0
 	}
 	if a.Offset <= log.Start && !l.needsNewGeneration {
-		a.Step = StepSave
+		a.Step = StepSaveRecords
 	}
 	return l.shorten(a)
 }
@@ -173,15 +173,15 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 		l.progress.recordSourceEnd(max(got.High, got.Next), log.High, now)
 	}
 	if got.Epoch > l.role.Epoch { // clients that have read an epoch ignore a leader with a lower one
-		return l.raiseTo(got.Epoch)
+		return l.requestEpoch(got.Epoch)
 	}
 	f, a := &l.fetch, Action{Step: StepStore, Offset: -1, Batches: got.Batches}
 	if len(got.Batches) > 0 && (f.boundary != nil || got.First.BaseOffset < log.End) {
 		switch _, _, err := record.SplitChecked(got.Batches); {
 		case err != nil:
-			return l.stopBy(true, Damaged(err))
+			return l.recordStop(true, Damaged(err))
 		case got.First.NextOffset() <= f.offset:
-			return l.stopBy(true, Damaged(fmt.Errorf("received a batch at offset %d, but expected %d", got.First.BaseOffset, f.offset)))
+			return l.recordStop(true, Damaged(fmt.Errorf("received a batch at offset %d, but expected %d", got.First.BaseOffset, f.offset)))
 		case f.boundary != nil:
 			rest, agrees := replication.CompareBoundary(f.boundary, &got.ValidatedBatches)
 			if !agrees {
@@ -197,7 +197,7 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 	switch {
 	case f.boundary != nil: // compaction may have removed the boundary batch, and then no other response comes until the next write
 		if l.stop.Cause == Waiting {
-			l.stop, l.byFetch = Stop{}, false
+			l.stop, l.stoppedByFetch = Stop{}, false
 		}
 		return l.watch(&log)
 	case len(a.Batches) > 0 && got.Gaps && l.missesTombstones(&log, now):
@@ -205,7 +205,7 @@ func (l *Leader) Fetched(attempt Attempt, got FetchResponse, log Log, now time.T
 	}
 	f.start = max(f.start, got.Start)
 	a.Start = f.start
-	return l.stampAction(a)
+	return l.withAttempt(a)
 }
 
 // missesTombstones is called when compaction at the source has left a gap after the local log's end. It reports whether the source
@@ -235,10 +235,10 @@ func (c *Config) outlastsTombstones(lag time.Duration) bool {
 // their epochs are the source's. So the leader then asks for a new link generation, which empties all replicas.
 func (l *Leader) handleMissedTombstones(log *Log) Action {
 	if !log.empty() {
-		return l.stopBy(true, staleStop)
+		return l.recordStop(true, staleStop)
 	}
 	l.truncatedInEpoch, l.needsNewGeneration, l.ledWholeGeneration = l.role.Epoch, true, true
-	return l.stopAt(WaitsFor("the copy is empty, and begins anew on all replicas"))
+	return l.stopAndRetry(WaitsFor("the copy is empty, and begins anew on all replicas"))
 }
 
 // watchInterval is the pause before each StepWatch.
@@ -256,7 +256,7 @@ func (l *Leader) watch(log *Log) Action {
 		return Action{}
 	}
 	l.fetch.watching = true
-	return l.stampAction(a)
+	return l.withAttempt(a)
 }
 
 // Watched takes the result of a StepWatch. holeEnd is the source's high watermark if the source has no record from a.Offset on, and
@@ -272,5 +272,5 @@ func (l *Leader) Watched(a Action, holeEnd int64, log Log, now time.Time) Action
 		return l.handleMissedTombstones(&log)
 	}
 	l.progress.holeFrom, l.progress.holeEnd = a.Offset, holeEnd
-	return l.stopAt(Stop{})
+	return l.stopAndRetry(Stop{})
 }

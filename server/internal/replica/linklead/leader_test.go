@@ -16,7 +16,7 @@ var (
 	copying = Role{Epoch: 5, State: metadata.LinkCopying, Link: "eu"}
 	// ten is a log with ten committed records, and same a source with the same.
 	ten       = Log{End: 10, ClientEnd: 10, High: 10, Flushed: 10, LastEpoch: 2}
-	same      = SourceLog{Epoch: 2, High: 10, Common: 10, Compared: true}
+	same      = SourceLog{Epoch: 2, High: 10, CommonEnd: 10, Compared: true}
 	compacted = Config{Compact: true, TombstoneMs: 80_000}
 )
 
@@ -32,7 +32,7 @@ func (l *Leader) says(a Action) string {
 	switch a.Step {
 	case StepAlterPartition:
 		text += fmt.Sprint(" ", a.Request)
-	case StepFollow, StepSkip, StepTruncate, StepOpen, StepWatch:
+	case StepFollow, StepSkip, StepTruncate, StepPromote, StepWatch:
 		text += fmt.Sprint(" ", a.Offset)
 	case StepStore:
 		text += fmt.Sprintf(" %t at %d", len(a.Batches) > 0, a.Offset)
@@ -100,14 +100,14 @@ func TestLook(t *testing.T) {
 	}{
 		"a copy":                       {metadata.LinkCopying, ten, true, true, "", "look up, waiting"},
 		"a follower may have more":     {metadata.LinkCopying, ten, false, false, "", "look, waiting"},
-		"closed":                       {metadata.LinkClosing, ten, false, false, "", open},
-		"an open transaction":          {metadata.LinkClosing, ten, true, true, "", "look, waiting"},
-		"uncommitted records":          {metadata.LinkClosing, lagging, true, false, "", "look, waiting"},
+		"closed":                       {metadata.LinkBecomingReadOnly, ten, false, false, "", open},
+		"an open transaction":          {metadata.LinkBecomingReadOnly, ten, true, true, "", "look, waiting"},
+		"uncommitted records":          {metadata.LinkBecomingReadOnly, lagging, true, false, "", "look, waiting"},
 		"emptied":                      {metadata.LinkRestarting, Log{}, true, false, "empty, copying", open},
 		"a follower is not empty":      {metadata.LinkRestarting, Log{}, false, false, "empty, copying", "look, waiting"},
-		"opened":                       {metadata.LinkOpening, ten, false, false, "open 10, copying", open},
-		"the opened record is pending": {metadata.LinkOpening, lagging, true, false, "open 10, copying", "look, waiting"},
-		"it is not flushed":            {metadata.LinkOpening, Log{End: 10, High: 10}, true, false, "open 10, copying", "look, waiting"},
+		"opened":                       {metadata.LinkBecomingWritable, ten, false, false, "open 10, copying", open},
+		"the opened record is pending": {metadata.LinkBecomingWritable, lagging, true, false, "open 10, copying", "look, waiting"},
+		"it is not flushed":            {metadata.LinkBecomingWritable, Log{End: 10, High: 10}, true, false, "open 10, copying", "look, waiting"},
 	} {
 		l := leading(Role{Epoch: 5, State: c.state, Link: "eu"}, Config{})
 		if c.change != "" {
@@ -118,7 +118,7 @@ func TestLook(t *testing.T) {
 }
 
 func TestFound(t *testing.T) {
-	lacks3 := SourceLog{Epoch: 3, High: 20, Common: 7, Compared: true}
+	lacks3 := SourceLog{Epoch: 3, High: 20, CommonEnd: 7, Compared: true}
 	promoted := Log{End: 10, ClientEnd: 9, High: 10, LastEpoch: 2}
 	for name, c := range map[string]struct {
 		config Config
@@ -127,17 +127,17 @@ func TestFound(t *testing.T) {
 		want   string
 	}{
 		"the same":                     {Config{}, ten, same, "follow 9, copying"},
-		"the seam is deleted there":    {Config{}, ten, SourceLog{Epoch: 2, Start: 10, High: 12, Common: 10}, "follow 10, copying"},
-		"more is deleted there":        {Config{}, ten, SourceLog{Epoch: 2, Start: 11, High: 12, Common: 10}, "skip 11, waiting"},
+		"the seam is deleted there":    {Config{}, ten, SourceLog{Epoch: 2, Start: 10, High: 12, CommonEnd: 10}, "follow 10, copying"},
+		"more is deleted there":        {Config{}, ten, SourceLog{Epoch: 2, Start: 11, High: 12, CommonEnd: 10}, "skip 11, waiting"},
 		"other records":                {Config{}, ten, lacks3, "look, diverged 3"},
 		"link.cut is too small":        {Config{TruncateLimit: 2}, ten, lacks3, "look, diverged 3"},
 		"link.cut allows it":           {Config{TruncateLimit: 3}, ten, lacks3, "cut 7, waiting"},
 		"a compacted log":              {Config{TruncateLimit: 3, Compact: true}, ten, lacks3, "save, waiting"},
-		"only an opened record":        {compacted, promoted, SourceLog{Epoch: 2, High: 9, Common: 9}, "cut 9, waiting"},
-		"a shorter log without epochs": {Config{}, ten, SourceLog{Epoch: -1, High: 8, Common: 10}, "look, diverged 2"},
-		"a planned swap":               {Config{TruncateLimit: 3}, ten, SourceLog{Epoch: 2, High: 7, Common: 7, Ahead: true}, "look, waiting"},
-		"a swap with a later start":    {Config{}, ten, SourceLog{Epoch: 2, Start: 11, High: 12, Common: 7, Ahead: true}, "look, waiting"},
-		"a replaced leader":            {Config{TruncateLimit: 3}, ten, SourceLog{Epoch: 1, High: 7, Common: 7}, "look, waiting"},
+		"only an opened record":        {compacted, promoted, SourceLog{Epoch: 2, High: 9, CommonEnd: 9}, "cut 9, waiting"},
+		"a shorter log without epochs": {Config{}, ten, SourceLog{Epoch: -1, High: 8, CommonEnd: 10}, "look, diverged 2"},
+		"a planned swap":               {Config{TruncateLimit: 3}, ten, SourceLog{Epoch: 2, High: 7, CommonEnd: 7, SourceIsStillCopy: true}, "look, waiting"},
+		"a swap with a later start":    {Config{}, ten, SourceLog{Epoch: 2, Start: 11, High: 12, CommonEnd: 7, SourceIsStillCopy: true}, "look, waiting"},
+		"a replaced leader":            {Config{TruncateLimit: 3}, ten, SourceLog{Epoch: 1, High: 7, CommonEnd: 7}, "look, waiting"},
 	} {
 		l := leading(copying, c.config)
 		l.want(t, name, l.Found(l.attempt, c.found, c.log, Tail{Last: &record.Header{}, Written: now}, now), c.want)
@@ -147,7 +147,7 @@ func TestFound(t *testing.T) {
 func TestACutAsksForAnEpochAndAnEmptiedLogForAGeneration(t *testing.T) {
 	for left, want := range map[int64]Request{7: {Raise: 6}, 0: {Raise: 6, Restart: true}} {
 		l := leading(copying, Config{TruncateLimit: 10})
-		cut := l.Found(l.attempt, SourceLog{Epoch: 3, High: 20, Common: left, Compared: true}, ten, Tail{}, now)
+		cut := l.Found(l.attempt, SourceLog{Epoch: 3, High: 20, CommonEnd: left, Compared: true}, ten, Tail{}, now)
 		l.ApplyRole(Role{5, metadata.LinkCopying, "eu", true}, Config{}) // while the log is cut
 		l.Done(cut, Log{End: left})
 		l.ApplyRole(copying, Config{})
@@ -254,9 +254,9 @@ func TestSinceWhenANewLeaderIsBehind(t *testing.T) {
 		config.Stored = c.stored
 		l := leading(copying, config)
 		tail := Tail{Last: &record.Header{MaxTimestamp: c.record.UnixMilli()}, Written: c.written}
-		l.Found(l.attempt, SourceLog{Epoch: 2, High: 16, Common: 10, Compared: true}, ten, tail, now)
-		if l.Fetched(l.attempt, answer(15, 2, "a", 10), ten, now); l.stale != c.stale {
-			t.Errorf("%s: stale is %t", name, l.stale)
+		l.Found(l.attempt, SourceLog{Epoch: 2, High: 16, CommonEnd: 10, Compared: true}, ten, tail, now)
+		if l.Fetched(l.attempt, answer(15, 2, "a", 10), ten, now); l.mayLackTombstones != c.stale {
+			t.Errorf("%s: stale is %t", name, l.mayLackTombstones)
 		}
 	}
 }
@@ -294,13 +294,13 @@ func TestAnEmptyLeaderThatIsBehindAsksForAGeneration(t *testing.T) {
 }
 
 func TestAHoleAtTheSourcesEnd(t *testing.T) {
-	longer := SourceLog{Epoch: 2, High: 14, Common: 10, Compared: true}
+	longer := SourceLog{Epoch: 2, High: 14, CommonEnd: 10, Compared: true}
 	for after, want := range map[time.Duration]string{time.Second: "look, copying", time.Hour: "none, stale"} {
 		l := leading(copying, compacted)
 		watch := l.want(t, "a source with more", l.Done(l.Found(l.attempt, longer, ten, Tail{Written: now}, now), ten), "watch 10, copying")
 		l.want(t, "no hole yet", l.Watched(watch, 0, ten, now), "watch 10, copying")
-		if l.want(t, "a hole", l.Watched(watch, 14, ten, now.Add(after)), want); !l.stale {
-			l.ApplyRole(Role{Epoch: 6, State: metadata.LinkOpening}, compacted)
+		if l.want(t, "a hole", l.Watched(watch, 14, ten, now.Add(after)), want); !l.mayLackTombstones {
+			l.ApplyRole(Role{Epoch: 6, State: metadata.LinkBecomingWritable}, compacted)
 			l.want(t, "the promotion", l.Evaluate(l.attempt, ten, true, false), "open 14, copying")
 		}
 	}
@@ -325,7 +325,7 @@ func TestProposeSave(t *testing.T) {
 	l.want(t, "a longer retention", l.ApplyRole(copying, config), "none, stale")
 
 	l = leading(copying, config)
-	l.Found(l.attempt, SourceLog{Epoch: 3, High: 8, Common: 7, Compared: true}, ten, Tail{}, now.Add(time.Hour))
+	l.Found(l.attempt, SourceLog{Epoch: 3, High: 8, CommonEnd: 7, Compared: true}, ten, Tail{}, now.Add(time.Hour))
 	if s := l.Status(10, now.Add(time.Hour)); s.BehindFor != time.Hour {
 		t.Errorf("a longer log with other records counts as complete: %+v", s)
 	}

@@ -104,11 +104,11 @@ func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 // from which the next leader computes its lag. The stored time may lag by an eighth of delete.retention.ms. Call ProposeSave after
 // every event. It returns no further request before SaveEnded is called.
 func (l *Leader) ProposeSave(high int64, now time.Time) Action {
-	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.stale}
+	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.mayLackTombstones}
 	if l.saving || l.role.State != metadata.LinkCopying || stored.Stale {
 		return Action{}
 	}
-	if !l.stale {
+	if !l.mayLackTombstones {
 		if g.updateCompleteAt(high); !l.config.Compact || g.completeAt.IsZero() {
 			return Action{}
 		}
@@ -118,7 +118,7 @@ func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 		}
 	}
 	l.saving = true
-	return l.stampAction(Action{Step: StepAlterPartition, Request: request})
+	return l.withAttempt(Action{Step: StepAlterPartition, Request: request})
 }
 
 // SaveEnded reports that the request of ProposeSave has succeeded or failed, and that MaxPause has passed since.

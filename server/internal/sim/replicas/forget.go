@@ -57,7 +57,7 @@ func (f *forgetting) configure(set map[string]string) {
 }
 
 func (f *forgetting) equip(n *node, o *replica.Options, c *cleaner.Config) {
-	c.Backoff, c.MaxHold, o.Broker.Fetcher.PartitionMaxBytes = f.paces[n.id-1], f.hold, f.pieces[n.id-1]
+	c.Backoff, c.MaxExtraTombstoneRetention, o.Broker.Fetcher.PartitionMaxBytes = f.paces[n.id-1], f.hold, f.pieces[n.id-1]
 }
 
 // keys is how many different keys are in use at a time.

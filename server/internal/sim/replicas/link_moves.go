@@ -258,7 +258,7 @@ func (k *moving) advise() {
 	running := 0
 	for p := range int32(partitions) {
 		switch s := w.linkStatus(p); {
-		case w.head.partition(p).Copy().Stale:
+		case w.head.partition(p).LinkCopy().Stale:
 			k.sum.Stale++
 			k.restart()
 			return
@@ -342,7 +342,7 @@ func (w *world) noneIn(state metadata.LinkState) error {
 }
 
 // closed reports what `link back` still waits for.
-func (w *world) closed() error { return w.noneIn(metadata.LinkClosing) }
+func (w *world) closed() error { return w.noneIn(metadata.LinkBecomingReadOnly) }
 
 // open reports a partition that takes no writes, or whose leader does not know its high watermark.
 func (w *world) open() error {
@@ -351,7 +351,7 @@ func (w *world) open() error {
 			return err
 		}
 	}
-	return w.noneIn(metadata.LinkOpening)
+	return w.noneIn(metadata.LinkBecomingWritable)
 }
 
 func (w *world) committedEnd(p int32) (int64, error) {

@@ -248,7 +248,7 @@ func (n *node) equip(o *replica.Options) {
 	if err != nil {
 		panic(err)
 	}
-	c.Backoff, c.MaxHold = often, time.Second
+	c.Backoff, c.MaxExtraTombstoneRetention = often, time.Second
 	if f := n.w.mix.forgets; f != nil {
 		f.equip(n, o, &c)
 	}

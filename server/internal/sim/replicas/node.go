@@ -156,7 +156,7 @@ func (n *node) crash(after *vfs.Mem) {
 		return
 	}
 	n.disk.SetSyncHook(nil)
-	if n.m.Dirs()[0].Held > 0 {
+	if n.m.Dirs()[0].BufferedBytes > 0 {
 		n.w.report.LostTails++
 	}
 	n.end()
@@ -227,7 +227,7 @@ func (n *node) beat() {
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
 		r.Features = append(r.Features,
-			wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.TieredLevel})
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.TieredCopiesLevel})
 		r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](n.m.Stamps())
 		response, err := w.head.ask(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {

@@ -90,7 +90,7 @@ func (l *ledger) doubt(below int64) {
 // then tells its branch, unless an epoch begins exactly there, or the segment that reaches the offset is missing.
 func (w *world) judgeLeader() {
 	n := w.leader
-	epochs, err := n.log.History()
+	epochs, err := n.log.EpochHistory()
 	w.must(err)
 	l, first := &w.ledger, epochs[0].Start
 	before := l.unsure

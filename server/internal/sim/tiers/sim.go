@@ -320,7 +320,7 @@ func (w *world) flip() {
 	for _, n := range w.nodes { // what the disks have deleted is given up
 		w.ledger.decide(w.epoch, n.log.StartOffset())
 		w.ledger.untiered = max(w.ledger.untiered, n.log.StartOffset())
-		n.untiered(n.log.DropUntieredPast)
+		n.untiered(n.log.DropEpochsBelowStartUnlessTiered)
 	}
 	w.voidDeletions()
 	w.leader.resign()

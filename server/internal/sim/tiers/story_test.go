@@ -62,7 +62,7 @@ func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 		}
 		b.config.CopyDisabled = true // or it leads for too short a time to copy the segment again
 		w.handTo(b)
-		a.untiered(a.log.DropUntieredPast) // a new replica knows no earlier epochs
+		a.untiered(a.log.DropEpochsBelowStartUnlessTiered) // a new replica knows no earlier epochs
 		w.handTo(a)
 		w.consume()
 	})

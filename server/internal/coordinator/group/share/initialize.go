@@ -116,7 +116,7 @@ func (g *Group) initialize(p assign.Partitions, epoch int32, now time.Time) *Ini
 	asked.subscribed = asked.subscribed.Union(newTopics)
 	for _, t := range p {
 		topic := wire.InitializeShareGroupStateRequestTopics{TopicID: t.Topic}
-		stamp := g.env.Image().TopicByID(t.Topic).Stamp()
+		stamp := g.env.Image().TopicByID(t.Topic).IncarnationStamp()
 		for _, n := range t.Partitions {
 			offset, set := g.altered(partition{t.Topic, n})
 			if !set && !asked.subscribed.Has(t.Topic, n) {
@@ -196,7 +196,7 @@ func (g *Group) Alter(offsets map[kafka.TopicID]map[int32]int64, now time.Time) 
 	for topic, partitions := range offsets {
 		for p, offset := range partitions {
 			set.Add(topic, p)
-			g.env.altered[g.ID][partition{topic, p}] = start{offset, g.env.Image().TopicByID(topic).Stamp()}
+			g.env.altered[g.ID][partition{topic, p}] = start{offset, g.env.Image().TopicByID(topic).IncarnationStamp()}
 		}
 	}
 	p := set.Partitions()

@@ -60,7 +60,7 @@ func (g *Group) statesRecord(s *states) coordinator.Record {
 		return unnamed
 	}
 	stamp := func(id kafka.TopicID) int64 { // a deleted topic keeps its own
-		return cmp.Or(g.env.Image().TopicByID(id).Stamp(), s.stamps[id])
+		return cmp.Or(g.env.Image().TopicByID(id).IncarnationStamp(), s.stamps[id])
 	}
 	v := &wire.ShareGroupStatePartitionMetadataValue{}
 	for _, t := range s.initializing {

@@ -54,7 +54,7 @@ func startWhole(t *testing.T, disk vfs.FS, values []string) {
 	defer n.close()
 	n.host("t", idT, 2)
 	n.wantAll(1, values...)
-	kept, _ := listKept(disk, "d1")
+	kept, _ := listPreservedFiles(disk, "d1")
 	check(t, "kept files", len(kept), 0)
 }
 
@@ -128,7 +128,7 @@ func TestKeptBytesUseTheReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := killedWithALogAway(t, rounds(3))
 		fail := vfs.NewFail(disk)
-		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: keptPrefix + "*", Err: syscall.ENOSPC, Times: 1})
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: preservedFilePrefix + "*", Err: syscall.ENOSPC, Times: 1})
 		startWithALogOffline(t, fail)
 		putBack(t, disk)
 		startWhole(t, disk, rounds(3))

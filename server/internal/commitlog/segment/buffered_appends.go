@@ -14,7 +14,7 @@ import (
 
 // Terms: A file is pinned, and so stays open, between Handle.Acquire and Handle.Release.
 
-// Holding configures the buffering of appends in memory. A file may keep its last bytes, its tail, in memory instead of writing them,
+// AppendBufferConfig configures the buffering of appends in memory. A file may keep its last bytes, its tail, in memory instead of writing them,
 // so that a small batch needs no write or read system call of its own. This is for logs that are made durable by other means than
 // their files: by the journal, the write-ahead log of package logdir.
 //
@@ -30,26 +30,26 @@ import (
 //   - by an append that finds it full, gets no memory, or may not be buffered;
 //   - by Acquire, and therefore by an fsync and a truncation. An acquired file has no tail;
 //   - by a periodic sweep, when the tail is old, when the directory has become idle, or when memory is short.
-type Holding struct {
+type AppendBufferConfig struct {
 	// Budget is the memory budget that the tails are charged to. If it is nil, nothing is buffered.
 	Budget *budget.Budget
-	// Limit is the maximum number of bytes that all files of the directory buffer together. LimitHeld changes it.
+	// Limit is the maximum number of bytes that all files of the directory buffer together. SetAppendBufferLimit changes it.
 	Limit int64
 	// AtLimit is called by a sweep if an append has reached Limit since the previous sweep. It may be nil.
 	AtLimit func()
-	// WithReserve runs an operation that should succeed on a full disk: a rename, a truncation, or the write of bytes for which there
+	// WithReservedSpace runs an operation that should succeed on a full disk: a rename, a truncation, or the write of bytes for which there
 	// was space when they were accepted. If the disk is full, it frees the disk space that the log directory keeps in reserve if it
 	// can, and retries. If the field is nil, the operation runs once.
-	WithReserve func(write func() error) error
-	// Later runs f once, after a delay, unless the directory closes before.
-	Later func(delay time.Duration, f func())
+	WithReservedSpace func(write func() error) error
+	// AfterFunc runs f once, after a delay, unless the directory closes before.
+	AfterFunc func(delay time.Duration, f func())
 }
 
 const (
-	// maxTailBytes is the size of the largest tail. maxHeldAppendBytes is the largest append that is buffered: for a larger one the
+	// maxTailBytes is the size of the largest tail. maxBufferedAppendBytes is the largest append that is buffered: for a larger one the
 	// system call is not the main cost.
-	maxTailBytes       = 128 << 10
-	maxHeldAppendBytes = 32 << 10
+	maxTailBytes           = 128 << 10
+	maxBufferedAppendBytes = 32 << 10
 
 	sweepEvery = 200 * time.Millisecond
 	// A tail is written once it is oldSweeps sweeps old. All tails are written quietSweeps sweeps after the directory's last buffered
@@ -59,41 +59,41 @@ const (
 )
 
 // Budget returns the memory budget of the directory, or nil.
-func (hs *Handles) Budget() *budget.Budget { return hs.holder.Budget }
+func (hs *Handles) Budget() *budget.Budget { return hs.appendBuffers.Budget }
 
-// ErrHeld is wrapped by the error for a file whose tail (the appends that are buffered in memory) could not be written because the
+// ErrDiskFullForBuffered is wrapped by the error for a file whose tail (the appends that are buffered in memory) could not be written because the
 // disk is full. The bytes stay in memory.
-var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
+var ErrDiskFullForBuffered = errors.New("the disk has no space for bytes that are held in memory")
 
 // tailManager is the part of Handles that accounts for the in-memory tails of all files, and runs the sweeps that write them.
 type tailManager struct {
-	Holding
+	AppendBufferConfig
 	bytes, limit atomic.Int64 // the memory of all tails, and its maximum
 	tails        atomic.Int64 // the number of tails; each pins a descriptor, so at most half of Handles.limit
 	metLimit     atomic.Bool  // an append has reached limit since the last sweep
-	// sweeps counts the sweeps, and serves as the clock for the age of tails. lastHeld is its value at the last buffered append.
-	sweeps, lastHeld atomic.Int64
+	// sweeps counts the sweeps, and serves as the clock for the age of tails. lastAppendSweep is its value at the last buffered append.
+	sweeps, lastAppendSweep atomic.Int64
 
 	mu       sync.Mutex
 	listed   []*Handle // every file with a tail, once, and some whose tail was written since the last sweep
 	sweeping bool      // a sweep is scheduled
 }
 
-// SetHolding enables the buffering of appends in memory. Call it before the first file is used.
-func (hs *Handles) SetHolding(h Holding) {
-	hs.holder.Holding = h
-	hs.LimitHeld(h.Limit)
+// EnableAppendBuffering enables the buffering of appends in memory. Call it before the first file is used.
+func (hs *Handles) EnableAppendBuffering(h AppendBufferConfig) {
+	hs.appendBuffers.AppendBufferConfig = h
+	hs.SetAppendBufferLimit(h.Limit)
 }
 
-// LimitHeld sets how many bytes of appends all files together may buffer in memory. If more is buffered, the next periodic sweep
+// SetAppendBufferLimit sets how many bytes of appends all files together may buffer in memory. If more is buffered, the next periodic sweep
 // writes the excess to the files.
-func (hs *Handles) LimitHeld(bytes int64) { hs.holder.limit.Store(bytes) }
+func (hs *Handles) SetAppendBufferLimit(bytes int64) { hs.appendBuffers.limit.Store(bytes) }
 
-// Held returns how many bytes of memory the buffered appends of all files take. Writing them needs at most as much space on the disk.
-func (hs *Handles) Held() int64 { return hs.holder.bytes.Load() }
+// BufferedBytes returns how many bytes of memory the buffered appends of all files take. Writing them needs at most as much space on the disk.
+func (hs *Handles) BufferedBytes() int64 { return hs.appendBuffers.bytes.Load() }
 
-func (hs *Handles) withReserve(write func() error) error {
-	if reserve := hs.holder.WithReserve; reserve != nil {
+func (hs *Handles) withReservedSpace(write func() error) error {
+	if reserve := hs.appendBuffers.WithReservedSpace; reserve != nil {
 		return reserve(write)
 	}
 	return write()
@@ -119,8 +119,8 @@ func (o *tailManager) release(n int64) {
 	o.Budget.Release(n)
 }
 
-// note adds a file to the list that sweeps visit, and schedules a sweep if none is scheduled.
-func (o *tailManager) note(h *Handle) {
+// register adds a file to the list that sweeps visit, and schedules a sweep if none is scheduled.
+func (o *tailManager) register(h *Handle) {
 	o.mu.Lock()
 	first := !o.sweeping
 	o.sweeping = true
@@ -129,8 +129,8 @@ func (o *tailManager) note(h *Handle) {
 		o.listed = append(o.listed, h)
 	}
 	o.mu.Unlock()
-	if first && o.Later != nil {
-		o.Later(sweepEvery, o.sweep)
+	if first && o.AfterFunc != nil {
+		o.AfterFunc(sweepEvery, o.sweep)
 	}
 }
 
@@ -141,14 +141,14 @@ func (o *tailManager) sweep() {
 		o.AtLimit()
 	}
 	now := o.sweeps.Add(1)
-	quiet := now-o.lastHeld.Load() >= quietSweeps
+	quiet := now-o.lastAppendSweep.Load() >= quietSweeps
 	o.mu.Lock()
 	listed := o.listed
 	o.mu.Unlock()
 	all := quiet || !o.Budget.Ample()
 	for _, h := range listed {
 		t := h.tail.Load()
-		due := t != nil && (all || now-t.since >= oldSweeps || o.bytes.Load() > o.limit.Load())
+		due := t != nil && (all || now-t.createdAtSweep >= oldSweeps || o.bytes.Load() > o.limit.Load())
 		// Skip a file that is locked: its write may hang, which must not delay the other files.
 		if due && h.openMu.TryLock() {
 			h.writeLocked()
@@ -156,7 +156,7 @@ func (o *tailManager) sweep() {
 		}
 	}
 	if o.unlistWritten() {
-		o.Later(sweepEvery, o.sweep)
+		o.AfterFunc(sweepEvery, o.sweep)
 	}
 }
 
@@ -175,12 +175,12 @@ func (o *tailManager) unlistWritten() bool {
 	return o.sweeping
 }
 
-// Hold appends b to the in-memory tail; the parameter at is the position of b, the current end of the file. It returns false if b
+// BufferAppend appends b to the in-memory tail; the parameter at is the position of b, the current end of the file. It returns false if b
 // cannot be buffered, and the caller must write it now. An error means that the earlier tail could not be written, and that b was not
 // appended.
-func (h *Handle) Hold(b []byte, at int64) (bool, error) {
-	o := &h.cache.holder
-	if o.Budget == nil || len(b) > maxHeldAppendBytes {
+func (h *Handle) BufferAppend(b []byte, at int64) (bool, error) {
+	o := &h.cache.appendBuffers
+	if o.Budget == nil || len(b) > maxBufferedAppendBytes {
 		return false, nil
 	}
 	h.openMu.Lock()
@@ -203,15 +203,15 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 		}
 	}
 	t.put(b, at)
-	o.lastHeld.Store(o.sweeps.Load())
+	o.lastAppendSweep.Store(o.sweeps.Load())
 	return true, nil
 }
 
 // beginTail gives the file a tail, with memory reserved for the positions from at to end. It returns nil if there is no memory or no
 // file descriptor for it, or if the file is acquired.
 func (h *Handle) beginTail(at, end int64) *tail {
-	o := &h.cache.holder
-	t := &tail{at: at, since: o.sweeps.Load()}
+	o := &h.cache.appendBuffers
+	t := &tail{at: at, createdAtSweep: o.sweeps.Load()}
 	if !o.reserve(t.bytesNeeded(end)) {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (h *Handle) beginTail(at, end int64) *tail {
 		o.release(t.bytesNeeded(end))
 		return nil
 	}
-	o.note(h)
+	o.register(h)
 	return t
 }
 
@@ -243,8 +243,8 @@ func (h *Handle) attach(t *tail) bool {
 	return !acquired
 }
 
-// WriteHeld writes the in-memory tail to the file, if there is one. It does not fsync.
-func (h *Handle) WriteHeld() error {
+// WriteBuffered writes the in-memory tail to the file, if there is one. It does not fsync.
+func (h *Handle) WriteBuffered() error {
 	h.openMu.Lock()
 	defer h.openMu.Unlock()
 	return h.writeLocked()
@@ -278,12 +278,12 @@ func (h *Handle) writeTail() error {
 	}
 	t.read(whole[:t.n], t.at)
 	h.MarkDirty()
-	err := hs.withReserve(func() error {
+	err := hs.withReservedSpace(func() error {
 		_, err := h.file.WriteAt(whole[:t.n], t.at)
 		return err
 	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return fmt.Errorf("%w: %w", ErrHeld, err)
+		return fmt.Errorf("%w: %w", ErrDiskFullForBuffered, err)
 	}
 	if err != nil {
 		hs.mu.Lock()
@@ -298,8 +298,8 @@ func (h *Handle) writeTail() error {
 // endTail frees the tail, whether or not it was written. The caller holds openMu.
 func (h *Handle) endTail() {
 	if t := h.tail.Swap(nil); t != nil {
-		h.cache.holder.release(t.end())
-		h.cache.holder.tails.Add(-1)
+		h.cache.appendBuffers.release(t.end())
+		h.cache.appendBuffers.tails.Add(-1)
 		t.view.Release()
 	}
 }

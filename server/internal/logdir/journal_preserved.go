@@ -28,40 +28,40 @@ import (
 //   - A frame is a checksummed block of journal entries.
 //   - "A start" is a startup of the broker.
 
-const keptPrefix = "millrace-journal.kept."
+const preservedFilePrefix = "millrace-journal.kept."
 
-func keptFile(log kafka.TopicIDPartition) string {
-	return fmt.Sprintf("%s%x-%d", keptPrefix, log.TopicID[:], log.Partition)
+func preservedFileName(log kafka.TopicIDPartition) string {
+	return fmt.Sprintf("%s%x-%d", preservedFilePrefix, log.TopicID[:], log.Partition)
 }
 
-// listKept returns the names of the preserved files in a directory, including temporary ones.
-func listKept(fsys vfs.FS, dir string) (names []string, err error) {
+// listPreservedFiles returns the names of the preserved files in a directory, including temporary ones.
+func listPreservedFiles(fsys vfs.FS, dir string) (names []string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), keptPrefix) {
+		if strings.HasPrefix(e.Name(), preservedFilePrefix) {
 			names = append(names, e.Name())
 		}
 	}
 	return names, err
 }
 
-// readKept adds to the replay the journal entries that an earlier startup has saved for missing or damaged logs, if those logs have
+// readPreservedFiles adds to the replay the journal entries that an earlier startup has saved for missing or damaged logs, if those logs have
 // a directory again.
-func (r *replay) readKept(dir string) error {
-	names, err := listKept(r.fs, dir)
+func (r *replay) readPreservedFiles(dir string) error {
+	names, err := listPreservedFiles(r.fs, dir)
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	floors, err := ReadFloors(r.fs, dir)
+	floors, err := ReadDurableFloors(r.fs, dir)
 	for _, name := range names {
 		if err == nil {
-			err = r.readKeptFile(path.Join(dir, name), floors)
+			err = r.readPreservedFile(path.Join(dir, name), floors)
 		}
 	}
 	return err
 }
 
-func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int64) error {
+func (r *replay) readPreservedFile(name string, floors map[kafka.TopicIDPartition]int64) error {
 	f, err := r.fs.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -74,42 +74,42 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 		return f.Close()
 	}
 	r.sources = append(r.sources, f)
-	return r.takeAll(s, nil)
+	return r.addEntries(s, nil)
 }
 
-// keepMissing makes sure that each missing or damaged log with journal entries has a preserved file, and deletes all other preserved
+// preserveEntriesOfOfflineLogs makes sure that each missing or damaged log with journal entries has a preserved file, and deletes all other preserved
 // files. A start calls it before it rewrites the durable floors.
-func (j *journal) keepMissing() error {
+func (j *journal) preserveEntriesOfOfflineLogs() error {
 	d := j.dir
 	if d.clean {
 		return nil
 	}
-	j.kept = map[string]bool{}
+	j.preservedFiles = map[string]bool{}
 	floors := map[kafka.TopicIDPartition]int64{}
 	maps.Copy(floors, d.missing)
 	maps.Copy(floors, d.unopened)
-	if err := d.WithReserve(func() error { return j.writeAllKept(floors) }); isFull(err) {
+	if err := d.WithReserve(func() error { return j.writePreservedFiles(floors) }); isFull(err) {
 		return fmt.Errorf("no space to keep the last records of missing or damaged logs; free some space and start again: %w", err)
 	} else if err != nil {
 		return err
 	}
-	names, err := listKept(d.fs, d.Path)
+	names, err := listPreservedFiles(d.fs, d.Path)
 	if err != nil {
 		return err
 	}
 	needless := map[string]bool{}
 	for _, name := range names {
-		j.kept[name], needless[name] = true, true
+		j.preservedFiles[name], needless[name] = true, true
 	}
 	for log := range floors {
-		delete(needless, keptFile(log))
+		delete(needless, preservedFileName(log))
 	}
-	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
+	return j.deletePreservedFiles(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-// writeAllKept copies the journal entries of each log in floors into a file of its own, a preserved file. A log that got its
+// writePreservedFiles copies the journal entries of each log in floors into a file of its own, a preserved file. A log that got its
 // preserved file from an earlier start has been offline since, so the journal has nothing newer for it.
-func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
+func (j *journal) writePreservedFiles(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
 	if len(floors) == 0 {
 		return nil
@@ -123,22 +123,22 @@ func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 		return err
 	}
 	files := map[kafka.TopicIDPartition][]replayFile{}
-	for _, f := range slices.Concat(r.files, r.displaced) {
+	for _, f := range slices.Concat(r.files, r.withOtherTopicID) {
 		log := kafka.TopicIDPartition{TopicID: f.id, Partition: f.partition.Partition}
 		if floors[log] > 0 {
 			files[log] = append(files[log], f)
 		}
 	}
 	for _, log := range sortedKeys(files) {
-		if err := r.writeKept(d.File(keptFile(log)), files[log], floors[log]); err != nil {
+		if err := r.writePreservedFile(d.File(preservedFileName(log)), files[log], floors[log]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeKept copies the entries of one log's segments into a durable file.
-func (r *replay) writeKept(name string, files []replayFile, floor int64) error {
+// writePreservedFile copies the entries of one log's segments into a durable file.
+func (r *replay) writePreservedFile(name string, files []replayFile, floor int64) error {
 	f, err := r.fs.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
@@ -150,17 +150,17 @@ func (r *replay) writeKept(name string, files []replayFile, floor int64) error {
 }
 
 func (r *replay) copyEntries(to vfs.File, files []replayFile, floor int64) error {
-	frame := make([]byte, journalFrameHeader, journalFrame)
+	frame := make([]byte, journalFrameHeader, maxJournalFrameBytes)
 	at, sequence, entries := int64(0), uint32(0), uint32(0)
 	for _, file := range files {
-		for i, run := range r.runs[file] {
-			e := journalEntry{id: file.id, partition: file.partition, base: file.base, position: run.position, end: floor}
-			frame = append(e.appendHeader(frame, int(run.length)), make([]byte, run.length)...)
-			if _, err := r.sources[run.source].ReadAt(frame[len(frame)-int(run.length):], run.at); err != nil {
+		for i, span := range r.byteRanges[file] {
+			e := journalEntry{id: file.id, partition: file.partition, base: file.base, position: span.position, end: floor}
+			frame = append(e.appendHeader(frame, int(span.length)), make([]byte, span.length)...)
+			if _, err := r.sources[span.source].ReadAt(frame[len(frame)-int(span.length):], span.at); err != nil {
 				return err
 			}
 			entries++
-			if len(frame) < journalBigShare && i+1 < len(r.runs[file]) {
+			if len(frame) < maxJournalBytesPerLog && i+1 < len(r.byteRanges[file]) {
 				continue
 			}
 			sealFrame(frame, 1, sequence, entries)
@@ -174,19 +174,19 @@ func (r *replay) copyEntries(to vfs.File, files []replayFile, floor int64) error
 	return nil
 }
 
-// dropKept deletes those of the named preserved files that exist, durably.
-func (j *journal) dropKept(names []string) error {
-	d, before := j.dir, len(j.kept)
+// deletePreservedFiles deletes those of the named preserved files that exist, durably.
+func (j *journal) deletePreservedFiles(names []string) error {
+	d, before := j.dir, len(j.preservedFiles)
 	for _, name := range names {
-		if !j.kept[name] {
+		if !j.preservedFiles[name] {
 			continue
 		}
 		if err := d.fs.Remove(d.File(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		delete(j.kept, name)
+		delete(j.preservedFiles, name)
 	}
-	if len(j.kept) == before {
+	if len(j.preservedFiles) == before {
 		return nil
 	}
 	return d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) })

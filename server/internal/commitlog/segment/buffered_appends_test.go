@@ -18,8 +18,8 @@ type holding struct {
 	budget  *budget.Budget
 	hs      *Handles
 	h       *Handle
-	sweep   func() // what Later was given
-	reserve int    // how often WithReserve was called
+	sweep   func() // what AfterFunc was given
+	reserve int    // how often WithReservedSpace was called
 	all     []byte // what was appended
 }
 
@@ -27,10 +27,10 @@ func newHolding(t *testing.T, limit int64) *holding {
 	t.Helper()
 	x := &holding{T: t, disk: vfs.NewFail(vfs.NewMem()), budget: budget.New(4 << 20)}
 	x.hs = NewHandles(x.disk, 4)
-	x.hs.SetHolding(Holding{
+	x.hs.EnableAppendBuffering(AppendBufferConfig{
 		Budget: x.budget, Limit: limit,
-		WithReserve: func(write func() error) error { x.reserve++; return write() },
-		Later:       func(delay time.Duration, f func()) { x.sweep = f },
+		WithReservedSpace: func(write func() error) error { x.reserve++; return write() },
+		AfterFunc:         func(delay time.Duration, f func()) { x.sweep = f },
 	})
 	x.h = x.hs.NewHandle("log")
 	if _, err := x.h.AcquireOrCreate(); err != nil {
@@ -48,7 +48,7 @@ func (x *holding) append(n int) bool {
 		b[i] = byte(len(x.all) + i*7 + i/251)
 	}
 	at := int64(len(x.all))
-	held, err := x.h.Hold(b, at)
+	held, err := x.h.BufferAppend(b, at)
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestHeldBytesAreSeen(t *testing.T) {
 	x.want("written", x.written(), int64(0))
 	x.whole("acquired")
 	x.want("written once acquired", x.written(), int64(5100))
-	x.want("memory", x.hs.Held(), int64(0))
+	x.want("memory", x.hs.BufferedBytes(), int64(0))
 
 	x.append(300)
 	for _, from := range []int{0, 5000, 5100, 5250} { // in the file, across, held
@@ -138,7 +138,7 @@ func TestHeldBytesAreSeen(t *testing.T) {
 func TestHeldBytesGoWhereTheyBelong(t *testing.T) {
 	x := newHolding(t, 1<<20)
 	x.append(100)
-	if held, err := x.h.Hold([]byte("does not count"), 100); !held || err != nil {
+	if held, err := x.h.BufferAppend([]byte("does not count"), 100); !held || err != nil {
 		t.Fatal(held, err)
 	}
 	x.append(10)
@@ -150,7 +150,7 @@ func TestHeldBytesGoWhereTheyBelong(t *testing.T) {
 func TestHeldBytesAreDirtyOnceWritten(t *testing.T) {
 	x := newHolding(t, 1<<20)
 	x.append(100)
-	if err := x.h.WriteHeld(); err != nil {
+	if err := x.h.WriteBuffered(); err != nil {
 		t.Fatal(err)
 	}
 	syncs := &vfs.Rule{Ops: vfs.OpSync, Path: "log"}
@@ -167,10 +167,10 @@ func TestHeldBytesAreDirtyOnceWritten(t *testing.T) {
 // TestHeldBytesAreBounded: by the file, by the directory, and by the budget; a large append is not held at all.
 func TestHeldBytesAreBounded(t *testing.T) {
 	x := newHolding(t, 1<<20)
-	x.want("a large append is held", x.append(maxHeldAppendBytes+1), false)
+	x.want("a large append is held", x.append(maxBufferedAppendBytes+1), false)
 	for range 3 * maxTailBytes / 8192 {
 		x.want("held", x.append(8192), true)
-		if memory := x.hs.Held(); memory > maxTailBytes {
+		if memory := x.hs.BufferedBytes(); memory > maxTailBytes {
 			t.Fatalf("%d bytes of memory", memory)
 		}
 		if missing := int64(len(x.all)) - x.written(); missing > maxTailBytes {
@@ -233,10 +233,10 @@ func TestHeldBytesWithoutRoom(t *testing.T) {
 	x.append(8000)
 	x.disk.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "log", Err: syscall.ENOSPC})
 	for range 2 {
-		if _, err := x.h.Acquire(); !errors.Is(err, ErrHeld) || !errors.Is(err, syscall.ENOSPC) {
+		if _, err := x.h.Acquire(); !errors.Is(err, ErrDiskFullForBuffered) || !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("acquired on a full disk: %v", err)
 		}
-		if err := x.h.Sync(); !errors.Is(err, ErrHeld) {
+		if err := x.h.Sync(); !errors.Is(err, ErrDiskFullForBuffered) {
 			t.Fatalf("synced on a full disk: %v", err)
 		}
 	}
@@ -244,7 +244,7 @@ func TestHeldBytesWithoutRoom(t *testing.T) {
 	for len(x.all)+8000 <= maxTailBytes {
 		x.want("held", x.append(8000), true)
 	}
-	if held, err := x.h.Hold(make([]byte, 8000), int64(len(x.all))); held || !errors.Is(err, ErrHeld) {
+	if held, err := x.h.BufferAppend(make([]byte, 8000), int64(len(x.all))); held || !errors.Is(err, ErrDiskFullForBuffered) {
 		t.Fatalf("an append beyond the buffer: %v, %v", held, err)
 	}
 	x.disk.Clear()
@@ -257,7 +257,7 @@ func TestHeldBytesWithoutRoom(t *testing.T) {
 			t.Fatalf("acquired after a failed write: %v", err)
 		}
 	}
-	if held, err := x.h.Hold([]byte("x"), int64(len(x.all))); held || !errors.Is(err, syscall.EIO) {
+	if held, err := x.h.BufferAppend([]byte("x"), int64(len(x.all))); held || !errors.Is(err, syscall.EIO) {
 		t.Errorf("an append after a failed write: %v, %v", held, err)
 	}
 }
@@ -267,7 +267,7 @@ func TestHeldBytesAreGivenUp(t *testing.T) {
 	for _, what := range []string{"closed", "removed"} {
 		x := newHolding(t, 1<<20)
 		x.append(100)
-		if x.hs.Held() == 0 {
+		if x.hs.BufferedBytes() == 0 {
 			t.Fatalf("%s: nothing was held", what)
 		}
 		if what == "closed" {
@@ -276,6 +276,6 @@ func TestHeldBytesAreGivenUp(t *testing.T) {
 		} else if err := x.h.Remove(); err != nil {
 			t.Fatal(err)
 		}
-		x.want(what+": memory", x.hs.Held()+x.budget.InUse(), int64(0))
+		x.want(what+": memory", x.hs.BufferedBytes()+x.budget.InUse(), int64(0))
 	}
 }
