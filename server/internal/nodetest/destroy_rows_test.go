@@ -243,7 +243,6 @@ var destructions = map[string]destruction{
 	"server.riggedDisk.WriteFile": {onlyInMemory, "a test changes a disk in memory"},
 	"server.tierLocation.forget":  {derivedData, "the name of a place where no topic has records"},
 	"server.tierLocation.note":    {newerVersion, "the name of the object storage"},
-	"server.Server.Retire":        {onlyInMemory, "the node leaves the cluster"},
 	"api.deleteShareGroupState":   {operatorCommand, "a request; the coordinator appends tombstones"},
 	"broker.NewShareState":        {operatorCommand, "passes on the deletion of a share group's state"},
 	"coordinator.Timers.Cancel":   {onlyInMemory, "a heap"},
