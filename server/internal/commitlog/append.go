@@ -11,8 +11,7 @@ import (
 )
 
 // Terms: A log is hot while its segment list, leader epochs and producer state (hotState) are in memory, and cold while it keeps only
-// its offsets and sizes. A spilled producer is one whose state was moved from memory to a file (spill.go). The flushed offset is the
-// offset below which the batches are durable.
+// its offsets and sizes. A spilled producer is one whose state was moved from memory to a file (spill.go).
 
 // Origin is the source of the records that are appended. The records of clients are validated most strictly.
 type Origin int8
@@ -66,8 +65,8 @@ type AppendInfo struct {
 	Position int64
 }
 
-// ErrOvertakesEarlierBatch refuses a batch that would be stored before an earlier batch of its producer, which is still missing. Its code is
-// NOT_ENOUGH_REPLICAS, because all producers retry that error at the same leader.
+// ErrOvertakesEarlierBatch refuses a batch that would be stored before an earlier batch of its producer, which is still missing. Its code
+// is NOT_ENOUGH_REPLICAS, because all producers retry that error at the same leader.
 var ErrOvertakesEarlierBatch = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
 
 // ErrUnexpectedOffset says that batches from a leader do not continue the log.

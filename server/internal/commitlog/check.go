@@ -228,9 +228,9 @@ func (c *checker) run() error {
 	return nil
 }
 
-// resolveEpochMismatch is called when the leader epoch of a batch contradicts the epoch file. It compares all batches with the file to decide
-// whether the file is wrong rather than the batch (compareEpochFileWithBatches). If so, it reports a finding, and returns the epochs of the batches
-// and true.
+// resolveEpochMismatch is called when the leader epoch of a batch contradicts the epoch file. It compares all batches with the file to
+// decide whether the file is wrong rather than the batch (compareEpochFileWithBatches). If so, it reports a finding, and returns the
+// epochs of the batches and true.
 func (c *checker) resolveEpochMismatch(logs []int64) ([]EpochEntry, bool) {
 	var segs []*segment.Segment
 	for _, base := range logs {

@@ -42,8 +42,8 @@ type cleanOutput struct {
 func (p *cleanerPass) cleanGroup(group []*segment.Segment, end int64) error {
 	out := &cleanOutput{pass: p, next: group[0].Base, epoch: record.NoLeaderEpoch}
 	p.txns.retainedAborts = p.txns.retainedAborts[:0]
-	// reach is the offset that the output must extend to. It is below end only if the next segment is more than segment.MaxRelativeOffset away.
-	// The group is then a single segment, which the output replaces because it has the same name.
+	// reach is the offset that the output must extend to. It is below end only if the next segment is more than segment.MaxRelativeOffset
+	// away. The group is then a single segment, which the output replaces because it has the same name.
 	reach := group[0].Base + min(end-group[0].Base, segment.MaxRelativeOffset+1)
 	written := false
 	err := func() error {

@@ -56,8 +56,8 @@ func (l *Log) closedSegmentsFrom(offset int64) ([]ClosedSegment, error) {
 }
 
 // OpenClosedSegment returns the bytes of a closed segment, which the caller must release, and its aborted transactions. The bytes stay
-// readable when retention deletes the segment, but reads fail after a truncation inside any segment of the log. After ErrSegmentsChanged the
-// caller must list the segments again.
+// readable when retention deletes the segment, but reads fail after a truncation inside any segment of the log. After ErrSegmentsChanged
+// the caller must list the segments again.
 func (l *Log) OpenClosedSegment(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	var s Slice
 	var aborted []AbortedTxn

@@ -165,9 +165,9 @@ func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	}
 }
 
-// DropEpochsBelowStartUnlessTiered drops the epochs below the log start offset, unless the log is tiered. The code that has opened the log calls it
-// after Open, once the topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the epoch
-// file was last written before the log start offset advanced.
+// DropEpochsBelowStartUnlessTiered drops the epochs below the log start offset, unless the log is tiered. The code that has opened the
+// log calls it after Open, once the topic's settings are known. A log that is not tiered keeps no such epochs, but Open loads some if the
+// epoch file was last written before the log start offset advanced.
 func (l *Log) DropEpochsBelowStartUnlessTiered() {
 	tiered := l.Config().Tiered
 	l.viewMu.Lock()
@@ -193,9 +193,9 @@ func (l *Log) EpochHistory() ([]EpochEntry, error) {
 	return h.epochs.history(), nil
 }
 
-// compareEpochFileWithBatches decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and the epoch of
-// a batch lies outside of its CRC, so either may have changed on the disk. If only one batch contradicts the file, the batch is as
-// likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and fileIsWrong is true.
+// compareEpochFileWithBatches decides whether the epoch file or a batch is corrupt when the two disagree. The file has no checksum, and
+// the epoch of a batch lies outside of its CRC, so either may have changed on the disk. If only one batch contradicts the file, the batch
+// is as likely to be wrong. If several do, and the epochs of all batches are in order, the file is wrong, and fileIsWrong is true.
 // batchEpochs has the epochs according to the batches in [from, to).
 func compareEpochFileWithBatches(segs []*segment.Segment, file []EpochEntry, from, to int64) (batchEpochs []EpochEntry, fileIsWrong bool) {
 	var found epochCache
@@ -230,9 +230,9 @@ func compareEpochFileWithBatches(segs []*segment.Segment, file []EpochEntry, fro
 
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
-// epochMismatchResolver returns the function that a batchChain (the check that each batch continues the previous one) calls when the leader epoch
-// of a batch contradicts the epoch file, whose entries are in the parameter known. That function compares all flushed batches with
-// the file (compareEpochFileWithBatches), and corrects the log's epochs if the file is wrong.
+// epochMismatchResolver returns the function that a batchChain (the check that each batch continues the previous one) calls when the
+// leader epoch of a batch contradicts the epoch file, whose entries are in the parameter known. That function compares all flushed
+// batches with the file (compareEpochFileWithBatches), and corrects the log's epochs if the file is wrong.
 func (l *Log) epochMismatchResolver(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
 		batchEpochs, fileIsWrong := compareEpochFileWithBatches(segs, known, start, flushed)

@@ -140,8 +140,8 @@ func (f *Flush) progress() {
 	}
 }
 
-// JournalRange is a range of bytes that a flush copies into the journal, the write-ahead log of the log directory. The range lies in the file
-// of the segment with the base offset Base.
+// JournalRange is a range of bytes that a flush copies into the journal, the write-ahead log of the log directory. The range lies in the
+// file of the segment with the base offset Base.
 type JournalRange struct {
 	Base, Position int64
 	Length         int
@@ -298,8 +298,8 @@ func (l *Log) needsJournal() bool {
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
-// BufferedEndOffset returns the offset after the last append that may have been buffered in memory (AppendOptions.MayBuffer). Until Flushed reaches
-// that offset, a kill of the process may lose the unflushed records.
+// BufferedEndOffset returns the offset after the last append that may have been buffered in memory (AppendOptions.MayBuffer). Until
+// Flushed reaches that offset, a kill of the process may lose the unflushed records.
 func (l *Log) BufferedEndOffset() int64 { return l.bufferedEnd.Load() }
 
 // WriteBuffered writes the appends that are buffered in memory into their file. They stay in memory if that fails.

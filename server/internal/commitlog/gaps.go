@@ -74,8 +74,8 @@ func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
 // checksum covers the batch's base offset.
 const maxBridgedGap = 1024 * segment.MaxRelativeOffset
 
-// bridgeGap handles a gap before the copied batch next that is wider than a segment's range of offsets (segment.MaxRelativeOffset). It appends
-// empty batches until a segment that begins at the log end offset can hold that batch. The caller holds mu.
+// bridgeGap handles a gap before the copied batch next that is wider than a segment's range of offsets (segment.MaxRelativeOffset). It
+// appends empty batches until a segment that begins at the log end offset can hold that batch. The caller holds mu.
 func (l *Log) bridgeGap(h *hotState, c *Config, next *record.Header, now time.Time) error {
 	for end := l.end.Load(); next.LastOffset()-end > segment.MaxRelativeOffset; end = l.end.Load() {
 		if next.BaseOffset-end > maxBridgedGap {

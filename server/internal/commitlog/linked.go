@@ -19,10 +19,10 @@ import (
 // source's.
 func (l *Log) LinkWriter(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
-// PromoteLinked promotes a linked partition: the partition stops mirroring a partition of another cluster, and takes writes. As the leader of
-// the given epoch, the method appends, in one write, an abort marker for each open transaction and then the opened record, a control
-// record that marks the promotion. They begin at the log end offset, or at the offset in the parameter from if that is higher. The
-// method returns the number of aborted transactions and the new log end offset. If the epoch has records already, the partition was
+// PromoteLinked promotes a linked partition: the partition stops mirroring a partition of another cluster, and takes writes. As the
+// leader of the given epoch, the method appends, in one write, an abort marker for each open transaction and then the opened record, a
+// control record that marks the promotion. They begin at the log end offset, or at the offset in the parameter from if that is higher.
+// The method returns the number of aborted transactions and the new log end offset. If the epoch has records already, the partition was
 // promoted before, and nothing is appended.
 func (l *Log) PromoteLinked(epoch int32, source string, from int64, now time.Time) (aborted int, end int64, err error) {
 	l.mu.Lock()

@@ -109,7 +109,7 @@ type Log struct {
 	copiedGapsBelow atomic.Int64
 
 	// These are the log start offset, the log end offset, the flushed offset and the recovery point. They are changed under mu,
-	// except that EndFlush raises flushed under viewMu alone. Invariant: recovery <= flushed <= end, start <= end.
+	// except that EndFlush raises flushed under viewMu alone. Invariant: recoveryPoint <= flushed <= end, start <= end.
 	start, end, flushed, recoveryPoint atomic.Int64
 	// bufferedEnd is the offset after the last append that may have been buffered in memory instead of written (BufferedEndOffset). An append
 	// raises it before it raises end.

@@ -50,9 +50,9 @@ type openedSearch struct {
 	minEnd, maxEnd int64
 }
 
-// OpenedRecordOffsets returns the offsets of the opened records, the control records that mark where a mirror of another cluster's partition was
-// promoted to take writes. Only leader epochs from linkproto.PromotedEpoch on can have one, and it reads the first batch headers of
-// each such epoch once. A record that was found stays in the result after retention has deleted it, until the log is closed.
+// OpenedRecordOffsets returns the offsets of the opened records, the control records that mark where a mirror of another cluster's
+// partition was promoted to take writes. Only leader epochs from linkproto.PromotedEpoch on can have one, and it reads the first batch
+// headers of each such epoch once. A record that was found stays in the result after retention has deleted it, until the log is closed.
 func (l *Log) OpenedRecordOffsets() (OpenedRecordOffsets, error) {
 	last, end, known := l.LastEpoch(), l.end.Load(), l.opened.Load()
 	switch {

@@ -32,8 +32,8 @@ func (l *Log) snapshotPath(offset int64) string {
 	return l.path(segment.FileName(offset, segment.SnapshotSuffix))
 }
 
-// snapshotProducers writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a pendingSnapshot.
-// The caller holds mu.
+// snapshotProducers writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a
+// pendingSnapshot. The caller holds mu.
 func (l *Log) snapshotProducers(h *hotState, offset int64) error {
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
 		return nil

@@ -143,8 +143,8 @@ func (ps *producerTable) report() {
 	}
 }
 
-// clearAtPromotion empties the table at an opened record: the control record that is written when a mirror of another cluster's partition is
-// promoted to take writes (linked.go). The producer ids before that record were assigned by the source cluster, and this cluster
+// clearAtPromotion empties the table at an opened record: the control record that is written when a mirror of another cluster's partition
+// is promoted to take writes (linked.go). The producer ids before that record were assigned by the source cluster, and this cluster
 // assigns the same ids to other producers.
 func (ps *producerTable) clearAtPromotion() {
 	ps.close()

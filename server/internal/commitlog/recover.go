@@ -112,8 +112,8 @@ func (l *Log) open(o *Options, now time.Time) error {
 	return nil
 }
 
-// isUnusedSinceCreation reports whether an opened log is still in the state that Create leaves. It can then be cold (not loaded in memory), like
-// a new one: after an unclean shutdown, the many logs that were never used must not take memory or be fsynced.
+// isUnusedSinceCreation reports whether an opened log is still in the state that Create leaves. It can then be cold (not loaded in
+// memory), like a new one: after an unclean shutdown, the many logs that were never used must not take memory or be fsynced.
 func (l *Log) isUnusedSinceCreation(h *hotState, dir *dirContents) bool {
 	c := l.Config()
 	return l.end.Load() == 0 && !c.Preallocate && len(h.segs) == 1 && h.active().Size() == 0 && len(dir.snapshots) == 0 &&
@@ -358,8 +358,8 @@ type recoveryScan struct {
 	chain           batchChain
 	scanned, total  int64
 	progress        func(scanned, total int64)
-	// skipSealedIndexes says that the indexes of sealed segments are not read. It is true only for a cleanly closed log, and not for a cold one
-	// whose files have changed, since detectHoles then uses every index.
+	// skipSealedIndexes says that the indexes of sealed segments are not read. It is true only for a cleanly closed log, and not for a
+	// cold one whose files have changed, since detectHoles then uses every index.
 	skipSealedIndexes bool
 }
 
@@ -573,8 +573,8 @@ func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (se
 	return r, nil
 }
 
-// resolveEpochMismatch is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be fsynced to
-// decide which is wrong (compareEpochFileWithBatches), and replaces the log's epochs if the file is wrong.
+// resolveEpochMismatch is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be
+// fsynced to decide which is wrong (compareEpochFileWithBatches), and replaces the log's epochs if the file is wrong.
 func (sc *recoveryScan) resolveEpochMismatch() ([]EpochEntry, bool) {
 	batchEpochs, fileIsWrong := compareEpochFileWithBatches(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
 	if fileIsWrong {

@@ -75,9 +75,9 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	return l.retireSegments(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
 }
 
-// MarkStartOffsetSaved tells the log that its owner (package logdir) has durably saved start as its log start offset. The segments wholly below
-// it are now deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its first
-// segments.
+// MarkStartOffsetSaved tells the log that its owner (package logdir) has durably saved start as its log start offset. The segments wholly
+// below it are now deleted, as by Retain. If they were deleted before the save, a crash would leave a log that seems to have lost its
+// first segments.
 func (l *Log) MarkStartOffsetSaved(start int64, now time.Time) (freed int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -198,9 +198,9 @@ func (l *Log) retireSegments(h *hotState, n int, at int64) (freed int64, err err
 	return freed, l.scheduleDelete(h, old, seq, at)
 }
 
-// scheduleDelete renames the files of segments that have left the log to .deleted, and lists them for unlinkExpiredDeletes. If the disk is too
-// full for the rename, it unlinks them now. If they kept their names, a later truncation or compaction would miss them, and the next
-// startup would take them for a part of the log. The caller holds mu.
+// scheduleDelete renames the files of segments that have left the log to .deleted, and lists them for unlinkExpiredDeletes. If the disk
+// is too full for the rename, it unlinks them now. If they kept their names, a later truncation or compaction would miss them, and the
+// next startup would take them for a part of the log. The caller holds mu.
 func (l *Log) scheduleDelete(h *hotState, segs []*segment.Segment, seq uint32, at int64) error {
 	for _, seg := range segs {
 		err := seg.RenameToDeleted()
@@ -282,8 +282,8 @@ func (l *Log) UnlinkRetired() error {
 	return l.unlinkExpiredDeletes(l.hot, farFuture, 0)
 }
 
-// unlinkExpiredDeletes unlinks the files of deleted segments whose delay has passed, and whose rename to .deleted is durable. The caller holds
-// mu.
+// unlinkExpiredDeletes unlinks the files of deleted segments whose delay has passed, and whose rename to .deleted is durable. The caller
+// holds mu.
 func (l *Log) unlinkExpiredDeletes(h *hotState, now time.Time, delay time.Duration) error {
 	l.viewMu.Lock()
 	synced := h.dirSynced

@@ -44,8 +44,8 @@ type batchChain struct {
 	epoch            int32        // the highest leader epoch of the batches so far
 	epochs           []EpochEntry // the entries of the epoch file
 	epochsValidBelow int64        // epochs can be trusted below this offset
-	// resolveEpochMismatch, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all batches, and
-	// whether the file is wrong rather than the batch (compareEpochFileWithBatches).
+	// resolveEpochMismatch, if not nil, is called the first time that a batch contradicts epochs. It returns the epochs according to all
+	// batches, and whether the file is wrong rather than the batch (compareEpochFileWithBatches).
 	resolveEpochMismatch func() (epochs []EpochEntry, fileIsWrong bool)
 }
 
@@ -223,8 +223,8 @@ func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	return v, true
 }
 
-// checkSegmentFileExists returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the segment has left the log. Its
-// name may then belong to another file.
+// checkSegmentFileExists returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the segment has left the
+// log. Its name may then belong to another file.
 func (l *Log) checkSegmentFileExists(seg *segment.Segment) error {
 	l.mu.Lock() // compaction may be renaming it
 	defer l.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// VerificationGuard identifies one verification of a producer (KIP-890). The first batch that a transaction writes to a partition is appended only
-// after the transaction coordinator has confirmed that the transaction is open and contains the partition. The verification takes
-// time, and the transaction may end meanwhile. The marker then removes the guard, so the late batch is refused and does not open a
+// VerificationGuard identifies one verification of a producer (KIP-890). The first batch that a transaction writes to a partition is
+// appended only after the transaction coordinator has confirmed that the transaction is open and contains the partition. The verification
+// takes time, and the transaction may end meanwhile. The marker then removes the guard, so the late batch is refused and does not open a
 // transaction that would never end. NoGuard means that no verification is needed, or that none was begun.
 type VerificationGuard uint64
 
@@ -31,8 +31,8 @@ type verification struct {
 	// lowestSequence is the lowest sequence of the batches that wait for the verification. A batch with a higher one must not be appended
 	// first.
 	lowestSequence int32
-	// addsPartitionsOnWrite says that the producer adds partitions to its transaction by writing to them (transaction.version 2). If the log does
-	// not know such a producer, its first sequence must be 0.
+	// addsPartitionsOnWrite says that the producer adds partitions to its transaction by writing to them (transaction.version 2). If the
+	// log does not know such a producer, its first sequence must be 0.
 	addsPartitionsOnWrite bool
 	began                 int64 // ms
 }

@@ -35,8 +35,8 @@ const (
 	backgroundWriterSpeed = 2
 )
 
-// scheduleWriteBack records that bytes of the log were written to the journal. Once the log has writeBackBytesPerLog of them, it is queued for the
-// background writer.
+// scheduleWriteBack records that bytes of the log were written to the journal. Once the log has writeBackBytesPerLog of them, it is
+// queued for the background writer.
 func (l *Log) scheduleWriteBack(bytes int64) {
 	w := &l.dir.writer
 	w.mu.Lock()

@@ -16,7 +16,8 @@ import (
 
 const (
 	bufferReserveFile = "millrace-reserve.tails"
-	// The buffers of a directory take at most maxBufferedBytes, and at most 1/bufferMemoryDivisor of the directory's part of the memory budget.
+	// The buffers of a directory take at most maxBufferedBytes, and at most 1/bufferMemoryDivisor of the directory's part of the memory
+	// budget.
 	maxBufferedBytes    = 32 << 20
 	bufferMemoryDivisor = 8
 )

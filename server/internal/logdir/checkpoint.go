@@ -144,8 +144,8 @@ func (d *Dir) dropFromCheckpoints(tp kafka.TopicPartition) {
 	d.logStarts.forget(tp)
 }
 
-// prepareNamesForReuse prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same names.
-// It renames an older directory as a stray log, which stays for the operator, and rewrites the checkpoints that may still list an
+// prepareNamesForReuse prepares the names of logs that are about to be created, so that they inherit nothing from older logs of the same
+// names. It renames an older directory as a stray log, which stays for the operator, and rewrites the checkpoints that may still list an
 // older log.
 func (d *Dir) prepareNamesForReuse(logs []*Log) error {
 	var points, starts bool
@@ -202,8 +202,8 @@ func (d *Dir) saveHighWatermarksNow(also ...*Log) error {
 	return d.save(&d.highWatermarks, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
 }
 
-// SaveLogStartOffsets saves the log start offsets durably. Only then does it drop the segments below them, and it returns their size. Because
-// of this order, a log that begins above its saved start offset after a crash has always lost data. A save that fails for lack of
+// SaveLogStartOffsets saves the log start offsets durably. Only then does it drop the segments below them, and it returns their size.
+// Because of this order, a log that begins above its saved start offset after a crash has always lost data. A save that fails for lack of
 // space or file descriptors is retried later, and any other failure takes the directory offline.
 func (d *Dir) SaveLogStartOffsets() (freed int64, err error) {
 	if freed, err = d.saveStartsAndFree(); err != nil {
@@ -212,8 +212,8 @@ func (d *Dir) SaveLogStartOffsets() (freed int64, err error) {
 	return freed, err
 }
 
-// SaveLogStartOffsetsAsync runs SaveLogStartOffsets in the background, and then calls done with nil, or with an error that is suitable for a client.
-// All calls that arrive before a save has begun share that save.
+// SaveLogStartOffsetsAsync runs SaveLogStartOffsets in the background, and then calls done with nil, or with an error that is suitable
+// for a client. All calls that arrive before a save has begun share that save.
 func (d *Dir) SaveLogStartOffsetsAsync(done func(error)) {
 	d.startsMu.Lock()
 	d.startWaiters = append(d.startWaiters, done)
@@ -225,8 +225,8 @@ func (d *Dir) SaveLogStartOffsetsAsync(done func(error)) {
 	}
 }
 
-// saveStartsForWaiters repeats SaveLogStartOffsets until no caller of SaveLogStartOffsetsAsync is waiting. One save runs at a time, since each writes
-// the start offsets of all logs.
+// saveStartsForWaiters repeats SaveLogStartOffsets until no caller of SaveLogStartOffsetsAsync is waiting. One save runs at a time, since
+// each writes the start offsets of all logs.
 func (d *Dir) saveStartsForWaiters() {
 	for {
 		d.startsMu.Lock()
@@ -321,8 +321,8 @@ func (d *Dir) Checkpoint() {
 	}
 }
 
-// shrinkDurableFloorFile rewrites the file of durable floors without its outdated entries (RewriteDurableFloorFile), also on a full disk, and handles the
-// errors. It reports whether it has succeeded.
+// shrinkDurableFloorFile rewrites the file of durable floors without its outdated entries (RewriteDurableFloorFile), also on a full disk,
+// and handles the errors. It reports whether it has succeeded.
 func (d *Dir) shrinkDurableFloorFile() bool {
 	err := d.WithReserve(d.RewriteDurableFloorFile)
 	if err != nil {

@@ -56,8 +56,8 @@ func (l *Log) Basis() CompactionBasis {
 	return CompactionBasis{}
 }
 
-// UpdateCompactionBasis changes the log's compaction basis in memory. The caller must call SaveCompactionBases before it makes the change to the log that
-// the new basis describes. change runs under a lock, and must not do I/O.
+// UpdateCompactionBasis changes the log's compaction basis in memory. The caller must call SaveCompactionBases before it makes the change
+// to the log that the new basis describes. change runs under a lock, and must not do I/O.
 func (l *Log) UpdateCompactionBasis(change func(CompactionBasis) CompactionBasis) {
 	b := &l.dir.compactionBases
 	b.mu.Lock()

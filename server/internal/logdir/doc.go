@@ -117,8 +117,8 @@
 // batches, in the running node too. Two rules keep this true:
 //
 //   - A failed write may have reached the disk. So the code either assumes that it has (durableFloor.put), or stops the log.
-//   - If a write must be durable before the next change, it is retried first, and that change is refused until then (SaveStartOffsetAfterReset,
-//     durableFloor.pendingEndMarkers).
+//   - If a write must be durable before the next change, it is retried first, and that change is refused until then
+//     (SaveStartOffsetAfterReset, durableFloor.pendingEndMarkers).
 //
 // The error may fail a request. The directory and its logs stay online, and accept appends again once the error has ended. Only these
 // failures take a log or the directory offline until the node restarts:
@@ -146,7 +146,8 @@
 //	Close                  the file was synced, was only read, or is given up
 //	Remove                 of a .tmp or spill file, which a start removes; of an .unflushed or .gaps file, which stays true; of a
 //	                       snapshot that matches its records, which stays listed
-//	WriteBuffered, WriteBack   a sync follows and returns the same error, or the log is removed
+//	WriteBuffered,         a sync follows and returns the same error, or the log is removed
+//	WriteBack
 //	Sync                   of a log that has failed
 //	the reserves           they are made again when there is space
 //
@@ -156,7 +157,7 @@
 //
 //	millrace-durable-floor     how far each log was flushed (durable_floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go); an erasure empties them (journal_wipe.go)
-//	millrace-journal.preservedFiles.*    what the journal had of a log that was missing or damaged at a start (journal_preserved.go)
+//	millrace-journal.kept.*    what the journal had of a log that was missing or damaged at a start (journal_preserved.go)
 //	millrace-compaction-basis  what compaction has removed from each log (compaction_basis.go)
 //	millrace-manifest          a summary of every log at a clean shutdown, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is released when the disk is full (free_space.go)

@@ -20,8 +20,6 @@ import (
 
 // Terms:
 //   - A round is one group commit (sync.go).
-//   - A full round is one that begins while no direct sync runs.
-//   - A direct sync fsyncs segment files instead of the journal (sync_direct.go).
 //   - A drain fsyncs the logs whose appends are in a full journal file, so that the file can be reused (journal_drain.go).
 //   - "A start" is a startup of the broker.
 
@@ -111,8 +109,8 @@ type durableFloor struct {
 	retryOnFDLimit func(func() error) error // Dir.RetryOnFDLimit
 }
 
-// readDurableFloorFile reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The result
-// bad counts the entries with a wrong checksum, except those at the end of the file, which a crash may have torn.
+// readDurableFloorFile reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The
+// result bad counts the entries with a wrong checksum, except those at the end of the file, which a crash may have torn.
 func readDurableFloorFile(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
 	f = &durableFloor{fs: fsys, path: path.Join(dir, durableFloorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
@@ -250,8 +248,8 @@ func (f *durableFloor) appendEntryOf(b []byte, l *Log, flushed int64) []byte {
 	return appendDurableFloor(b, l.id, l.name.Partition, flushed)
 }
 
-// clampToRewriteLimit lowers an offset to what a checkpoint may save while the log's files are being truncated or replaced. It returns false if
-// no offset may be saved.
+// clampToRewriteLimit lowers an offset to what a checkpoint may save while the log's files are being truncated or replaced. It returns
+// false if no offset may be saved.
 func (f *durableFloor) clampToRewriteLimit(l *Log, offset int64) (int64, bool) {
 	if f == nil || f.numLimits.Load() == 0 {
 		return offset, true
@@ -306,8 +304,8 @@ func (f *durableFloor) release(l *Log) {
 	}
 }
 
-// dropReleasedRewriteLimits drops the rewriteLimit of each log whose truncation or replacement is over. A group commit calls it while no flush
-// is in progress, before it flushes any log.
+// dropReleasedRewriteLimits drops the rewriteLimit of each log whose truncation or replacement is over. A group commit calls it while no
+// flush is in progress, before it flushes any log.
 func (f *durableFloor) dropReleasedRewriteLimits() {
 	if f.numLimits.Load() == 0 {
 		return
@@ -385,8 +383,8 @@ func (f *durableFloor) put(entries []byte, sync bool) error {
 	return nil
 }
 
-// writeEndMarkers writes the end markers that cancel the durable floors of removed replicas, and fsyncs them unless the disk is full. It also
-// retries the end markers for which there was no space earlier.
+// writeEndMarkers writes the end markers that cancel the durable floors of removed replicas, and fsyncs them unless the disk is full. It
+// also retries the end markers for which there was no space earlier.
 func (f *durableFloor) writeEndMarkers(replicas []endedReplica) error {
 	err := f.append(func(b []byte) []byte {
 		for _, r := range replicas {
@@ -409,8 +407,8 @@ func (f *durableFloor) writeEndMarkers(replicas []endedReplica) error {
 	return f.sync()
 }
 
-// hasPendingEndMarker reports whether an earlier replica with this topic id and partition was removed, and the entry that records the removal
-// (its end marker) is not durable yet.
+// hasPendingEndMarker reports whether an earlier replica with this topic id and partition was removed, and the entry that records the
+// removal (its end marker) is not durable yet.
 func (f *durableFloor) hasPendingEndMarker(log kafka.TopicIDPartition) bool {
 	if !f.hasPendingEndMarkers.Load() {
 		return false

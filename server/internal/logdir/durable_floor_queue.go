@@ -8,7 +8,8 @@ import "sync"
 // durable floors, which reveal such a loss. A timer writes and fsyncs these entries in the background, so that a group
 // commit that uses only the journal does not wait for them.
 
-// maxFloorsPerWrite is how many logs get a durable floor entry in each durableFloorSyncDelay. It bounds the growth of the file to 160 KiB/s.
+// maxFloorsPerWrite is how many logs get a durable floor entry in each durableFloorSyncDelay. It bounds the growth of the file to 160
+// KiB/s.
 const maxFloorsPerWrite = 256
 
 // durableFloorQueue has the logs whose last flush is recorded only in the journal, the oldest first. Each log is in it once

@@ -13,7 +13,7 @@ import (
 // disk:
 //
 //	compareManifest   one listing of the log directory finds the partition directories that are missing, and those that are new
-//	adoptMovedLogs         a log that was moved from another log directory gets its checkpoint entries from there
+//	adoptMovedLogs    a log that was moved from another log directory gets its checkpoint entries from there
 //	compareSegments   in the background, one listing for each log finds an older copy or a deleted segment
 //
 // Terms:

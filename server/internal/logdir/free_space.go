@@ -113,7 +113,8 @@ func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	r.free.Store(usage.Free)
 }
 
-// hasSpaceForOptionalFile reports whether the disk has enough free space for an optional file of that size, which only improves performance.
+// hasSpaceForOptionalFile reports whether the disk has enough free space for an optional file of that size, which only improves
+// performance.
 func (r *spaceMonitor) hasSpaceForOptionalFile(size int64) bool {
 	return !r.full.Load() && size <= r.free.Load()/optionalFileDivisor
 }

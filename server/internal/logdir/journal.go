@@ -107,16 +107,18 @@ const (
 	journalSector       = vfs.DirectSector
 	endMarkerBaseOffset = -1
 
-	// journalHalfBytes is the usual size of each of the journal's two files. With many logs a file grows until it has writeBackBytesPerLog for the
-	// average log, because small fsyncs cost several times as much CPU for each byte. A start after a crash lists all entries in
-	// memory, so a file grows at most to maxJournalHalfBytes, and to 1/journalMemoryShare of the directory's part of the memory budget.
+	// journalHalfBytes is the usual size of each of the journal's two files. With many logs a file grows until it has
+	// writeBackBytesPerLog for the average log, because small fsyncs cost several times as much CPU for each byte. A start after a crash
+	// lists all entries in memory, so a file grows at most to maxJournalHalfBytes, and to 1/journalMemoryShare of the directory's part of
+	// the memory budget.
 	journalHalfBytes     = 32 << 20
 	writeBackBytesPerLog = 128 << 10
 	maxJournalHalfBytes  = 128 << 20
 	journalMemoryShare   = 8
 	// maxJournalRoundBytes is the maximum number of bytes that one round writes to the journal, in frames of up to maxJournalFrameBytes bytes.
-	// journalBytesPerLog is the maximum for one log; a log with more is fsynced directly. With minLogsForCostModel logs or more, whose fsyncs would
-	// queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach maxJournalBytesPerLog.
+	// journalBytesPerLog is the maximum for one log; a log with more is fsynced directly. With minLogsForCostModel logs or more, whose
+	// fsyncs would queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach
+	// maxJournalBytesPerLog.
 	maxJournalRoundBytes  = 8 << 20
 	maxJournalFrameBytes  = 1 << 20
 	journalBytesPerLog    = 32 << 10
@@ -253,9 +255,9 @@ type endedReplica struct {
 	run uint64
 }
 
-// excludeAndWriteEndMarkers keeps logs from using the journal until it switches files, and writes end markers that cancel their journal entries. The files
-// of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and only the file of
-// durable floors has them.
+// excludeAndWriteEndMarkers keeps logs from using the journal until it switches files, and writes end markers that cancel their journal
+// entries. The files of the logs must be fsynced already. If disk space or a file descriptor is lacking, the markers are skipped, and
+// only the file of durable floors has them.
 func (j *journal) excludeAndWriteEndMarkers(logs ...*Log) error {
 	var ends []journalEntry
 	for _, l := range logs {
@@ -296,7 +298,8 @@ func (j *journal) writeEndMarkers(ends []journalEntry) error {
 	return w.finish()
 }
 
-// writeRemovalEndMarkers writes the end markers of removed replicas, which cancel their entries in the journal and in the file of durable floors.
+// writeRemovalEndMarkers writes the end markers of removed replicas, which cancel their entries in the journal and in the file of durable
+// floors.
 func (j *journal) writeRemovalEndMarkers(removed []removedReplica) error {
 	ended := make([]endedReplica, 0, len(removed))
 	var journaled []*Log

@@ -45,8 +45,8 @@ func listPreservedFiles(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, err
 }
 
-// readPreservedFiles adds to the replay the journal entries that an earlier startup has saved for missing or damaged logs, if those logs have
-// a directory again.
+// readPreservedFiles adds to the replay the journal entries that an earlier startup has saved for missing or damaged logs, if those logs
+// have a directory again.
 func (r *replay) readPreservedFiles(dir string) error {
 	names, err := listPreservedFiles(r.fs, dir)
 	if err != nil || len(names) == 0 {
@@ -77,8 +77,8 @@ func (r *replay) readPreservedFile(name string, floors map[kafka.TopicIDPartitio
 	return r.addEntries(s, nil)
 }
 
-// preserveEntriesOfOfflineLogs makes sure that each missing or damaged log with journal entries has a preserved file, and deletes all other preserved
-// files. A start calls it before it rewrites the durable floors.
+// preserveEntriesOfOfflineLogs makes sure that each missing or damaged log with journal entries has a preserved file, and deletes all
+// other preserved files. A start calls it before it rewrites the durable floors.
 func (j *journal) preserveEntriesOfOfflineLogs() error {
 	d := j.dir
 	if d.clean {

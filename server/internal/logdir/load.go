@@ -379,7 +379,8 @@ func (d *Dir) options(tp kafka.TopicPartition, id kafka.TopicID) commitlog.Optio
 	}
 }
 
-// openLog opens one log. It returns an error only if the disk fails. A damaged log stays closed and offline, and the broker logs what to do.
+// openLog opens one log. It returns an error only if the disk fails. A damaged log stays closed and offline, and the broker logs what to
+// do.
 func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 	defer d.recovery.begin(tp)()
 	l := &Log{dir: d, name: tp}

@@ -11,7 +11,6 @@ import (
 
 // Terms:
 //   - The journal is the directory's write-ahead log (journal.go).
-//   - A run is one use of one of the journal's two files, from a switch to that file until the next switch.
 //   - A round is one group commit (sync.go).
 //   - The durable floor of a log is the offset up to which the log is known to be fsynced (durable_floor.go).
 //   - Damage means that fsynced records are corrupt or missing.

@@ -25,8 +25,8 @@ func HasJournal(fsys vfs.FS, dir string) bool {
 	})
 }
 
-// PreservedJournalFile returns the path of the file that preserves the journal entries of a damaged or missing log (journal_preserved.go), or "" if
-// there is none.
+// PreservedJournalFile returns the path of the file that preserves the journal entries of a damaged or missing log
+// (journal_preserved.go), or "" if there is none.
 func PreservedJournalFile(fsys vfs.FS, dir string, log kafka.TopicIDPartition) string {
 	name := path.Join(dir, preservedFileName(log))
 	if _, err := fsys.Stat(name); err != nil {

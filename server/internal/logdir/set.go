@@ -38,8 +38,8 @@ type startup struct {
 	fromManifest bool
 	// neverUsed is true if no broker has run on the directory before.
 	neverUsed bool
-	// startOffsetsSavedBeforeDeletion is true if log start offsets were always saved before segments were deleted, for as long as the directory was in
-	// use. Only then does a log that begins above its saved start offset prove that segments were lost.
+	// startOffsetsSavedBeforeDeletion is true if log start offsets were always saved before segments were deleted, for as long as the
+	// directory was in use. Only then does a log that begins above its saved start offset prove that segments were lost.
 	startOffsetsSavedBeforeDeletion bool
 	// mayLackTail has the replicas that had a cache mark at an unclean shutdown. They may have lost records that were acknowledged
 	// from the page cache (cache_mark.go).
@@ -309,7 +309,8 @@ func (l *Log) validateGaps() {
 	}
 }
 
-// skippedStartupWorkDelay is the delay of runSkippedStartupWork, after a start that has loaded the logs from the manifest without opening them.
+// skippedStartupWorkDelay is the delay of runSkippedStartupWork, after a start that has loaded the logs from the manifest without opening
+// them.
 const skippedStartupWorkDelay = 5 * time.Second
 
 // Start ends the startup after the last Claim, and starts the timers. It renames the unclaimed logs as stray logs, and forgets the
@@ -341,8 +342,8 @@ func (s Set) Start() {
 // never is the shortest interval that turns a timer off. A longer delay would overflow.
 const never = 100 * 365 * 24 * time.Hour
 
-// runSkippedStartupWork does the work that a start from the manifest has skipped. It deletes the directories that an earlier process left to be
-// deleted, and compares the segment files of each log with the manifest.
+// runSkippedStartupWork does the work that a start from the manifest has skipped. It deletes the directories that an earlier process left
+// to be deleted, and compares the segment files of each log with the manifest.
 func (d *Dir) runSkippedStartupWork() {
 	if _, err := d.list(); err != nil {
 		d.log.Warn("the log directory could not be listed; check the disk and the directory's permissions", "dir", d.Path, "err", err)
@@ -353,8 +354,8 @@ func (d *Dir) runSkippedStartupWork() {
 	d.compareSegments()
 }
 
-// requestStrayEndMarker prepares a log that no replica has claimed for its rename. It makes the next group commit cancel the entries of that log
-// in the file of durable floors and in the journal (the write-ahead log). Further calls do nothing.
+// requestStrayEndMarker prepares a log that no replica has claimed for its rename. It makes the next group commit cancel the entries of
+// that log in the file of durable floors and in the journal (the write-ahead log). Further calls do nothing.
 func (l *Log) requestStrayEndMarker() {
 	if l.log == nil {
 		l.dir.forgetUnopened(l.key())

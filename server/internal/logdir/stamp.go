@@ -31,12 +31,12 @@ type lastUsedTimestamp struct {
 	now   func() time.Time
 }
 
-// LastUsedTimestamp returns the last timestamp that was saved in the directory, or 0 if it has none. The controller uses it to detect an older
-// copy of the directory.
+// LastUsedTimestamp returns the last timestamp that was saved in the directory, or 0 if it has none. The controller uses it to detect an
+// older copy of the directory.
 func (d *Dir) LastUsedTimestamp() int64 { return d.lastUsed.saved.Load() }
 
-// loadLastUsedTimestamp reads lastUsedTimestampFile. A malformed timestamp counts as 0, the oldest, so that the controller does not assume that the replicas
-// here are complete.
+// loadLastUsedTimestamp reads lastUsedTimestampFile. A malformed timestamp counts as 0, the oldest, so that the controller does not
+// assume that the replicas here are complete.
 func (d *Dir) loadLastUsedTimestamp() error {
 	text, err := vfs.ReadFile(d.fs, d.File(lastUsedTimestampFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,8 +55,8 @@ func (d *Dir) loadLastUsedTimestamp() error {
 	return nil
 }
 
-// AdvanceLastUsedTimestamp durably saves a higher timestamp in the directory, so that it differs from all copies made so far. After a failure the
-// old one stays.
+// AdvanceLastUsedTimestamp durably saves a higher timestamp in the directory, so that it differs from all copies made so far. After a
+// failure the old one stays.
 func (d *Dir) AdvanceLastUsedTimestamp() {
 	s := &d.lastUsed
 	s.mu.Lock()

@@ -59,8 +59,8 @@ func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, err
 	return readOffsets(fsys, path.Join(dir, compactedFile))
 }
 
-// ReadCompactionBasis returns the compaction basis of a log, which records what compaction has removed. The result is zero if the log has none
-// or the file cannot be read.
+// ReadCompactionBasis returns the compaction basis of a log, which records what compaction has removed. The result is zero if the log has
+// none or the file cannot be read.
 func ReadCompactionBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBasis {
 	text, _ := vfs.ReadFile(fsys, path.Join(dir, basisFile))
 	for line := range strings.Lines(string(text)) {

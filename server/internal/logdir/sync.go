@@ -134,8 +134,8 @@ func (d *Dir) enforceFlushMs() {
 	}
 }
 
-// retryAfterShortage queues a log for a round again after a pause, when disk space or a file descriptor may be available. All such logs share
-// one timer, however many rounds fail meanwhile. A nil log just requests a round.
+// retryAfterShortage queues a log for a round again after a pause, when disk space or a file descriptor may be available. All such logs
+// share one timer, however many rounds fail meanwhile. A nil log just requests a round.
 func (s *syncer) retryAfterShortage(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,8 +172,8 @@ func (d *Dir) StartSync() {
 	s.start()
 }
 
-// requestEndMarker makes the next full round write the end marker of a removed replica. The marker cancels its entries in the durable floor and
-// the journal, so that they do not apply to a replica that comes back under the same topic id. l may be nil.
+// requestEndMarker makes the next full round write the end marker of a removed replica. The marker cancels its entries in the durable
+// floor and the journal, so that they do not apply to a replica that comes back under the same topic id. l may be nil.
 func (s *syncer) requestEndMarker(log kafka.TopicIDPartition, l *Log) {
 	if s.dir.Offline() {
 		return
@@ -258,8 +258,8 @@ func (s *syncer) respondAndExit(notices Notices) {
 	s.goroutineExited.Broadcast()
 }
 
-// writeEndMarkers writes the end markers of the removed replicas, after which their directories may be renamed. It schedules another round if
-// the disk had no space for the markers.
+// writeEndMarkers writes the end markers of the removed replicas, after which their directories may be renamed. It schedules another
+// round if the disk had no space for the markers.
 func (s *syncer) writeEndMarkers(removed []removedReplica) {
 	if len(removed) == 0 && !s.dir.durableFloors.hasPendingEndMarkers.Load() || s.dir.Offline() {
 		return

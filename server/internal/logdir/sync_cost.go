@@ -86,8 +86,8 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 }
 
 // breakEven returns the size at which an append costs the same through the journal as with a direct fsync. A direct fsync costs
-// perSync. The journal costs the bytes once more, and a later write for each writeBackBytesPerLog of them. The result is journalBytesPerLog as long
-// as the samples are too few or too similar to separate the two costs.
+// perSync. The journal costs the bytes once more, and a later write for each writeBackBytesPerLog of them. The result is
+// journalBytesPerLog as long as the samples are too few or too similar to separate the two costs.
 func (c *syncCost) breakEven() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -123,9 +123,9 @@ func (s *syncer) queueAfterDirectSync(l *Log) {
 	s.awaitingDirectSync = append(s.awaitingDirectSync, l)
 }
 
-// requeueWaitingItems queues the items that must wait for a later round, and returns the others. The items that exceed the journal's limit for
-// one round go to the front of the next round. They are not fsynced directly, because hundreds of small fsyncs would take so long
-// that their logs would exceed the limit again.
+// requeueWaitingItems queues the items that must wait for a later round, and returns the others. The items that exceed the journal's
+// limit for one round go to the front of the next round. They are not fsynced directly, because hundreds of small fsyncs would take so
+// long that their logs would exceed the limit again.
 func (s *syncer) requeueWaitingItems(items []syncItem, kind roundKind) []syncItem {
 	var next []*Log
 	items = slices.DeleteFunc(items, func(it syncItem) bool {

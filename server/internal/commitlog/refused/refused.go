@@ -100,8 +100,8 @@ func IsLaterSequence(sequence, other int32) bool {
 	return distance > 0 && distance <= math.MaxInt32/2
 }
 
-// WasRefusedForSequenceGap reports whether the last refused batch of b's producer and partition was refused in this leader epoch, and only because
-// an earlier batch may be missing (RecordSequenceGap).
+// WasRefusedForSequenceGap reports whether the last refused batch of b's producer and partition was refused in this leader epoch, and
+// only because an earlier batch may be missing (RecordSequenceGap).
 func (bs *Batches) WasRefusedForSequenceGap(b *Batch, leaderEpoch int32) bool {
 	last, found := bs.find(b)
 	return found && last.leaderEpoch == leaderEpoch
@@ -110,8 +110,8 @@ func (bs *Batches) WasRefusedForSequenceGap(b *Batch, leaderEpoch int32) bool {
 // RecordSequenceGap records that a leader has refused b only because an earlier batch may be missing.
 func (bs *Batches) RecordSequenceGap(b *Batch, leaderEpoch int32) { bs.remember(b, leaderEpoch) }
 
-// Record records the outcome of appending b, other than a refusal for a gap in the sequence numbers (RecordSequenceGap). err is nil if the log
-// has the batch, and otherwise the reason why it was not appended.
+// Record records the outcome of appending b, other than a refusal for a gap in the sequence numbers (RecordSequenceGap). err is nil if
+// the log has the batch, and otherwise the reason why it was not appended.
 func (bs *Batches) Record(b *Batch, err error) {
 	switch {
 	case err != nil && isRetried(kafka.CodeOf(err)):

@@ -14,9 +14,9 @@ import (
 
 // Terms: A file is pinned, and so stays open, between Handle.Acquire and Handle.Release.
 
-// AppendBufferConfig configures the buffering of appends in memory. A file may keep its last bytes, its tail, in memory instead of writing them,
-// so that a small batch needs no write or read system call of its own. This is for logs that are made durable by other means than
-// their files: by the journal, the write-ahead log of package logdir.
+// AppendBufferConfig configures the buffering of appends in memory. A file may keep its last bytes, its tail, in memory instead of
+// writing them, so that a small batch needs no write or read system call of its own. This is for logs that are made durable by other
+// means than their files: by the journal, the write-ahead log of package logdir.
 //
 //	file    ┌──────────────────────────────┐
 //	        │ written                      │
@@ -61,8 +61,8 @@ const (
 // Budget returns the memory budget of the directory, or nil.
 func (hs *Handles) Budget() *budget.Budget { return hs.appendBuffers.Budget }
 
-// ErrDiskFullForBuffered is wrapped by the error for a file whose tail (the appends that are buffered in memory) could not be written because the
-// disk is full. The bytes stay in memory.
+// ErrDiskFullForBuffered is wrapped by the error for a file whose tail (the appends that are buffered in memory) could not be written
+// because the disk is full. The bytes stay in memory.
 var ErrDiskFullForBuffered = errors.New("the disk has no space for bytes that are held in memory")
 
 // tailManager is the part of Handles that accounts for the in-memory tails of all files, and runs the sweeps that write them.
@@ -89,7 +89,8 @@ func (hs *Handles) EnableAppendBuffering(h AppendBufferConfig) {
 // writes the excess to the files.
 func (hs *Handles) SetAppendBufferLimit(bytes int64) { hs.appendBuffers.limit.Store(bytes) }
 
-// BufferedBytes returns how many bytes of memory the buffered appends of all files take. Writing them needs at most as much space on the disk.
+// BufferedBytes returns how many bytes of memory the buffered appends of all files take. Writing them needs at most as much space on the
+// disk.
 func (hs *Handles) BufferedBytes() int64 { return hs.appendBuffers.bytes.Load() }
 
 func (hs *Handles) withReservedSpace(write func() error) error {

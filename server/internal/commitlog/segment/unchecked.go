@@ -3,8 +3,8 @@ package segment
 // A segment tracks which of its bytes an earlier process wrote and no read has verified yet. The log checks the CRCs of those batches
 // before it serves them for the first time.
 
-// HasUnverifiedBytes reports whether some of the bytes between two positions were in the file when it was opened, and have not been verified since.
-// The disk may have damaged them meanwhile.
+// HasUnverifiedBytes reports whether some of the bytes between two positions were in the file when it was opened, and have not been
+// verified since. The disk may have damaged them meanwhile.
 func (s *Segment) HasUnverifiedBytes(from, to int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -31,8 +31,8 @@ type Options struct {
 	Now func() time.Duration
 	// Wall is the wall clock, for the ages of records.
 	Wall func() time.Time
-	// ExtraTombstoneRetention returns how long a log's tombstones and transaction markers are kept beyond their delete horizon, so that lagging replicas
-	// can still fetch them.
+	// ExtraTombstoneRetention returns how long a log's tombstones and transaction markers are kept beyond their delete horizon, so that
+	// lagging replicas can still fetch them.
 	ExtraTombstoneRetention func(*logdir.Log) time.Duration
 	// Paused reports whether no pass over a log may begin. Once it is true and Slot.Busy is false, the log stays as it is. May be nil.
 	Paused func(*logdir.Log) bool

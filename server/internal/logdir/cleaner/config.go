@@ -18,12 +18,13 @@ type Config struct {
 	LoadFactor               float64 // how much of the memory for keys is used
 	BytesPerSecond           float64 // read and written, by all threads together
 	Backoff                  time.Duration
-	// MaxExtraTombstoneRetention bounds how long tombstones and transaction markers are kept for a replica that is out of sync. It is not configurable.
+	// MaxExtraTombstoneRetention bounds how long tombstones and transaction markers are kept for a replica that is out of sync. It is not
+	// configurable.
 	MaxExtraTombstoneRetention time.Duration
 }
 
-// maxExtraTombstoneRetention lets a broker be down for a week without having to re-replicate its compacted logs. In return, the keys of deleted records
-// stay in the other replicas for up to that long.
+// maxExtraTombstoneRetention lets a broker be down for a week without having to re-replicate its compacted logs. In return, the keys of
+// deleted records stay in the other replicas for up to that long.
 const maxExtraTombstoneRetention = 7 * 24 * time.Hour
 
 // DefaultConfig returns Kafka's defaults.
