@@ -142,8 +142,8 @@ func (s *clusterSnapshot) directories() map[kafka.DirectoryID]int16 {
 	return places
 }
 
-// internalReplicationFactor returns the lowest replication factor that any broker is configured with for an internal topic, or 0 if none reports
-// one. The value comes from the load reports, because the controller's own configuration file may lack the setting.
+// internalReplicationFactor returns the lowest replication factor that any broker is configured with for an internal topic, or 0 if
+// none reports one. The value comes from the load reports, because the controller's own configuration file may lack the setting.
 func (s *clusterSnapshot) internalReplicationFactor(topic string) (factor int) {
 	for _, r := range s.reports {
 		if r == nil {

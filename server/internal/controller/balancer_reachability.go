@@ -15,8 +15,8 @@ import (
 // own address does not work, because the name is not in DNS yet or advertised.listeners is wrong. Its partitions would then accept
 // no writes once it leads them. To prevent that, the controller probes a new broker's advertised address first.
 
-// excludeUnreachableBrokers probes the new brokers, and excludes those that the controller cannot reach from this round (run) of the balancer,
-// so that they get no replicas. It runs without the controller's lock.
+// excludeUnreachableBrokers probes the new brokers, and excludes those that the controller cannot reach from this round (run) of the
+// balancer, so that they get no replicas. It runs without the controller's lock.
 func (r *balancerRound) excludeUnreachableBrokers(reach func(broker int32) error, self int32) {
 	s := &r.active.balancer
 	if reach == nil || r.mode == balance.Off {

@@ -65,8 +65,8 @@ func balanceRate(keys *config.Table, layers []config.Layer) int64 {
 	return quota.NoLimit
 }
 
-// AddingReplicasThrottle returns a broker's replication throttle, in bytes per second, for replicas that reassignments are adding. layers are
-// the broker's configs. There is no limit while the balancer is off and no broker is being drained.
+// AddingReplicasThrottle returns a broker's replication throttle, in bytes per second, for replicas that reassignments are adding.
+// layers are the broker's configs. There is no limit while the balancer is off and no broker is being drained.
 func AddingReplicasThrottle(image *metadata.Image, keys *config.Table, layers []config.Layer) int64 {
 	if balanceMode(keys, layers) == balance.Off && !anyBrokerInState(image, balance.Drain) {
 		return quota.NoLimit
@@ -114,9 +114,9 @@ func balanceStateRecord(id int32, state balance.State) record {
 	return configRecord(kafka.ResourceBroker, nodeName(id), BalanceBrokerKey, config.Value(state.String()))
 }
 
-// initialBalanceModeRecords returns the record that stores balance.mode as a cluster-wide config, if none is stored yet. It enables the balancer
-// in a cluster that has neither brokers nor topics, and it publishes a mode from the controller's configuration file, which the
-// brokers cannot read. In any other cluster the balancer stays off, because an upgrade must not start moving terabytes.
+// initialBalanceModeRecords returns the record that stores balance.mode as a cluster-wide config, if none is stored yet. It enables the
+// balancer in a cluster that has neither brokers nor topics, and it publishes a mode from the controller's configuration file, which
+// the brokers cannot read. In any other cluster the balancer stays off, because an upgrade must not start moving terabytes.
 func (v *view) initialBalanceModeRecords() []record {
 	mode := v.balanceMode()
 	file, inFile := v.static[BalanceModeKey]

@@ -27,7 +27,7 @@ const (
 	// defaultDisconnectTimeout is how long a broker whose connection was closed may stay silent before it is fenced (fast_fencing.go).
 	defaultDisconnectTimeout = 500 * time.Millisecond
 	// minLeaderSilence is the minimum time for which the active controller must be silent before the quorum elects another one. A
-	// broker's lease, the time for which it is promised not to be fenced (lease.go), depends on this value. So it is a constant and
+	// broker's lease, during which it is not fenced for missing heartbeats (lease.go), depends on this value. So it is a constant and
 	// not this node's controller.quorum.fetch.timeout.ms, because another voter may be configured with a lower timeout.
 	minLeaderSilence = quorum.MinFetchTimeout
 )

@@ -57,8 +57,9 @@ func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decisio
 	return decision{records: records, response: response}, nil
 }
 
-// electLeader runs a preferred or unclean election for one partition. A working leader is not replaced at once, but is requested to
-// hand the partition over when its followers have caught up (elect_wait.go). The error is then errHandoverPending.
+// electLeader runs a preferred or unclean election for one partition. A working leader that supports handovers is not replaced at
+// once, but is requested to hand the partition over when its followers have caught up (elect_wait.go). The error is then
+// errHandoverPending.
 func (v *view) electLeader(kind int8, name string, partition int32) (*record, error) {
 	if kind != electionPreferred && kind != electionUnclean {
 		return nil, kafka.InvalidRequest.Errorf("%d is no type of election", kind)

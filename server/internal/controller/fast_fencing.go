@@ -14,9 +14,9 @@ import (
 // broker is then fenced after half a second instead of a whole session. A broker that sends heartbeats less often is
 // given two heartbeat intervals.
 //
-// A lease is a controller's promise that a broker will not be fenced for a given time (lease.go). After a controller election, a
-// broker keeps the lease of the previous controller although its heartbeats fail. So a new controller does not fence it for a closed
-// connection before that lease has ended.
+// A lease is a controller's promise that a broker will not be fenced for missing heartbeats during a given time (lease.go). After a
+// controller election, a broker keeps the lease of the previous controller although its heartbeats fail. So a new controller does not
+// fence it for a closed connection before that lease has ended.
 func (c *Controller) Disconnected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

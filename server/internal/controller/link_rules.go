@@ -74,8 +74,8 @@ func (v *view) keepSharedRules(deleted string) (records []record) {
 	return records
 }
 
-// linkRecordsForDeletedTopic returns the records that update the configs of links when a topic is deleted. A link does not replicate a topic of
-// that name again, unless it is in standby mode, where the source decides which topics exist.
+// linkRecordsForDeletedTopic returns the records that update the configs of links when a topic is deleted. A link does not replicate a
+// topic of that name again, unless it is in standby mode, where the source decides which topics exist.
 //
 // The link config kafka.LinkLeft+topic excludes a topic from replication. metadata.LinkDeletedMark+topic records that the topic had
 // been promoted (made writable) before its deletion.

@@ -90,8 +90,8 @@ func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	return nil
 }
 
-// topicTieredWhileLinked returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredCopiesLevel. It returns "" if
-// there is none.
+// topicTieredWhileLinked returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredCopiesLevel. It
+// returns "" if there is none.
 func (v *view) topicTieredWhileLinked() string {
 	for t := range v.image.Topics() {
 		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LinkCopy().Tiered }) {

@@ -225,8 +225,8 @@ func (v *view) syncLinkedTopic(source *wire.CreateTopicsRequestTopics) ([]record
 	return v.updateCopy(t, source, restart, wanted)
 }
 
-// copyReplicationFactor returns the replication factor of a new copy. Unless the link sets one, it is the source's factor, reduced to the number
-// of available brokers, but at least this cluster's default.replication.factor.
+// copyReplicationFactor returns the replication factor of a new copy. Unless the link sets one, it is the source's factor, reduced to
+// the number of available brokers, but at least this cluster's default.replication.factor.
 func (v *view) copyReplicationFactor(source *wire.CreateTopicsRequestTopics) int16 {
 	if factor, err := config.ParseInt32(v.image.Link(source.Link.Name)[linkFactor]); err == nil {
 		return int16(factor)

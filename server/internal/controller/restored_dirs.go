@@ -26,8 +26,8 @@ import (
 //     replicas (missedLogStartAdvance).
 //  3. A copy from the last seconds before a crash cannot be told from the real disk. So an electable follower never truncates below
 //     its high watermark. It sends an objection in its heartbeat instead, and the leader leaves the ISR and the ELR
-//     (replaceIncompleteLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a prefix
-//     of its own (replication/unverified_leader.go).
+//     (replaceIncompleteLeaders). Above the high watermark, the follower objects to a leader that has just started and whose log is a
+//     prefix of its own (replication/unverified_leader.go).
 
 // stampInterval is how often the directory stamps from heartbeats, which say when each log directory was last in use, are written to
 // the metadata. Fencing a broker writes them at once, so the interval matters only if the controller fails together with the broker.

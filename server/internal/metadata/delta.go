@@ -93,8 +93,8 @@ func replayErrorf(m wire.Message, format string, args ...any) error {
 }
 
 // Replay applies one record to the delta. Its slices, maps and pointers may be kept, so the record must not be changed afterwards. Records
-// that begin and end metadata transactions (KIP-868) have no effect here: the Loader handles them. The error is a *ReplayError, and leaves the
-// delta unchanged.
+// that begin and end metadata transactions (KIP-868) have no effect here: the Loader handles them. The error is a *ReplayError, and
+// leaves the delta unchanged.
 func (d *Delta) Replay(m wire.Message) error {
 	if d.applied != nil {
 		panic("metadata: replay over a delta that was applied")
@@ -200,8 +200,8 @@ func (d *Delta) ChangedConfigs() iter.Seq[ConfigResource] {
 	return slices.Values(slices.SortedFunc(maps.Keys(d.touched.configs), ConfigResource.compare))
 }
 
-// ChangedBrokers returns the old and the new registration of each broker that changed, by id. The old one is nil for a new broker, the new one
-// for a removed broker.
+// ChangedBrokers returns the old and the new registration of each broker that changed, by id. The old one is nil for a new broker, the
+// new one for a removed broker.
 func (d *Delta) ChangedBrokers() iter.Seq2[*Broker, *Broker] {
 	return func(yield func(*Broker, *Broker) bool) {
 		for _, id := range slices.Sorted(maps.Keys(d.touched.brokers)) {

@@ -121,7 +121,8 @@ func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 }
 
 // RecordVersion returns the version in which a record is written at a metadata.version: the newest that every node which knows that
-// metadata.version can read. 0 means that the metadata.version is not known; the record is then written for the latest, which loses nothing.
+// metadata.version can read. 0 means that the metadata.version is not known; the record is then written for the latest, which loses
+// nothing.
 func RecordVersion(m wire.Message, metadataVersion int16) int16 {
 	if metadataVersion == 0 {
 		metadataVersion = LatestMetadataVersion

@@ -79,9 +79,10 @@ const minHeartbeatInterval = 100 * time.Millisecond
 // interval, the partition would keep its unreachable leader.
 const MaxHeartbeatInterval = 3 * time.Second
 
-// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxHeartbeatInterval and half of the lease that was
-// just granted. The interval is a setting of the broker, and the session timeout is a setting of the controller. So neither node can
-// reject a combination with which the session would expire between any two heartbeats, and the broker adapts its interval instead.
+// RenewAfter returns the time until the next heartbeat: the configured interval, but at most MaxHeartbeatInterval and half of the lease
+// that was just granted. The interval is a setting of the broker, and the session timeout is a setting of the controller. So neither
+// node can reject a combination with which the session would expire between any two heartbeats, and the broker adapts its interval
+// instead.
 func RenewAfter(interval, leaseDuration time.Duration) time.Duration {
 	interval = min(interval, MaxHeartbeatInterval)
 	if leaseDuration <= 0 {

@@ -396,8 +396,8 @@ func (s ruleScope) servesOnlyCopies(r Rule) bool {
 	}
 }
 
-// concernsOtherTopicUser reports whether a rule can apply to a principal that uses topics which the link does not copy (ruleScope.otherTopicUsers). A
-// quota that names no user applies to all principals.
+// concernsOtherTopicUser reports whether a rule can apply to a principal that uses topics which the link does not copy
+// (ruleScope.otherTopicUsers). A quota that names no user applies to all principals.
 func (s ruleScope) concernsOtherTopicUser(r Rule) bool {
 	principal := cmp.Or(r.ACL.Principal, acl.AnyUser)
 	for _, part := range r.Entity {
@@ -408,8 +408,8 @@ func (s ruleScope) concernsOtherTopicUser(r Rule) bool {
 	return s.otherTopicUsers[principal] || s.otherTopicUsers[acl.AnyUser] || principal == acl.AnyUser && len(s.otherTopicUsers) > 0
 }
 
-// concernsPromotedTopic reports whether an ACL or quota may concern the clients of a promoted topic, a former copy that was made writable. Those
-// clients use this cluster now, and still need the rule even if it is removed at the source.
+// concernsPromotedTopic reports whether an ACL or quota may concern the clients of a promoted topic, a former copy that was made
+// writable. Those clients use this cluster now, and still need the rule even if it is removed at the source.
 func (s ruleScope) concernsPromotedTopic(r Rule) bool {
 	if r.ACL.ResourceType == ACLTopic {
 		return r.ACL.Covers(s.promoted)

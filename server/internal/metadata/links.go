@@ -51,8 +51,8 @@ const LinkGenerationsLevel = 2
 // requires it of all brokers while a link has link.sync.
 const LinkSyncLevel = 3
 
-// TieredCopiesLevel is the level of MillraceFeature that is finalized when a linked topic is first tiered, or link.tiered is first set. That
-// keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
+// TieredCopiesLevel is the level of MillraceFeature that is finalized when a linked topic is first tiered, or link.tiered is first set.
+// That keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
 const TieredCopiesLevel = 4
 
 // SafeguardsLevel is the level of MillraceFeature with which a broker registers if it has the safeguards against data loss: it never
@@ -65,8 +65,8 @@ const SafeguardsLevel = 5
 // finalized. The controller requires it of all brokers when one of these settings is set.
 const LinkStandbyLevel = 6
 
-// DeletionProtectionLevel is the level of MillraceFeature of a node that enforces deletion.protection.enable. It is never finalized, so that a
-// node can be rolled back. All nodes need it when the setting is added.
+// DeletionProtectionLevel is the level of MillraceFeature of a node that enforces deletion.protection.enable. It is never finalized, so
+// that a node can be rolled back. All nodes need it when the setting is added.
 const DeletionProtectionLevel = 7
 
 // ProducerIDBase returns the number that a cluster adds to the producer ids that it allocates. Every cluster counts from 0, and a
@@ -143,8 +143,8 @@ func (c LinkCopy) WriteToRecord(r *wire.PartitionRecord) {
 //
 // A log has the generation 0 if an earlier release created it, or if its mark was lost in a crash. The controller's state decides
 // then. A restart ends only when the members of the ISR have emptied their logs, and it clears the ELR. So every replica that can be
-// elected cleanly has the current generation. In LinkNone and LinkBecomingReadOnly, where the records are this cluster's own, a log with any
-// other generation is treated in the same way. The first ISR of a new copy is an exception, which the broker checks itself.
+// elected cleanly has the current generation. In LinkNone and LinkBecomingReadOnly, where the records are this cluster's own, a log
+// with any other generation is treated in the same way. The first ISR of a new copy is an exception, which the broker checks itself.
 func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	switch current := p.LinkCopy().Generation; {
 	case current == 0 || current == generation:

@@ -10,15 +10,15 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// Publisher receives a new image and the changes since the last one that it received. Publishers are called one after the other, in the order
-// given to NewLoader, so the earlier ones have seen every image that a later one sees.
+// Publisher receives a new image and the changes since the last one that it received. Publishers are called one after the other, in the
+// order given to NewLoader, so the earlier ones have seen every image that a later one sees.
 type Publisher func(image *Image, delta *Delta)
 
 // Loader turns the committed log into images. It is a state machine of the metadata quorum: Apply, Restore, Snapshot
 // and LeaderChanged are called from one goroutine, in the order of the log, and never wait for a publisher.
 //
-// Publishers run in Run's goroutine (or in Publish's caller). A slow one does not delay the log: everything that was loaded meanwhile reaches
-// the publishers as one image and one delta.
+// Publishers run in Run's goroutine (or in Publish's caller). A slow one does not delay the log: everything that was loaded meanwhile
+// reaches the publishers as one image and one delta.
 type Loader struct {
 	publishers []Publisher
 	image      atomic.Pointer[Image]

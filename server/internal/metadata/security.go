@@ -10,8 +10,8 @@ import (
 // built. It shares each tree with the previous image until the first write, for which Successor makes a copy-on-write clone.
 // markTouched records which keys the delta has written.
 
-// copyACLsOnWrite gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is. copyScramOnWrite
-// and copyTokensOnWrite do the same for SCRAM credentials and delegation tokens.
+// copyACLsOnWrite gives the delta its own copy-on-write tree of ACLs before the first change, so that the base image stays as it is.
+// copyScramOnWrite and copyTokensOnWrite do the same for SCRAM credentials and delegation tokens.
 func (d *Delta) copyACLsOnWrite() {
 	if !d.copied.acls {
 		d.copied.acls = true

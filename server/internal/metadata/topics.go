@@ -9,8 +9,7 @@ import (
 )
 
 // This file replays the metadata records of topics and partitions. Delta.next is the image that is being built. It shares each tree
-// with the previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which keys the
-// delta has written.
+// with the previous image until the first write, for which Successor makes a copy-on-write clone.
 
 // The values with which a PartitionChangeRecord says that a field does not change.
 const (
