@@ -134,10 +134,10 @@ const (
 	catchUpTimeout = 10 * time.Minute
 )
 
-// extraTombstoneRetention returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A replica that
-// misses one has to re-replicate the whole log, so they are kept for up to maxRetention while a replica is out of sync and the disk
-// has free space. While a follower is making progress through the compacted part, they are kept without a limit, because otherwise
-// that follower might never finish. They are also kept while the replica moves to another log directory.
+// extraTombstoneRetention returns how long the cleaner must keep tombstones and transaction markers beyond delete.retention.ms. A
+// replica that misses one has to re-replicate the whole log, so they are kept for up to maxRetention while a replica is out of sync and
+// the disk has free space. While a follower is making progress through the compacted part, they are kept without a limit, because
+// otherwise that follower might never finish. They are also kept while the replica moves to another log directory.
 func (p *Partition) extraTombstoneRetention(maxRetention time.Duration) time.Duration {
 	if p.dir.manager.moves.moveOf(p) != nil { // the log is being copied to another log directory
 		return unlimitedTombstoneRetention

@@ -198,8 +198,8 @@ func (p *Partition) setDeletions(all []*pendingDeletion) {
 	p.deletions.Store(&all)
 }
 
-// deletionWaitsForFollower reports whether a pending DeleteRecords request still needs a follower to advance its log start offset. The argument
-// is the log start offset that the follower has reported.
+// deletionWaitsForFollower reports whether a pending DeleteRecords request still needs a follower to advance its log start offset. The
+// argument is the log start offset that the follower has reported.
 func (p *Partition) deletionWaitsForFollower(reported int64) bool {
 	return p.deletions.Load() != nil && reported < p.log.StartOffset()
 }

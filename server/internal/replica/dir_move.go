@@ -230,8 +230,8 @@ func (x *dirMove) discard() {
 	}
 }
 
-// errRestartCopy means that the copy must be discarded and made again. errAppendsPending means that the copy cannot replace the original yet
-// because appends are still pending, so the swap is retried.
+// errRestartCopy means that the copy must be discarded and made again. errAppendsPending means that the copy cannot replace the
+// original yet because appends are still pending, so the swap is retried.
 var (
 	errRestartCopy    = errors.New("the current log was truncated while it was copied")
 	errAppendsPending = errors.New("some produce requests are still pending")

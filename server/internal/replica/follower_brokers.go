@@ -94,7 +94,8 @@ func (m *Manager) noteDelay(node int32, delay time.Duration) {
 	})
 }
 
-// warnAboutStuckFollowers logs a warning about followers whose fetches arrive but whose logs do not grow, at most once a minute for each broker.
+// warnAboutStuckFollowers logs a warning about followers whose fetches arrive but whose logs do not grow, at most once a minute for
+// each broker.
 func (p *Partition) warnAboutStuckFollowers(nodes []int32, now time.Duration) {
 	m := p.dir.manager
 	for _, node := range nodes {

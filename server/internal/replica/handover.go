@@ -38,8 +38,8 @@ type handover struct {
 	// mayBeAccepted is true from each AlterPartition request for the election of the successor until a response shows that this
 	// replica is still the leader.
 	mayBeAccepted atomic.Bool
-	// refusedAsStale is true once the controller has refused the handover because the request's epochs are outdated. A leader on a full disk
-	// then also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program
+	// refusedAsStale is true once the controller has refused the handover because the request's epochs are outdated. A leader on a full
+	// disk then also asks to leave the ISR, which the controller accepts in any epoch. That prevents this sequence: 1. another program
 	// keeps the disk full and uses up the reserved space, 2. the partition changes, 3. the broker cannot store the new metadata, and
 	// repeats its request with the old epoch forever.
 	refusedAsStale bool
@@ -58,10 +58,10 @@ const (
 	handoverRetryBackoff = 500 * time.Millisecond
 )
 
-// mayAckBeforeHighWatermark reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not allowed while
-// the leadership is about to end: during a handover, a shutdown, or an operator's re-replication of this replica (recopy.go). A
-// partition with replication factor 1 never does it, even during a reassignment: its records must be readable when they are
-// acknowledged, and must survive a crash of the leader.
+// mayAckBeforeHighWatermark reports whether acks=1 may be acknowledged before the high watermark has passed the records. That is not
+// allowed while the leadership is about to end: during a handover, a shutdown, or an operator's re-replication of this replica
+// (recopy.go). A partition with replication factor 1 never does it, even during a reassignment: its records must be readable when they
+// are acknowledged, and must survive a crash of the leader.
 //
 // The caller holds waitMu, so every waiting entry was appended before the log end offset that a later handover records.
 func (p *Partition) mayAckBeforeHighWatermark() bool {
@@ -115,9 +115,9 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 	return p.isrHasRecordsBefore(h.end)
 }
 
-// isrHasRecordsBefore reports whether all in-sync replicas have the records before an offset. The high watermark alone cannot tell, because it
-// does not advance while the ISR is below min.insync.replicas. The offset is limited to the log end offset, because the leader of a
-// linked partition may have truncated its log since. The caller holds mu.
+// isrHasRecordsBefore reports whether all in-sync replicas have the records before an offset. The high watermark alone cannot tell,
+// because it does not advance while the ISR is below min.insync.replicas. The offset is limited to the log end offset, because the
+// leader of a linked partition may have truncated its log since. The caller holds mu.
 func (p *Partition) isrHasRecordsBefore(offset int64) bool {
 	return p.highWatermark.Load() >= offset || p.leaderState.ISRReached(min(offset, p.log.EndOffset()))
 }

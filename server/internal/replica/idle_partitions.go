@@ -26,8 +26,8 @@ func (p *Partition) takeChangeSnapshot() changeSnapshot {
 	return changeSnapshot{changes: p.changes.Load(), committed: p.log != nil && p.highWatermark.Load() == p.log.EndOffset()}
 }
 
-// activateInFetchSessions activates the partition in all fetch sessions in which it is idle. Call it after any change that a fetch could see, and
-// before waking the waiting fetches. The caller must not hold waitMu.
+// activateInFetchSessions activates the partition in all fetch sessions in which it is idle. Call it after any change that a fetch
+// could see, and before waking the waiting fetches. The caller must not hold waitMu.
 func (p *Partition) activateInFetchSessions() {
 	p.changes.Add(1)
 	for w := p.lastIdle(); w != nil; w = p.lastIdle() {
@@ -47,9 +47,9 @@ func (p *Partition) lastIdle() *idleWatch {
 	return p.waiting.idle[len(p.waiting.idle)-1]
 }
 
-// sessionTerms returns the inputs of a fetch response that can change without a call of Partition.activateInFetchSessions: the reader's identity, its
-// authorization, and whether the broker has a lease from the controller. When they change, the session reads its idle partitions
-// again.
+// sessionTerms returns the inputs of a fetch response that can change without a call of Partition.activateInFetchSessions: the reader's
+// identity, its authorization, and whether the broker has a lease from the controller. When they change, the session reads its idle
+// partitions again.
 //
 // Before the first read, hasLease must be the value that mayIdle uses. Otherwise a partition could become idle under terms that do
 // not change when the lease ends.

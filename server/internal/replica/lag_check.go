@@ -18,8 +18,8 @@ const lagCheckInterval = 500 * time.Millisecond
 const defaultMaxSilence = 3 * time.Second
 
 // maxFollowerSilence returns how long a member of an ISR may go without fetching. It grows in proportion when replica.lag.time.max.ms or
-// broker.session.timeout.ms is raised. The limit thus stays above the session timeout: when a broker fails, the controller removes it
-// from all ISRs at once, before the leaders would request that for each partition.
+// broker.session.timeout.ms is raised. Unless replica.lag.time.max.ms caps it, the limit thus stays above the session timeout: when a
+// broker fails, the controller removes it from all ISRs at once, before the leaders would request that for each partition.
 func (c *BrokerConfig) maxFollowerSilence() time.Duration {
 	return min(c.ReplicaLagMax, max(defaultMaxSilence, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
 }

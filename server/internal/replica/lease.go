@@ -128,8 +128,8 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 	return err
 }
 
-// hasCurrentHighWatermark reports whether this follower's high watermark is current enough to report to a consumer at an offset: the follower
-// is in the ISR, its broker has a lease from the controller, and the consumer is not ahead of it.
+// hasCurrentHighWatermark reports whether this follower's high watermark is current enough to report to a consumer at an offset: the
+// follower is in the ISR, its broker has a lease from the controller, and the consumer is not ahead of it.
 func (p *Partition) hasCurrentHighWatermark(r *role, offset int64) bool {
 	m := p.dir.manager
 	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
@@ -186,8 +186,8 @@ func (m *Manager) delayUntilLeaderConfirmed(req *FetchRequest) bool {
 	return true
 }
 
-// hasResultForConsumer reports whether any partition has records, an error or a redirection for the consumer. It ignores the partitions for which
-// this broker still has to confirm that it is the leader.
+// hasResultForConsumer reports whether any partition has records, an error or a redirection for the consumer. It ignores the partitions
+// for which this broker still has to confirm that it is the leader.
 func hasResultForConsumer(responses []FetchedPartition) bool {
 	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
 		redirected := r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode

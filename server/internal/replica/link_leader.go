@@ -19,10 +19,9 @@ import (
 // queries the source, and link_fetch.go fetches from it. Actions of one kind are batched over all partitions that need them.
 
 // Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The link
-// state of a partition is LinkCopying while it replicates, LinkBecomingWritable during its promotion, LinkRestarting while it is emptied to
-// replicate from scratch, and LinkBecomingReadOnly while an ordinary partition becomes a copy. An attempt (linklead.Attempt) lasts until the
-// next change of role, stop or failure, and results of an earlier attempt are ignored. A wakeList collects the waiting requests that
-// a change unblocks, to complete them once no lock is held.
+// state of a partition is LinkBecomingWritable during its promotion, and LinkBecomingReadOnly while an ordinary partition becomes a
+// copy. An attempt (linklead.Attempt) lasts until the next change of role, stop or failure, and results of an earlier attempt are
+// ignored. A wakeList collects the waiting requests that a change unblocks, to complete them once no lock is held.
 
 // linkLeader is the state of a replica while it leads a linked partition.
 type linkLeader struct {
@@ -446,7 +445,7 @@ func (p *Partition) linkStatus() *LinkStatus {
 	return nil
 }
 
-// linkedEpochEnd serves OffsetForLeaderEpoch for a linked partition, whose log has only the leader epochs of its source cluster. It
+// linkedEpochEnd finds the end of a leader epoch for a linked partition, whose log has only the leader epochs of its source cluster. It
 // handles a requested epoch that is later than all epochs in the log, but not later than the current one. The result is the log's
 // last epoch, which ends at the log end offset. ok is false for any other epoch.
 func (p *Partition) linkedEpochEnd(r *role, epoch int32) (end EpochEnd, ok bool) {

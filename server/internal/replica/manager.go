@@ -20,7 +20,7 @@ import (
 
 // Terms: An image is an immutable snapshot of the cluster metadata, which Apply brings into effect. A linked partition is a read-only
 // copy of a partition in another cluster, the source. The lease is the time for which the controller has confirmed this broker's
-// session (lease.go). A stray log is a renamed log directory that the broker keeps but does not serve.
+// session (lease.go). A stray log is a partition's directory that the broker keeps but does not serve.
 
 // Manager holds the replicas on this node. It corresponds to Kafka's ReplicaManager.
 //

@@ -43,9 +43,9 @@ type Partition struct {
 	following   fetcher.Slot
 	// handover is set while this replica prepares to pass its leadership to another one (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
-	// ackedWithoutISREnd is the end offset of the last records that this leader has accepted without waiting for its followers: with acks=0,
-	// or acknowledged above the high watermark. A leader resigns, which means that it gives up its leadership, when no follower can
-	// reach it. nextResignation is the earliest time at which the leader may resign again, and is guarded by mu (resign.go).
+	// ackedWithoutISREnd is the end offset of the last records that this leader has accepted without waiting for its followers: with
+	// acks=0, or acknowledged above the high watermark. A leader resigns, which means that it gives up its leadership, when no follower
+	// can reach it. nextResignation is the earliest time at which the leader may resign again, and is guarded by mu (resign.go).
 	ackedWithoutISREnd atomic.Int64
 	nextResignation    time.Duration
 	// deletions are the DeleteRecords requests that wait for followers to save the log start offset (delete_records.go). It changes
@@ -89,7 +89,7 @@ type Partition struct {
 	// cluster.
 	highWatermark atomic.Int64
 
-	// changes counts the changes that a fetch could see (see the method changed), so that a fetch notices a concurrent change. That
+	// changes counts the changes that a fetch could see (see activateInFetchSessions), so that a fetch notices a concurrent change. That
 	// prevents this sequence: 1. a fetch finds nothing new, 2. a record is appended, 3. the fetch makes the partition idle in its
 	// session, which then misses the record.
 	changes atomic.Uint32
@@ -118,9 +118,9 @@ type Partition struct {
 	// controller to remove this replica from the ISR. In an earlier partition epoch than that, the controller may still accept the
 	// request, so acks=1 waits for the high watermark (mayLeaveISR).
 	mayLeaveISRBeforeEpoch atomic.Int32
-	// reportedLostBeforeEpoch is one more than the partition epoch in which this replica last reported its log as lost (reportLost), or 0 if it
-	// never has or has withdrawn the report. In an earlier partition epoch than that, the controller may have elected another leader
-	// already (hasResigned).
+	// reportedLostBeforeEpoch is one more than the partition epoch in which this replica last reported its log as lost (reportLost), or
+	// 0 if it never has or has withdrawn the report. In an earlier partition epoch than that, the controller may have elected another
+	// leader already (hasResigned).
 	reportedLostBeforeEpoch atomic.Int32
 }
 

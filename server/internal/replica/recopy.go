@@ -14,9 +14,9 @@ import (
 // An operator can have a replica re-replicated from its leader, for example because it differs from the others. The replica first
 // leaves the ISR in the same way as a corrupt one (rebuild.go), so the controller protects the last in-sync replica whatever this
 // node believes. Its log then becomes a stray log, a renamed directory that the broker does not serve (truncated_records.go). Unless
-// the partition is linked or tiered, the replica restores that log if it is elected before it is in sync again. The log is deleted a
-// day after it is no longer needed for that. A leader first makes acks=1 wait for the high watermark and lets its followers catch up,
-// as in a handover (handover.go), so that no acknowledged record is lost.
+// the partition is linked or tiered, the replica restores that log if an unclean election picks it before it is in sync again. The log
+// is deleted a day after it is no longer needed for that. A leader first makes acks=1 wait for the high watermark and lets its
+// followers catch up, as in a handover (handover.go), so that no acknowledged record is lost.
 
 const (
 	// recopyTimeout bounds a request until the old log has become a stray log. It is below the timeout of the clients.

@@ -64,7 +64,8 @@ func (p *Partition) isrHasAckedRecords() bool {
 	return p.isrHasRecordsBefore(end)
 }
 
-// noteAckedWithoutISR records that the records before position were accepted without waiting for the followers. It only raises ackedWithoutISREnd.
+// noteAckedWithoutISR records that the records before position were accepted without waiting for the followers. It only raises
+// ackedWithoutISREnd.
 func (p *Partition) noteAckedWithoutISR(position int64) {
 	for {
 		old := p.ackedWithoutISREnd.Load()

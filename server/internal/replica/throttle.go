@@ -131,9 +131,9 @@ func (p *Partition) mayThrottle(r *role, node int32) bool {
 	return p.leaderState == nil || !p.leaderState.HighWatermarkWaitsFor(node)
 }
 
-// throttleAddingReplica applies the throttle to a slice that was read for a replica that a reassignment adds. It either counts the bytes and
-// returns 0, or returns how long the replica must wait. The last slice of a log that the replica has begun to fetch is never delayed.
-// Otherwise the replica might never reach the high watermark while other replicas use up the rate.
+// throttleAddingReplica applies the throttle to a slice that was read for a replica that a reassignment adds. It either counts the
+// bytes and returns 0, or returns how long the replica must wait. The last slice of a log that the replica has begun to fetch is never
+// delayed. Otherwise the replica might never reach the high watermark while other replicas use up the rate.
 func (p *Partition) throttleAddingReplica(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
 	throttle, now := &p.dir.manager.throttles.sending, time.Now()
 	if mayHold && (s.HitMaxBytes || s.MoreSegments || from <= p.log.StartOffset()) {

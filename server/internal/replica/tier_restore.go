@@ -14,8 +14,8 @@ import (
 // Until the leader knows what object storage has, it refuses producers, whose records would reuse offsets, and consumers, which would
 // reset their offsets. Clients retry. In leader epoch 0 no earlier leader can have written anything, so a new topic does not wait.
 
-// checkTieredOffsetsKnown returns an error if this replica leads a tiered partition with an empty log, and does not know yet at which offset
-// the records in object storage end. It does not wait.
+// checkTieredOffsetsKnown returns an error if this replica leads a tiered partition with an empty log, and does not know yet at which
+// offset the records in object storage end. It does not wait.
 func (p *Partition) checkTieredOffsetsKnown(r *role) error {
 	if !r.leading || r.epoch == 0 || !r.mayTier() {
 		return nil

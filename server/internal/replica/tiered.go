@@ -196,7 +196,8 @@ func fetchTiered(t *tiering.Partition, req *FetchRequest, it *FetchPartition, r 
 	return s.NextOffset, nil
 }
 
-// isBelowLocalStart reports whether an error of the local log says that the offset lies below its start, so that object storage may have it.
+// isBelowLocalStart reports whether an error of the local log says that the offset lies below its start, so that object storage may
+// have it.
 func (p *Partition) isBelowLocalStart(err error, offset int64) bool {
 	return kafka.CodeOf(err) == kafka.OffsetOutOfRange && offset < p.log.StartOffset()
 }

@@ -97,8 +97,8 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.
 	return &s, err
 }
 
-// configWithTotalRetention returns the log's configuration, but with the retention of the whole partition instead of the local retention of a
-// tiered topic. Local retention deletes only records that object storage has.
+// configWithTotalRetention returns the log's configuration, but with the retention of the whole partition instead of the local
+// retention of a tiered topic. Local retention deletes only records that object storage has.
 func (p *Partition) configWithTotalRetention() commitlog.Config {
 	s := p.topic.settings.Load()
 	c := s.log
@@ -147,7 +147,8 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 // clockSkew is how far the clock by which another broker applies retention is assumed to be ahead at most.
 const clockSkew = 5 * time.Minute
 
-// retentionExpiredOffset returns the offset below which the records are older than retention.ms, allowing for clockSkew (verifyproto.State.Expired).
+// retentionExpiredOffset returns the offset below which the records are older than retention.ms, allowing for clockSkew
+// (verifyproto.State.Expired).
 func (p *Partition) retentionExpiredOffset() (int64, error) {
 	c, high := p.configWithTotalRetention(), p.highWatermark.Load()
 	if !c.Delete || c.RetentionMs < 0 {

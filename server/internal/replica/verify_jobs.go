@@ -34,7 +34,8 @@ type verifier struct {
 
 	mu   sync.Mutex
 	jobs map[uint64]*verifyJob
-	// backgroundComparisons has a channel for each partition that this leader is comparing for a scrubber. It is closed when that comparison ends.
+	// backgroundComparisons has a channel for each partition that this leader is comparing for a scrubber. It is closed when that
+	// comparison ends.
 	backgroundComparisons map[*Partition]chan struct{}
 	// pauses has the time at which each pause of compaction expires.
 	pauses map[cleanerPause]time.Duration
@@ -136,7 +137,8 @@ func (v *verifier) forget(id uint64, job *verifyJob) {
 	}
 }
 
-// beginBackgroundComparison waits until no other background comparison of the partition is running. The caller must call done when its own has ended.
+// beginBackgroundComparison waits until no other background comparison of the partition is running. The caller must call done when its
+// own has ended.
 func (v *verifier) beginBackgroundComparison(ctx context.Context, p *Partition) (done func(), err error) {
 	for {
 		v.mu.Lock()

@@ -30,8 +30,8 @@ import (
 // directory.
 const maxScrubWait = time.Hour
 
-// scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.ReplicaComparisons, and counts the partitions that were
-// compared and those that were left out.
+// scrubPass is one pass of a directory's scrubber over its logs. It implements scrub.ReplicaComparisons, and counts the partitions that
+// were compared and those that were left out.
 type scrubPass struct {
 	dir               *logDir
 	allowance         compare.Allowance

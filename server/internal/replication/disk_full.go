@@ -36,8 +36,8 @@ func (l *LeaderState) leavesISRForFullDisk(p *followerState) bool {
 	return known >= l.minISR
 }
 
-// staysOutOfISRForFullDisk reports whether a replica must not join the ISR because its disk is full, so that it might have to leave again at
-// once.
+// staysOutOfISRForFullDisk reports whether a replica must not join the ISR because its disk is full, so that it might have to leave
+// again at once.
 func (l *LeaderState) staysOutOfISRForFullDisk(p *followerState) bool {
 	if !p.position.DiskFull {
 		return false

@@ -58,8 +58,8 @@ type Follower struct {
 	BasisCheckPending bool
 	// OpenTransaction is true if the log waits for the marker of a transaction. That is possible even if all its records are deleted.
 	OpenTransaction bool
-	// BoundaryCheckPending is true if the last batch of the log must be compared with the leader's, and was not compared in this epoch. That
-	// applies to a batch that may come from the source of a link, or from a different history of the cluster metadata.
+	// BoundaryCheckPending is true if the last batch of the log must be compared with the leader's, and was not compared in this epoch.
+	// That applies to a batch that may come from the source of a link, or from a different history of the cluster metadata.
 	BoundaryCheckPending bool
 }
 

@@ -27,9 +27,9 @@ type joinProgress struct {
 	awaited bool
 }
 
-// UpdateJoiningFollowers decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also periodically,
-// because nothing else ends such a wait. isEligible reports whether the newest metadata shows a broker as unfenced and with that
-// broker epoch. The high watermark waits for no other replica, because the controller would not let it join.
+// UpdateJoiningFollowers decides for which replicas outside the ISR the high watermark waits. Call it after each fetch, and also
+// periodically, because nothing else ends such a wait. isEligible reports whether the newest metadata shows a broker as unfenced and
+// with that broker epoch. The high watermark waits for no other replica, because the controller would not let it join.
 func (l *LeaderState) UpdateJoiningFollowers(now time.Duration, isEligible func(ISRMember) bool) {
 	for i := range l.followers {
 		p := &l.followers[i]

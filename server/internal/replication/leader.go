@@ -32,9 +32,9 @@ type LeaderState struct {
 	shutdownOffset int64
 	// minLogStart is the log start offset that a replica must have saved to join the ISR (log_start.go).
 	minLogStart int64
-	// joinOffsetBelowMinISR is localOffset at the time when the ISR fell below minISR, and 0 while the ISR is not below it. A replica must reach
-	// this offset to join. The high watermark stands still meanwhile, so otherwise a follower that receives no records would join at
-	// the high watermark, drop out again, and so on.
+	// joinOffsetBelowMinISR is localOffset at the time when the ISR fell below minISR, and 0 while the ISR is not below it. A replica
+	// must reach this offset to join. The high watermark stands still meanwhile, so otherwise a follower that receives no records would
+	// join at the high watermark, drop out again, and so on.
 	joinOffsetBelowMinISR int64
 	// silenceNoticedAt is when the leader noticed that all followers in the ISR have stopped fetching, or 0 (resign.go).
 	silenceNoticedAt time.Duration
@@ -251,8 +251,8 @@ func (l *LeaderState) IsFollowerStuck(node int32) bool {
 	return p != nil && p.reportedEnd < p.leaderEndAtFetch && p.lastFetchAt-p.lastAdvancedAt > timeout && !slices.Contains(l.isr, node)
 }
 
-// StuckFollowersBelowMinISR returns the followers that have requested the same records several times without advancing, although their disks are not
-// full. It returns none unless the ISR is below min.insync.replicas, and so needs them.
+// StuckFollowersBelowMinISR returns the followers that have requested the same records several times without advancing, although their
+// disks are not full. It returns none unless the ISR is below min.insync.replicas, and so needs them.
 func (l *LeaderState) StuckFollowersBelowMinISR() (nodes []int32) {
 	const minRepeats = 3
 	for i := range l.followers {
@@ -263,9 +263,9 @@ func (l *LeaderState) StuckFollowersBelowMinISR() (nodes []int32) {
 	return nodes
 }
 
-// AllowJoinAtHighWatermark lets replicas join the ISR at the high watermark, without the uncommitted records that the leader had when the ISR
-// fell below min.insync.replicas (joinOffsetBelowMinISR). A leader with a corrupt log may be unable to send its later records, and needs a
-// successor.
+// AllowJoinAtHighWatermark lets replicas join the ISR at the high watermark, without the uncommitted records that the leader had when
+// the ISR fell below min.insync.replicas (joinOffsetBelowMinISR). A leader with a corrupt log may be unable to send its later records,
+// and needs a successor.
 func (l *LeaderState) AllowJoinAtHighWatermark() { l.joinOffsetBelowMinISR = 0 }
 
 // HighWatermark returns the offset below which all records are committed.

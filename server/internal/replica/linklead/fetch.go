@@ -38,7 +38,8 @@ type SourceLog struct {
 	// CommonEnd is the offset up to which the two logs can agree. Compared is true if the source has said where a leader epoch ended.
 	CommonEnd int64
 	Compared  bool
-	// SourceIsStillCopy is true during a planned swap of the two clusters' roles, while the source is still a linked copy of this partition.
+	// SourceIsStillCopy is true during a planned swap of the two clusters' roles, while the source is still a linked copy of this
+	// partition.
 	SourceIsStillCopy bool
 }
 

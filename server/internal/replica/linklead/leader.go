@@ -9,9 +9,9 @@ import (
 )
 
 // A linked partition replicates a partition of another cluster, the source. Its state in the metadata says what its leader has to do:
-// replicate (LinkCopying), be promoted to accept writes (LinkBecomingWritable), empty its log to replicate from scratch (LinkRestarting), or
-// finish its transactions before an ordinary partition becomes a copy (LinkBecomingReadOnly). The link generation is a number in the metadata;
-// a new one marks the logs of all replicas as outdated, so that they are emptied.
+// replicate (LinkCopying), be promoted to accept writes (LinkBecomingWritable), empty its log to replicate from scratch
+// (LinkRestarting), or finish its transactions before an ordinary partition becomes a copy (LinkBecomingReadOnly). The link generation
+// is a number in the metadata; a new one marks the logs of all replicas as outdated, so that they are emptied.
 
 // Terms: Promotion (`millrace link promote`) ends the replication from the source, and makes the partition accept writes. The
 // "opened" control record marks where the replicated records of a promoted partition end. A Stop is the reason why the replication
