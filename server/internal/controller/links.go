@@ -161,9 +161,9 @@ func (v *view) checkLink(name string, old, wanted map[string]string, requestKeys
 	return v.checkSecrets(old, wanted, requestKeys)
 }
 
-// checkStandbyAndHold validates the configs of a link's standby mode, in which the source decides the ACLs, and link.sync.hold, which
-// exempts topics from the replication of ACLs. It rejects combinations that contradict each other, and configs that a broker does not
-// support.
+// checkStandbyAndHold validates two features of a link. In standby mode, the source cluster decides the ACLs. The config link.sync.hold
+// exempts topics from the replication of ACLs. The function rejects combinations that contradict each other, and configs that a broker
+// does not support.
 func (v *view) checkStandbyAndHold(old, wanted map[string]string) error {
 	switch hold := wanted[linkproto.HoldKey]; {
 	case linkproto.IsStandby(wanted) && hold != "":

@@ -86,9 +86,9 @@
 // # One fault
 //
 // After any kind of stop, one file or directory may have a flipped bit, or be lost, truncated, stale, or swapped for
-// another of its kind. A start, an export, an import and a check then either produce all acknowledged records or report
-// damage. A second start has the same result, and no start destroys records. TestOneFault requires this of every file
-// that it finds on the disk, with these exceptions:
+// another of its kind. A start of the node, `millrace storage export`, `storage import` and `log check` (a check) then either
+// produce all acknowledged records or report damage. A second start has the same result, and no start destroys records.
+// TestOneFault requires this of every file that it finds on the disk, with these exceptions:
 //
 //   - The last 50 ms. Without their durable floor entry, corrupt records look like a torn write. That requires a power failure, or a
 //     crash together with corruption of the journal. The time grows by 50 ms for each 256 logs that use the journal at once.

@@ -342,9 +342,9 @@ func (f *durableFloor) writeWithReserve(write func() error) error {
 	return write()
 }
 
-// append appends the entries that the function add returns. That function runs under mu, so that no entry of a replica can follow
-// its end marker. A full disk is not an error: deleting a topic to free space must work, and a durable floor that lags behind only
-// detects less corruption.
+// append writes the entries that add returns to the file of durable floors (the offsets up to which the logs are fsynced). add runs
+// under mu, so that no entry of a replica can follow its end marker, the entry that cancels all its earlier ones. A full disk is not an
+// error: deleting a topic to free space must work, and a durable floor that lags behind only detects less corruption.
 func (f *durableFloor) append(add func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

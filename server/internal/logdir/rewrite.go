@@ -194,7 +194,7 @@ func (d *Dir) prepareRewriteNow(l *Log, keep int64) error {
 		return d.durableFloors.beginRewrite(l, keep, 0)
 	}
 	// The log stays out of the journal for the rest of this run, because the end marker would also cancel its later entries in the
-	// run. That must come first, since even a failed write may store the marker.
+	// run. It is excluded before the marker is written, since even a failed write may store the marker.
 	if err := d.journal.excludeAndWriteEndMarkers(l); err != nil {
 		return err
 	}

@@ -264,7 +264,9 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 	if err != nil {
 		return err
 	}
-	return d.durableFloors.write(items) // this write can hang too, and waits for an fsync while the file is rewritten
+	// This write can block like an fsync: the disk may hang, and if the file of durable floors is being rewritten, the write waits for
+	// the fsync of the new file.
+	return d.durableFloors.write(items)
 }
 
 // syncedDirectly reports whether an ended flush has made the log's own files durable.

@@ -63,7 +63,7 @@ const (
 	TruncatesAtHighWatermark                         // a follower truncates its log to its own high watermark (KIP-101)
 	KeepsJournal                                     // a truncation leaves the truncated records in the journal
 	HidesWatermark                                   // a follower does not report the high watermark that it knows
-	OpensAtOnce                                      // a promoted leader reports "open" before the opened record is committed
+	OpensAtOnce                                      // a linked partition counts as promoted before its promotion record is committed
 	HidesTieredRecords                               // a leader without object storage serves its local log as the whole partition
 	AcksEarlyWhileMoving                             // acks=1 does not wait for the watermark while the only replica of a partition moves
 	KeepsEarlierCopy                                 // a replica that missed the restart of a linked topic keeps its log

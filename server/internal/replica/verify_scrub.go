@@ -115,6 +115,7 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	if !p.state(nil).Due {
 		return &verifyproto.Result{Verdict: verifyproto.NotDue}, nil
 	}
+	// The allowance bounds the work of one pass. Exchange pays for comparing the batches, and Table for a table of the log's keys.
 	if !s.allowance.Exchange() {
 		return nil, errors.New("the scrubber has spent its allowance on other partitions")
 	}

@@ -9,9 +9,10 @@ package replication
 //
 // Purged ≤ Clean ≤ Offset. All three are 0 for a log from which compaction has removed nothing.
 //
-//	0 ............... Purged ............... Clean ............... Offset ............... end
-//	  tombstones and markers │ no value is left that a record │ values may be gone in │ nothing is gone in
-//	  may be gone            │ before Clean replaces          │ favour of these       │ favour of these
+//	below Purged   tombstones and transaction markers may have been removed
+//	below Clean    no value remains that a later record below Clean replaces
+//	below Offset   a record may have caused the removal of older values of its key
+//	from Offset    no record has caused a removal
 type CompactionBasis struct {
 	// Compaction removes a value because a newer record has the same key. Offset is the offset after the last of these newer records,
 	// including the markers of their transactions. Epoch is a leader epoch whose leader had these records. If an unclean election

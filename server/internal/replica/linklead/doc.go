@@ -11,6 +11,7 @@
 //	                 │       └─► StepAlterPartition ──► HandleAlterResponse
 //	                 └── every stop and failure, after a pause
 //
+// action.go explains each step. A stop is a pause of the replication with a cause that users see, such as a diverged source.
 // Each stop, failure or new role begins a new Attempt. Results of an earlier attempt are ignored, and the fetcher of an earlier
 // attempt must stop. A partition that is up to date has no pending action, and so needs no timer.
 //

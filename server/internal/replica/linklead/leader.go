@@ -45,8 +45,8 @@ type Leader struct {
 	// ledWholeGeneration is true if this replica has led since the replication last began from scratch, so that no other replica has
 	// records that this one never had.
 	ledWholeGeneration bool
-	// staleLeaderDeadline is when sourceLeaderMayBeStale stops assuming that the source's leader is stale. It is zero if no such
-	// wait has begun.
+	// A response of the source may come from a leader that has been replaced, so the link waits a while before it believes that the
+	// source lacks records (sourceLeaderMayBeStale). staleLeaderDeadline is the end of that wait, or zero if none has begun.
 	staleLeaderDeadline time.Time
 
 	fetch    fetchState
