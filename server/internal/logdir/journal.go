@@ -119,7 +119,7 @@ const (
 	// journalBytesPerLog is the maximum for one log; a log with more is fsynced directly. With minLogsForCostModel logs or more, whose
 	// fsyncs would queue up, that maximum depends on the measured costs of the volume (sync_cost.go), and can reach
 	// maxJournalBytesPerLog.
-	maxJournalRoundBytes  = 8 << 20
+	maxJournalRoundBytes  = 4 << 20
 	maxJournalFrameBytes  = 1 << 20
 	journalBytesPerLog    = 32 << 10
 	maxJournalBytesPerLog = 128 << 10
