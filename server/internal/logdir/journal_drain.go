@@ -59,6 +59,13 @@ func (j *journal) runDrain(h *journalFile) {
 	}
 }
 
+// drainSyncLimit returns how many fsyncs a drain may run at once in a directory that keeps openFiles files open, on a node with dirs log
+// directories. Each fsync blocks a thread and holds a file descriptor. Those limits belong to the process, so the directories share
+// lateDrainStep, and a drain leaves half of its directory's open files to requests.
+func drainSyncLimit(dirs, openFiles int) int {
+	return max(drainStep, min(lateDrainStep/dirs, openFiles/2))
+}
+
 // stepFunc is called before each step of syncFiles, with the number of logs that are done. It returns how many logs the step takes.
 type stepFunc func(done int) (step int)
 
@@ -155,7 +162,7 @@ func (d *Dir) syncFiles(logs []*Log, pace stepFunc) []error {
 		for _, l := range some {
 			l.log.WriteBack()
 		}
-		inParallel(len(some), d.tasks.atOnce(len(some)), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
+		inParallel(len(some), d.tasks.atOnce(d.maxDrainSyncs), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
 		at += len(some)
 	}
 	return errs
