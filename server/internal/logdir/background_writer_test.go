@@ -70,7 +70,7 @@ func TestBackgroundFsyncsAreSpread(t *testing.T) {
 		want time.Duration
 	}{
 		"a drain":                {drain(0), 4*fsync + 3*9*fsync},
-		"a drain that is behind": {drain(journalHalfBytes), fsync},
+		"a drain that is behind": {drain(journalHalfBytes), 4 * fsync},
 		"a checkpoint":           {(*Dir).Checkpoint, logs * 10 * fsync},
 	} {
 		synctest.Test(t, func(t *testing.T) {

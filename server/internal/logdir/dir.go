@@ -139,8 +139,6 @@ type Dir struct {
 
 	// memoryBudgetBytes is the directory's part of the memory budget.
 	memoryBudgetBytes int64
-	// maxDrainSyncs is how many logs a drain of the journal fsyncs at once (drainSyncLimit).
-	maxDrainSyncs int
 
 	startup
 }
@@ -153,7 +151,6 @@ func New(o Options) *Dir {
 			"fs.file-max if the error is \"too many open files in system\"", "dir", d.Path, "err", err)
 	})
 	d.producerExpiration = o.Host.ProducerExpiration
-	d.maxDrainSyncs = drainStep
 	d.lastUsed.now = time.Now
 	d.tasks.init()
 	d.sync.init(d)

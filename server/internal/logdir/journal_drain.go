@@ -21,9 +21,7 @@ const (
 	// behind those writes.
 	drainStep = 8
 	// lateDrainStep is how many logs a drain takes in one step when it is behind its schedule.
-	// Their fsyncs run together, because each wave of fsyncs waits for another commit of the file system's journal. A drain that is
-	// slower than the producers leaves both halves full, and every append then needs an fsync of its own.
-	lateDrainStep = 128
+	lateDrainStep = 64
 	// drainPauseMax is the longest pause between two steps.
 	drainPauseMax = 50 * time.Millisecond
 )
@@ -57,13 +55,6 @@ func (j *journal) runDrain(h *journalFile) {
 	default:
 		d.Fail(fmt.Errorf("fsync the segments of the journaled records: %w", err))
 	}
-}
-
-// drainSyncLimit returns how many fsyncs a drain may run at once in a directory that keeps openFiles files open, on a node with dirs log
-// directories. Each fsync blocks a thread and holds a file descriptor. Those limits belong to the process, so the directories share
-// lateDrainStep, and a drain leaves half of its directory's open files to requests.
-func drainSyncLimit(dirs, openFiles int) int {
-	return max(drainStep, min(lateDrainStep/dirs, openFiles/2))
 }
 
 // stepFunc is called before each step of syncFiles, with the number of logs that are done. It returns how many logs the step takes.
@@ -162,7 +153,7 @@ func (d *Dir) syncFiles(logs []*Log, pace stepFunc) []error {
 		for _, l := range some {
 			l.log.WriteBack()
 		}
-		inParallel(len(some), d.tasks.atOnce(d.maxDrainSyncs), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
+		inParallel(len(some), d.tasks.atOnce(drainStep), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
 		at += len(some)
 	}
 	return errs

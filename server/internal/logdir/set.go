@@ -66,7 +66,6 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 	var all sync.WaitGroup
 	for i, d := range s {
 		d.memoryBudgetBytes /= int64(len(s))
-		d.maxDrainSyncs = drainSyncLimit(len(s), d.handles.Limit())
 		all.Go(func() { states[i], errs[i] = d.readLoadState() })
 	}
 	all.Wait()
