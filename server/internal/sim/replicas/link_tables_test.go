@@ -25,7 +25,7 @@ func runLinkedTables(t *testing.T, seed uint64, o Options) (r Report, err error)
 
 // TestSeedsWithLinkedTables runs SIM_SEEDS seeds from SIM_SEED on, or a few.
 func TestSeedsWithLinkedTables(t *testing.T) {
-	const enough = 4
+	const enough = 8
 	first, seeds := number("SIM_SEED", 1), number("SIM_SEEDS", testrun.Size[uint64](1, enough))
 	var sum Report
 	for seed := first; seed < first+seeds; seed++ {
