@@ -19,7 +19,7 @@ import (
 //	               UNKNOWN_TOPIC_OR_PARTITION; there are clients that take this for a topic without partitions, and
 //	               never look again when it is there a moment later. So the answer waits, for a second at the most,
 //	               and has the topic. Of the internal topics that of the groups is created so, too, without a wait.
-//	leaders        a leader that does not answer is not named at once: the answer waits for the next one (leader_wait.go)
+//	leaders        if a leader does not respond or has just been replaced, the response waits for the next one (leader_wait.go)
 //	version 0      tells only of replicas whose brokers are there, since its clients cannot do with others
 
 func describeMetadata(c *call, request *wire.MetadataRequest) wire.Message {

@@ -23,6 +23,9 @@ func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
 	logdir.Await(context.Background(), m.withReplicaSetLock(func(wake *wakeList) { m.apply(image, delta, wake) }))
 }
 
+// Image returns the newest image that the replicas have begun to apply.
+func (m *Manager) Image() *metadata.Image { return m.image.Load() }
+
 // withReplicaSetLock runs change while it holds replicaSetMu, and returns the disk jobs that change has queued. The requests that
 // change has unblocked are completed after the lock is released.
 func (m *Manager) withReplicaSetLock(change func(*wakeList)) []*logdir.Job {
