@@ -126,8 +126,12 @@ func (w *writer) beginCopies(ctx context.Context) {
 	now := w.now()
 	needy := slices.DeleteFunc(slices.Clone(w.partitions), func(p *partition) bool { return p.leader.node < 0 || !w.needsCopy(p, now) })
 	starts, err := w.source.offsets(ctx, needy, logStart)
-	groups := sync.OnceValue(func() []format.Group {
-		read, _ := w.source.groups(ctx, w.view, w.groups, false) // without its group, a gap counts as missed
+	var groupsErr error
+	groups := sync.OnceValue(func() (read []format.Group) {
+		read, groupsErr = w.source.groups(ctx, w.view, w.groups, true)
+		if errors.Is(groupsErr, errUnstable) { // an application can purge before the offsets of its last transaction are visible
+			read, _ = w.source.groups(ctx, w.view, w.groups, false)
+		}
 		return read
 	})
 	for i, p := range needy {
@@ -141,7 +145,7 @@ func (w *writer) beginCopies(ctx context.Context) {
 		case old == nil:
 			p.current = c
 			if !p.purgedBelow(c.First, groups) {
-				w.noteStart(p)
+				w.noteStart(p, groupsErr)
 			}
 		case old.ended() && (old.awaitsLink() || p.purgedBelow(c.First, groups)):
 			p.current, p.renewal = c, nil
@@ -151,7 +155,7 @@ func (w *writer) beginCopies(ctx context.Context) {
 				"(missed is the number of offsets in between that were not backed up)",
 				"partition", p.name().String(), "reason", old.err, "missed", missed)
 			p.current, p.renewal = c, nil
-			w.miss(p, missed)
+			w.noteGap(p, missed, groupsErr)
 		default:
 			p.renewal = c
 		}
@@ -176,12 +180,12 @@ func (p *partition) purgedBelow(start int64, groups func() []format.Group) bool 
 }
 
 // noteStart reports the records that were deleted before a partition without a copy got one.
-func (w *writer) noteStart(p *partition) {
+func (w *writer) noteStart(p *partition, groupsErr error) {
 	start := p.current.First
 	if p.origin == afterDamage && start > p.copiedTo {
 		w.Log.Warn("the source has deleted records that are not in the backup: retention or DeleteRecords removed them before they "+
 			"were backed up; raise the topic's retention", "partition", p.name().String(), "missed", start-p.copiedTo)
-		w.miss(p, start-p.copiedTo)
+		w.noteGap(p, start-p.copiedTo, groupsErr)
 	}
 	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked {
 		return
@@ -189,8 +193,40 @@ func (w *writer) noteStart(p *partition) {
 	w.Log.Warn("the first records of a new partition are not in the backup, because they were deleted before the backup found the partition",
 		"partition", p.name().String(), "start", start)
 	if p.origin == added {
-		w.miss(p, start)
+		w.noteGap(p, start, groupsErr)
 	}
+}
+
+// pendingGap is a gap in a repartition topic that was found while the offsets of the groups could not be read.
+type pendingGap struct {
+	of      *partition
+	end     int64
+	offsets int64
+}
+
+// noteGap takes the offsets before a new copy that no group is known to have processed. If the groups could not be read, that says
+// nothing about a repartition topic, so resolveGaps decides later. The new copy does not wait for that.
+func (w *writer) noteGap(p *partition, offsets int64, groupsErr error) {
+	if offsets == 0 || groupsErr == nil || copyrules.RoleOf(p.topic.name) != copyrules.Repartition {
+		w.miss(p, offsets)
+		return
+	}
+	w.Log.Info("the offsets of the groups cannot be read, so the backup checks later whether a streams application had processed the "+
+		"deleted records", "partition", p.name().String(), "error", groupsErr)
+	w.pendingGaps = append(w.pendingGaps, pendingGap{of: p, end: p.current.First, offsets: offsets})
+}
+
+// resolveGaps counts the pending gaps as missed, except for those that the offsets of these groups explain.
+func (w *writer) resolveGaps(groups []format.Group) {
+	for _, g := range w.pendingGaps {
+		if g.of.purgedBelow(g.end, func() []format.Group { return groups }) {
+			w.Log.Info("a streams application had processed the deleted records, so they do not count as missed",
+				"partition", g.of.name().String(), "offsets", g.offsets)
+		} else {
+			w.miss(g.of, g.offsets)
+		}
+	}
+	w.pendingGaps = nil
 }
 
 // miss counts offsets that the source has deleted before they were copied.

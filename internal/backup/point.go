@@ -26,6 +26,8 @@ func (w *writer) point(ctx context.Context) error {
 		why = cmp.Or(context.Cause(ctx), why)
 		w.refreshGroups(ctx)
 		c = w.partialCut()
+	} else {
+		w.resolveGaps(c.groups)
 	}
 	w.describeTopics(ctx, w.topicNames())
 	w.why = why
@@ -37,6 +39,9 @@ func (w *writer) refreshGroups(ctx context.Context) {
 	groups, err := w.source.groups(ctx, w.view, w.groups, false)
 	if err != nil && !errors.Is(err, errDenied) {
 		groups = w.groups
+	}
+	if err == nil || errors.Is(err, errDenied) || ctx.Err() != nil { // otherwise a later point may be able to read the offsets
+		w.resolveGaps(groups)
 	}
 	// The deletion of a topic removes its offsets, and the topic's last point must have them.
 	after, err := w.source.views(ctx, w.view)

@@ -54,6 +54,7 @@ type writer struct {
 	decompressor           record.Decompressor
 	lastCopy               format.CopyID
 	rounds, copied, missed int64
+	pendingGaps            []pendingGap
 	judge                  judge
 	why                    error // the last point is not exact
 
@@ -189,6 +190,9 @@ func (w *writer) run(ctx context.Context) error {
 	}
 	for first := true; ; first = false {
 		due, last := w.now().Add(w.Every), ctx.Err() != nil
+		if last { // the next run would not know of the pending gaps
+			w.resolveGaps(w.groups)
+		}
 		switch err := w.point(cutting); {
 		case err != nil && w.storing.Err() != nil:
 			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, w.StopTimeout)
