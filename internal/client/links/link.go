@@ -119,14 +119,19 @@ func Create(ctx context.Context, client *kgo.Client, name string, settings map[s
 	return Open(ctx, client, name)
 }
 
+// IsDismissal reports whether a change of settings only dismisses the finding of a forced promotion. The source is then usually still
+// lost, so no step of such a change may wait for it.
+func IsDismissal(set map[string]string, unset []string) bool {
+	return len(set) == 0 && slices.Equal(unset, []string{linkproto.ConnectorsAheadKey})
+}
+
 // Alter sets and deletes settings after the checks of Create, and returns the link as it is then.
 func (l *Link) Alter(ctx context.Context, set map[string]string, unset []string, dryRun bool) (*Link, error) {
 	if slices.Contains(unset, kafka.LinkServers) { // for the brokers that is Delete
 		return nil, refusef("a link needs %s; `millrace link delete %s` deletes the link", kafka.LinkServers, l.Name)
 	}
 	c := change(resourceLink, l.Name, set, unset...)
-	// The checks need the source, which is usually still lost when an operator dismisses the finding of a forced promotion.
-	if dismissal := len(set) == 0 && slices.Equal(unset, []string{linkproto.ConnectorsAheadKey}); dryRun || !dismissal {
+	if dryRun || !IsDismissal(set, unset) { // the checks need the source
 		if err := alter(ctx, l.client, true, c); err != nil || dryRun {
 			return l, err
 		}

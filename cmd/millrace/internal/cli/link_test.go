@@ -6,15 +6,19 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -192,6 +196,46 @@ func TestASilentSourceIsNotBlamedOnTheBroker(t *testing.T) {
 	}
 	defer silent.Close()
 	s.refuses(1, "cannot use the source", "link create eu --from "+silent.Addr().String())
+}
+
+func TestAFindingIsDismissedWhileTheSourceIsSilent(t *testing.T) {
+	t.Parallel()
+	source, s := linkedShells(t)
+	s.says("Linked 1 topic", "link create eu --standby --sync quotas --from "+source.cluster.Addrs()[0])
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	// The link tries the servers in turn, so a synchronization outlasts the command's wait for it.
+	servers := strings.Join(slices.Repeat([]string{silent.Addr().String()}, 6), ",")
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest() // `link alter` would refuse a silent source
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceType(kafka.ResourceLink),
+		ResourceName: "eu",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: kafka.LinkServers, Value: &servers},
+			{Name: linkproto.ConnectorsAheadKey, Value: new("shop")},
+		},
+	}}
+	client := s.cluster.Client()
+	response, err := request.RequestWith(t.Context(), client)
+	if err != nil || response.Resources[0].ErrorCode != 0 {
+		t.Fatalf("the link was not altered: %+v, %v", response, err)
+	}
+	s.agree()
+
+	out := s.run("", "link", "alter", "eu", "--unset", linkproto.ConnectorsAheadKey)
+	if !strings.Contains(out, "Linked 1 topic") || strings.Contains(out, "not compared") {
+		t.Errorf("want the state of the link without a comparison with the source, and got:\n%s", out)
+	}
+	l, err := links.Open(t.Context(), client, "eu")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ahead := l.Settings[linkproto.ConnectorsAheadKey]; ahead != "" {
+		t.Errorf("the link still names the connector %s", ahead)
+	}
 }
 
 func TestLinkCommandLines(t *testing.T) {

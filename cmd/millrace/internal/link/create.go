@@ -177,7 +177,7 @@ that the source lacks, and overwrites offsets that were committed here.`,
 			return printChecked(cmd, out, args[0], replaced)
 		}
 		printReplaced(cmd, replaced)
-		return printLinked(cmd, &c, out, l)
+		return printLinked(cmd, &c, out, l, withSource)
 	}
 	return cmd
 }
@@ -210,11 +210,25 @@ func printChecked(cmd *cobra.Command, out command.OutputFlag, link string, repla
 	return nil
 }
 
-// printLinked waits for the link's first look at the source, and says what it has found.
-func printLinked(cmd *cobra.Command, c *command.Connection, out command.OutputFlag, l *links.Link) error {
+// sourceUse says whether a command may wait for the source of a link.
+type sourceUse int
+
+const (
+	withSource sourceUse = iota
+	withoutSource
+)
+
+// printLinked prints what a link replicates. With the source, it first waits for a synchronization, and it compares the two clusters.
+func printLinked(cmd *cobra.Command, c *command.Connection, out command.OutputFlag, l *links.Link, use sourceUse) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), 30*time.Second)
 	defer cancel()
-	s, err := l.Refresh(ctx)
+	var s *links.Status
+	var err error
+	if use == withSource {
+		s, err = l.Refresh(ctx)
+	} else {
+		s, err = l.Status(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("the link is stored, but has not reported yet; %s shows it: %w", c.Suggest("link", "status", l.Name), err)
 	}
@@ -232,9 +246,12 @@ func printLinked(cmd *cobra.Command, c *command.Connection, out command.OutputFl
 			linked++
 		}
 	}
-	behind, err := l.Behind(ctx)
-	if printLinkFindings(w, behind); err != nil {
-		fmt.Fprintf(w, "note: the groups and settings were not compared with the source's: %v\n", err)
+	if use == withSource {
+		behind, err := l.Behind(ctx)
+		printLinkFindings(w, behind)
+		if err != nil {
+			fmt.Fprintf(w, "note: the groups and settings were not compared with the source's: %v\n", err)
+		}
 	}
 	if linked > 0 && s.GroupPatterns == "" {
 		fmt.Fprintln(w, "note: without --groups, the link copies no offsets of groups")
@@ -294,8 +311,12 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 					unset = append(unset, key)
 				}
 			}
+			use := withSource
+			if links.IsDismissal(settings, unset) {
+				use = withoutSource
+			}
 			var replaced []string
-			if (linkproto.IsStandby(settings) || linkproto.IsStandby(l.Settings)) && !shape.plan {
+			if (linkproto.IsStandby(settings) || linkproto.IsStandby(l.Settings)) && !shape.plan && use == withSource {
 				replaced, _ = l.RulesReplaced(cmd.Context(), settings, unset) // Alter makes the same checks
 			}
 			switch l, err := l.Alter(cmd.Context(), settings, unset, shape.plan); {
@@ -309,7 +330,7 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 				return printChecked(cmd, out, args[0], replaced)
 			default:
 				printReplaced(cmd, replaced)
-				return printLinked(cmd, &c, out, l)
+				return printLinked(cmd, &c, out, l, use)
 			}
 		})
 	}
