@@ -165,7 +165,8 @@ func (s *limitServer) produce(request *kmsg.ProduceRequest, response *kmsg.Produ
 		topic := kmsg.ProduceResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			offset := s.logs[p.Partition].append(p.Records)
-			topic.Partitions = append(topic.Partitions, kmsg.ProduceResponseTopicPartition{Partition: p.Partition, BaseOffset: offset, LogAppendTime: -1})
+			appended := kmsg.ProduceResponseTopicPartition{Partition: p.Partition, BaseOffset: offset, LogAppendTime: -1}
+			topic.Partitions = append(topic.Partitions, appended)
 		}
 		response.Topics = append(response.Topics, topic)
 	}

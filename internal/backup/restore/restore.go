@@ -82,7 +82,7 @@ type Options struct {
 	// which this machine reaches the brokers.
 	Listen, Advertise string
 	Rate              int64          // bytes a second for each broker; 0: no limit
-	Timeout           time.Duration  // how long the copies may stand still; 0: DefaultTimeout
+	Timeout           time.Duration  // how long the copies may be stalled; 0: DefaultTimeout
 	Progress          func(Progress) // may be nil
 }
 

@@ -321,7 +321,7 @@ func (l *Link) readSource(ctx context.Context, reads ...wire.DescribeConfigsRequ
 	return all, nil
 }
 
-// withRetries repeats a request while its error is one of a leader that moves or a broker that is away, for at most readTimeout.
+// withRetries repeats a request while its error is one of a leader change or an unavailable broker, for at most readTimeout.
 func withRetries(ctx context.Context, request func() error) error {
 	for began := time.Now(); ; {
 		err := request()

@@ -159,7 +159,7 @@ var destructions = map[string]destruction{
 	"replica.Manager.removeLog":                 {onlyInMemory, "checkpoints forget the log; what becomes of its files is the caller's argument"},
 	"replica.linkLeader.restartAt":              {itsCallers, "empties the log of a linked partition"},
 	"replica.linkLeader.truncate":               {keptAside, "the source of a link lacks the records, and SaveTail has copied them"},
-	"replica.Partition.truncateFullyAndStartAt": {electedLeader, "the log ends below the leader's start, or is copied anew; discardRecords saves the committed records"},
+	"replica.Partition.truncateFullyAndStartAt": {electedLeader, "the log ends below the leader's start, or is re-replicated; discardRecords saves the committed records"},
 	"replica.linkLeader.perform":                {metadataRecord, "the link begins a new generation; or the source's start has passed the whole log"},
 	"replica.linkLeader.store":                  {noRecords, "an empty log begins where the source's first batch does"},
 	"replica.Partition.advanceLogStart":         {electedLeader, "the start of the log that it copies, and at most the watermark"},
