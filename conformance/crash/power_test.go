@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/apart"
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
@@ -137,6 +139,11 @@ func (p *power) explains(answer error) bool {
 func TestPowerCut(t *testing.T) {
 	_, missing := os.Stat("/dev/loop-control")
 	testrun.Needs(t, "loop devices", missing == nil)
+	node.Binary(t)
+	// A mount namespace that another test creates would copy these mounts, and keep a disk that was shut down from being mounted again.
+	if !apart.Run(t) {
+		return
+	}
 	_, seed := kills(t)
 	n, err := strconv.Atoi(os.Getenv("POWER_CUTS"))
 	if err != nil {
