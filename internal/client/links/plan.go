@@ -212,13 +212,18 @@ func (l *Link) lookAgain(ctx context.Context, e *evidence) (err error) {
 
 // lastRound returns what the coordinator of the link found when it last looked by itself.
 func (l *Link) lastRound(ctx context.Context) (*report, error) {
+	hasRound := func(r *report) bool { return r.RoundMs >= 0 || r.Trouble != "" }
 	reports, err := l.reports(ctx)
+	if err != nil && !slices.ContainsFunc(reports, hasRound) {
+		// A request about a silent source times out and closes its connection, which can fail the next request too.
+		reports, err = l.reports(ctx)
+	}
 	if len(reports) == 0 {
 		return nil, err
 	}
-	last := &report{Trouble: "no broker has reported a round"}
+	last := &report{Trouble: "no broker has reported a round", RoundMs: -1}
 	for _, r := range reports {
-		if r.RoundMs >= 0 || r.Trouble != "" {
+		if hasRound(r) {
 			last = r
 		}
 	}

@@ -147,6 +147,10 @@ func (p *promoting) try(ctx context.Context) ([]Finding, error) {
 	return append(p.judge(e), schemas...), nil
 }
 
+// noReport explains a count of zero groups. A link's report is only in the memory of its coordinator.
+const noReport = "no broker has a report of the link's last synchronization, as after a restart, so groups are not counted, " +
+	"and topics that were never replicated are not named. Offsets that were replicated are kept; `millrace group describe` shows them"
+
 // takeStock notes what a forced promotion leaves behind. A source that still answers gives its offsets once more.
 func (p *promoting) takeStock(ctx context.Context) (err error) {
 	e := &evidence{Choice: p.Choice, acting: true, chosen: p.chosen, copies: p.copies}
@@ -165,6 +169,9 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 		e.round, _ = p.lastRound(ctx) // it knows the topics that were never copied
 	}
 	p.done.Groups = e.groups()
+	if e.noRound != nil && p.done.Groups == 0 && (e.round == nil || e.round.RoundMs < 0) {
+		p.done.Findings = append(p.done.Findings, Finding{Text: noReport, Unknown: true})
+	}
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
 	err = withRetries(ctx, func() (err error) {
 		e.now.copies, err = p.progress(ctx, p.copies)

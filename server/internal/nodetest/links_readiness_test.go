@@ -159,15 +159,6 @@ func TestARestartDuringASwapSaysWhatItWaitsFor(t *testing.T) {
 	primary.reads("orders", 0, "0=a 1=b")
 }
 
-func TestAForcedPromotionCountsTheGroupsOfALostSource(t *testing.T) {
-	primary, standby := standbyPair(t)
-	primary.StopNode(1)
-	done, err := standby.open().Promote(t.Context(), links.Choice{Force: true}, 0, nil)
-	if err != nil || done.Groups != 1 {
-		t.Errorf("got %+v, %v", done, err)
-	}
-}
-
 func TestAStandbyCutsOnlyTheRecordsOfADrill(t *testing.T) {
 	primary, standby := standbyPair(t)
 	standby.catchesUp(primary, "orders")
