@@ -29,6 +29,8 @@ type Promotion struct {
 	Groups     int       `json:"groups"` // whose offsets the last round has copied
 	TookMs     int64     `json:"tookMs"`
 	Findings   []Finding `json:"findings"` // what was left behind or has changed
+	// GroupsUnknown says that Groups is 0 because no broker has a report of the last synchronization.
+	GroupsUnknown bool `json:"groupsUnknown,omitempty"`
 }
 
 // Incomplete reports whether the source has, or may have, records that are not here, although the promotion was not forced.
@@ -170,6 +172,7 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	}
 	p.done.Groups = e.groups()
 	if e.noRound != nil && p.done.Groups == 0 && (e.round == nil || e.round.RoundMs < 0) {
+		p.done.GroupsUnknown = true
 		p.done.Findings = append(p.done.Findings, Finding{Text: noReport, Unknown: true})
 	}
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
@@ -187,6 +190,10 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	for _, f := range append(p.judge(e), p.checkSchemas(comparing, p.copies, p.Choice)...) {
 		text, _, _ := strings.Cut(f.Text, "; `") // the advice comes too late
 		p.done.Findings = append(p.done.Findings, Finding{Topic: f.Topic, Text: text, Unknown: f.Unknown})
+	}
+	if e.now.away != nil {
+		const text = "records and offsets that the source accepted after the link lost contact with it are missing here"
+		p.done.Findings = append(p.done.Findings, Finding{Text: text, Unknown: true})
 	}
 	p.done.Findings = append(p.done.Findings, p.checkConnectors(ctx, e)...)
 	p.done.Findings = append(p.done.Findings, p.openTransactions(ctx)...)

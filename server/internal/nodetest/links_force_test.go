@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +20,7 @@ func TestAForcedPromotionCountsTheGroupsOfALostSource(t *testing.T) {
 	primary, standby := standbyPair(t)
 	primary.StopNode(1)
 	done, err := standby.open().Promote(t.Context(), links.Choice{Force: true}, 0, nil)
-	if err != nil || done.Groups != 1 || saysThatGroupsAreUncounted(done) {
+	if err != nil || done.Groups != 1 || done.GroupsUnknown || !mentions(done.Findings, "are missing here") {
 		t.Errorf("got %+v, %v", done, err)
 	}
 }
@@ -53,13 +52,9 @@ func TestAForcedPromotionSaysThatItCannotCountTheGroupsAfterARestart(t *testing.
 	standby.Restart()
 	standby.hasCommitted("app", "orders", 0, "1m")
 	done, err := standby.open().Promote(t.Context(), links.Choice{Force: true}, 0, nil)
-	if err != nil || !saysThatGroupsAreUncounted(done) {
+	if err != nil || !done.GroupsUnknown || !mentions(done.Findings, "groups are not counted") {
 		t.Errorf("got %+v, %v", done, err)
 	}
-}
-
-func saysThatGroupsAreUncounted(p *links.Promotion) bool {
-	return slices.ContainsFunc(p.Findings, func(f links.Finding) bool { return strings.Contains(f.Text, "groups are not counted") })
 }
 
 // breaksAtFirstStatusRequest closes the connection instead of sending the first request for the state of a link that does not involve the source.

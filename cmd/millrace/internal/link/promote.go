@@ -131,8 +131,12 @@ func printPromotion(w io.Writer, out command.OutputFlag, p *links.Promotion) (er
 	if printLinkFindings(w, p.Findings); err != nil {
 		return err
 	}
+	groups := command.Plural(int64(p.Groups), "group")
+	if p.GroupsUnknown {
+		groups = "groups not counted"
+	}
 	fmt.Fprintf(w, "Promoted %s: %s, %s, %.1f s. Start the producers and consumers with the address of this cluster.\n",
-		someTopics(p.Topics), command.Plural(int64(p.Partitions), "partition"), command.Plural(int64(p.Groups), "group"), float64(p.TookMs)/1000)
+		someTopics(p.Topics), command.Plural(int64(p.Partitions), "partition"), groups, float64(p.TookMs)/1000)
 	return nil
 }
 

@@ -19,3 +19,21 @@ func TestAPromotionThatLeavesRecordsBehindFails(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnknownNumberOfGroupsIsNotPrintedAsZero(t *testing.T) {
+	var out strings.Builder
+	err := printPromotion(&out, command.OutputFlag{}, &links.Promotion{Topics: []string{"orders"}, GroupsUnknown: true})
+	if err != nil || !strings.Contains(out.String(), "groups not counted") {
+		t.Errorf("the promotion printed %q, %v", &out, err)
+	}
+
+	status := &links.Status{Trouble: "the source is lost", GroupPatterns: ".*", Topics: []links.Topic{{Topic: "orders"}}}
+	for want, synced := range map[string]*int64{"-": nil, "0": new(int64(1000))} {
+		out.Reset()
+		status.SyncedMs = synced
+		printLinkStatus(&out, status, false)
+		if !strings.HasSuffix(strings.TrimSpace(out.String()), " "+want) {
+			t.Errorf("want %s in the column GROUPS of:\n%s", want, &out)
+		}
+	}
+}

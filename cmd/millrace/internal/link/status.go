@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -130,8 +131,14 @@ func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
 	fact("Trouble", s.Trouble)
 	topics := command.NewTable("TOPIC", ">PARTITIONS", "STATE", "BEHIND", ">GROUPS", "NOTE")
 	partitions := command.NewTable("TOPIC", ">PARTITION", "STATE", ">END", ">AT SOURCE", "BEHIND", "NOTE")
+	// The list of groups is only in the coordinator's memory, so after a restart it is unknown until the source responds.
+	groupsUnknown := s.Trouble != "" && s.SyncedMs == nil && s.GroupPatterns != "" && len(s.Groups) == 0
 	for _, t := range s.Topics {
-		topics.Add(t.Topic, len(t.Partitions), t.State, behindText(t.Behind, t.BehindMs), t.Groups, t.Note)
+		groups := strconv.Itoa(t.Groups)
+		if groupsUnknown {
+			groups = "-"
+		}
+		topics.Add(t.Topic, len(t.Partitions), t.State, behindText(t.Behind, t.BehindMs), groups, t.Note)
 		for _, p := range t.Partitions {
 			if detailed {
 				partitions.Add(t.Topic, p.Partition, p.State, command.OrDash(p.End), command.OrDash(p.SourceEnd),
