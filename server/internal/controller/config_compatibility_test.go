@@ -25,7 +25,7 @@ func TestEveryDefaultOfTopicsIsJudged(t *testing.T) {
 		_, sameName := brokerKeys.Lookup(k.Name)
 		ruled := slices.ContainsFunc(compatRules, func(r compatRule) bool { return r.key == k.Name })
 		if (sameName || len(k.Synonyms) > 0) && ruled == slices.Contains(harmless, k.Name) {
-			t.Errorf("%s must be either in fitRules or in harmless", k.Name)
+			t.Errorf("%s must be either in compatRules or in harmless", k.Name)
 		}
 	}
 }

@@ -729,7 +729,7 @@ func TestKeysMatchKafka(t *testing.T) {
 		ofGroups := strings.HasPrefix(k.Name, "consumer.") || strings.HasPrefix(k.Name, "share.") || strings.HasPrefix(k.Name, "streams.") || strings.HasPrefix(k.Name, "errors.deadletterqueue.")
 		inert := strings.HasSuffix(k.Name, ".assignor.offload.enable") || k.Name == "streams.num.warmup.replicas"
 		if acts := ofGroups && !inert || copyrules.IsLinkKey(k.Name) || k.Name == protectionKey().Name; acts != (k.Owner == "") || k.Doc == "" {
-			t.Errorf("%s: owner %q, doc %q", k.Name, k.Owner, k.Doc)
+			t.Errorf("%s: owner %q, doc %q; a key needs a Doc, and an Owner unless this test lists it as taking effect", k.Name, k.Owner, k.Doc)
 		}
 	}
 	for key := range groupBounds {
