@@ -78,3 +78,52 @@ func movedPartitionWithoutShapes(r rig) {
 	r.says("topic of public.archive lacks .* is held")
 	r.wrote(2, `"id":2`)
 }
+
+// The table b is to get an excluded partition, and c an empty one. No poll is due during the test.
+func prepareAttachments(r rig, more ...string) {
+	r.exec(`CREATE TABLE b (id int PRIMARY KEY, card text) PARTITION BY LIST (id); CREATE TABLE b_1 PARTITION OF b FOR VALUES IN (1);
+		CREATE TABLE c (LIKE b INCLUDING ALL) PARTITION BY LIST (id); CREATE TABLE c_1 PARTITION OF c FOR VALUES IN (1);
+		INSERT INTO c VALUES (1, 'plain'); CREATE TABLE empty (LIKE b INCLUDING ALL);
+		CREATE TABLE excluded (LIKE b INCLUDING ALL); INSERT INTO excluded VALUES (2, 'secret')`)
+	r.put(append(more, "table.exclude.list=public.excluded", "publish.via.partition.root=true", "table.poll.interval.ms=3600000")...)
+}
+
+const attachBoth = "ALTER TABLE b ATTACH PARTITION excluded FOR VALUES IN (2); ALTER TABLE c ATTACH PARTITION empty FOR VALUES IN (2)"
+
+// The partitions are attached while the snapshot waits in an earlier table.
+func attachedInBlockingSnapshot(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	r.exec("SELECT pg_advisory_lock(1)")
+	prepareAttachments(r, gate...)
+	r.until("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted")
+	r.exec(attachBoth)
+	r.exec("SELECT pg_advisory_unlock(1)")
+	r.drain()
+	publishedOnlyC(r)
+}
+
+// The partitions are attached while the snapshot waits for a transaction that writes to its first table.
+func attachedInIncrementalSnapshot(r rig) {
+	r.exec("CREATE TABLE signals (id int PRIMARY KEY, type text, data text)")
+	prepareAttachments(r, "snapshot.mode=no_data", "signal.data.collection=public.signals")
+	r.drain()
+	writer := r.session()
+	writer.exec("BEGIN; LOCK b IN ROW EXCLUSIVE MODE")
+	r.exec(`INSERT INTO signals VALUES (1, 'execute-snapshot', '{"data-collections": ["public.[bc]"]}')`)
+	r.says("copies public.b")
+	r.exec(attachBoth)
+	writer.exec("ROLLBACK")
+	r.drain()
+	publishedOnlyC(r)
+}
+
+func publishedOnlyC(r rig) {
+	r.t.Helper()
+	if records := r.c.records(r.name() + ".public.b"); len(records) > 0 {
+		r.t.Fatalf("the snapshot has published a row of the excluded table: %s", records[0].Value)
+	}
+	if len(r.c.records(r.name()+".public.c")) == 0 {
+		r.t.Fatal("the table with a new empty partition has no snapshot")
+	}
+	r.says("topic of public.b lacks .* is held")
+}

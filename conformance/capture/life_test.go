@@ -34,6 +34,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"staged and altered": stagedAndAltered, "quiet migrations": quietMigrations, "held tables": heldTables,
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
 		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
+		"attached in a blocking snapshot": attachedInBlockingSnapshot, "attached in an incremental snapshot": attachedInIncrementalSnapshot,
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,

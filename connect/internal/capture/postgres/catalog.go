@@ -61,7 +61,7 @@ WITH publications AS MATERIALIZED (SELECT oid AS id, pubname = $1 AS own, puball
   generated AS MATERIALIZED (SELECT attrelid, array_agg(attname::text) FILTER (WHERE attgenerated = 's') AS stored,
     bool_or(attgenerated = 'v') AS virtual FROM pg_attribute WHERE $2 AND attgenerated <> '' AND NOT attisdropped GROUP BY attrelid)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
-  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
+  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE c.relispartition AND relid <> c.oid),
   ARRAY(SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND NOT c.relispartition), c.relpersistence = 'p',
   CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL'
     ELSE coalesce((SELECT 'USING INDEX "' || replace(relname, '"', '""') || '"' FROM pg_class WHERE oid = r.indexrelid), 'NOTHING') END,

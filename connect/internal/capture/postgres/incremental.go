@@ -237,6 +237,11 @@ func (e *chunkErrand) read(k *catalog, f *format, c *chunk) (err error) {
 	if _, err := rows.Close(); err != nil {
 		return err
 	}
+	if e.from.partitioned {
+		if err := k.checkPartitions(e.from); err != nil {
+			return err
+		}
+	}
 	if !heavy && len(c.rows) < e.pace.Rows {
 		c.last, c.final = keys.upTo, keys.upTo == nil
 	}

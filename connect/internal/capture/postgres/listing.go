@@ -16,6 +16,7 @@ type listed struct {
 	relation
 	partitioned                 bool
 	ancestors                   []uint32 // the partitioned tables above it, the nearest first
+	partitions                  []uint32 // the tables below it, at all levels
 	parents                     []uint32 // the tables that its INHERITS names
 	logged                      bool
 	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
@@ -101,12 +102,13 @@ func (l listing) markPublished(allTables, viaRoot bool) {
 	}
 }
 
-// markPartitions gives each partition what other publications ask of its ancestors.
+// markPartitions gives each partition what other publications ask of its ancestors, and each ancestor its partitions.
 func (l listing) markPartitions() {
 	all := l.byOID()
 	for _, t := range l {
 		for _, oid := range t.ancestors {
 			if above := all[oid]; above != nil {
+				above.partitions = append(above.partitions, t.oid)
 				t.publishedElsewhere = t.publishedElsewhere || above.publishedElsewhere
 				t.limitedElsewhere = t.limitedElsewhere || above.limitedElsewhere
 				t.narrowedElsewhere = t.narrowedElsewhere || above.narrowedElsewhere

@@ -84,6 +84,19 @@ func (k *catalog) lock(t *listed) (d definition, err error) {
 	return d, err
 }
 
+// checkPartitions returns errStale if a partitioned table has a partition that its listing lacks. That partition may make the table held,
+// so a snapshot must not publish rows before the next listing. The table's lock does not block ATTACH PARTITION, and a query also reads
+// the partitions that were attached after its view was taken. The check must therefore follow the start of the query.
+func (k *catalog) checkPartitions(t *listed) error {
+	var unlisted bool
+	err := k.db.QueryRow(k.ctx, `SELECT EXISTS (SELECT relid::oid FROM pg_partition_tree($1::oid) WHERE level > 0
+		EXCEPT SELECT unnest($2::oid[]) EXCEPT SELECT ftrelid FROM pg_foreign_table)`, t.oid, t.partitions).Scan(&unlisted)
+	if err == nil && unlisted {
+		return errStale
+	}
+	return err
+}
+
 // overridden returns the definition of the rows of a user's query. They have no order.
 func (k *catalog) overridden(now definition, query string) (definition, error) {
 	d := definition{relation: now.relation, primary: now.recordKey()}

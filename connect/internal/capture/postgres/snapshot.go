@@ -23,6 +23,7 @@ type run struct {
 	deadline time.Time
 	entered  *table // see enter
 	split    bool   // the last batch ended inside a table
+	checker  aside  // see checkPartitions
 
 	// The last row is held back, because its marker says whether another follows. Its job is at.Snapshot[0].
 	held    keptRow
@@ -47,6 +48,8 @@ func (s *session) copyTables(exported string) error {
 		return err
 	}
 	r := &run{session: s, from: provenance{time: time.Now(), xid: v.Xmax, at: s.at.commit}, deadline: time.Now().Add(runLimit.Get(s.c))}
+	r.checker = aside{c: s.c, bare: true}
+	defer r.checker.close()
 	r.written = s.at.Snapshot[0].Rows > 0 || len(s.at.Runs.Tables) > 0
 	s.at.Runs.begin(v, end)
 	observer, err := dial(s.ctx, s.c)
@@ -204,10 +207,17 @@ func (r *run) copyTable(from *listed) error {
 	}
 	defer r.admitRows(t, func(bytes int) error { return r.Memory.Reserve(r.ctx, bytes) }, makeRoom)()
 	rows := r.rows(query, j.After)
+	checked := false
 	for ; rows.NextRow(); roomMade = false {
 		r.vigil.Step()
 		if err := makeRoom(); err != nil {
 			return err // the session closes the connection
+		}
+		if from.partitioned && !checked {
+			if err := r.checkPartitions(from); err != nil {
+				return err
+			}
+			checked = true
 		}
 		r.held.set(rows.Values())
 		r.heldOf = t
@@ -216,6 +226,21 @@ func (r *run) copyTable(from *listed) error {
 		r.enter(t, j)
 	}
 	return err
+}
+
+// checkPartitions is that of the catalog. It needs another connection, because the run's own is receiving the rows.
+func (r *run) checkPartitions(from *listed) error {
+	k, err := r.checker.open(r.ctx)
+	if err != nil {
+		return err
+	}
+	if err := k.checkPartitions(from); err != nil {
+		return err
+	}
+	if r.cut.Load() { // the run has yielded its lock, so a partition that it has read may be detached by now
+		return errStale
+	}
+	return nil
 }
 
 // enter records, once, that this run answers for the rest of a table. That must not be stored before a row of it is.
