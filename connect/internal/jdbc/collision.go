@@ -107,6 +107,21 @@ func possibleCollision(name string, t *target) connect.Loss {
 	return connect.Loss{Subject: name, Cause: "spelling", Text: text, Expected: true}
 }
 
+// isTruncation reports whether a column has the name of a field only in PostgreSQL's truncated form.
+func isTruncation(column, field string) bool {
+	return len(field) > maxName && strings.EqualFold(column, truncated(field, maxName))
+}
+
+// possibleColumnCollision is possibleCollision for a column. The names of fields always come from records.
+func possibleColumnCollision(r *row, field, column string) connect.Loss {
+	loss := tableLoss(r, "truncated "+column, "gets the field %q in the column %s, because PostgreSQL keeps %d bytes of a name. "+
+		"The sink cannot check whether a second field with the same beginning reaches that column. Their values would overwrite each other. "+
+		"If the records have such a field, give each field its own column, and write the table again. Otherwise no data is lost. "+
+		"To avoid this note, rename the column to %s, and restart the sink.", field, quoted(column), maxName, quoted(shortened(field)))
+	loss.Expected = true
+	return loss
+}
+
 // collides reports whether another name, which some topics have, keeps the task from using a table.
 func (s *sink) collides(ctx context.Context, t *target, other string, topics []string) (bool, error) {
 	reached, err := s.db.lookUp(ctx, other)

@@ -138,6 +138,9 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 			return "", fmt.Errorf("the fields %q and %q both map to the column %s, because PostgreSQL keeps %d bytes of a name",
 				other, f.name, quoted(column), maxName)
 		}
+		if t.fields[column] == "" && isTruncation(column, f.name) {
+			s.t.ReportLoss(possibleColumnCollision(st.row, s.normal(f.name), column))
+		}
 		t.fields[column] = s.normal(f.name)
 	}
 	var arg []byte
