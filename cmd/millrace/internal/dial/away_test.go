@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -166,4 +167,24 @@ func TestOneServerOfSeveralIsEnough(t *testing.T) {
 	if n := len(client.SeedBrokers()); n != 2 {
 		t.Errorf("it knows %d servers afterwards", n)
 	}
+}
+
+func TestTheFirstServerToRespondMayStop(t *testing.T) {
+	const stopping = "127.0.0.1:1"
+	c := kafkatest.Start(t)
+	var dials atomic.Int32 // of the server that stops after its first connection
+	rolling := func(ctx context.Context, network, address string) (net.Conn, error) {
+		switch {
+		case address == stopping && dials.Add(1) > 1:
+			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+		case address != stopping && dials.Load() < 2: // the other server is slower
+			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ETIMEDOUT}
+		}
+		return c.Dialer()(ctx, network, c.Addrs()[0])
+	}
+	client, err := dial.Open(t.Context(), dial.Properties{"bootstrap.servers": stopping + "," + c.Addrs()[0]}, kgo.Dialer(rolling))
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.Close()
 }

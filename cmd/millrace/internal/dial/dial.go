@@ -84,34 +84,49 @@ func Open(ctx context.Context, p Properties, more ...kgo.Opt) (*kgo.Client, erro
 	return client, nil
 }
 
-// ping returns when some broker has answered. All that were named are asked at once, since one that is gone may swallow what
-// is sent to it for as long as we wait.
+// ping returns when some broker has responded, and has told the client of the others.
 func ping(ctx context.Context, p Properties, client *kgo.Client) error {
 	servers, err := p.Bootstrap()
 	if err != nil || len(servers) == 1 {
 		return client.Ping(ctx)
 	}
-	type answer struct {
+	for range servers { // in a rolling restart, a broker can stop just after it has responded
+		var first int
+		if first, err = firstToRespond(ctx, client.SeedBrokers()); err != nil {
+			return err
+		}
+		err = cmp.Or(client.UpdateSeedBrokers(servers[first]), client.Ping(ctx), client.UpdateSeedBrokers(servers...))
+		if err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// firstToRespond returns the index of a running broker. It sends a request to all at once, because one that is gone may drop packets
+// until the timeout.
+func firstToRespond(ctx context.Context, seeds []*kgo.Broker) (index int, err error) {
+	type response struct {
 		from int
 		err  error
 	}
-	answers := make(chan answer, len(servers))
-	for i, seed := range client.SeedBrokers() {
+	responses := make(chan response, len(seeds))
+	for i, seed := range seeds {
 		go func() {
 			request := kmsg.NewPtrMetadataRequest()
 			request.Topics = []kmsg.MetadataRequestTopic{} // the brokers alone
 			_, err := seed.Request(ctx, request)
-			answers <- answer{i, err}
+			responses <- response{i, err}
 		}()
 	}
-	for range servers {
-		a := <-answers
-		if a.err == nil { // it tells the client of the others, which are asked from then on
-			return cmp.Or(client.UpdateSeedBrokers(servers[a.from]), client.Ping(ctx), client.UpdateSeedBrokers(servers...))
+	for range seeds {
+		r := <-responses
+		if r.err == nil {
+			return r.from, nil
 		}
-		err = a.err
+		err = r.err
 	}
-	return err
+	return 0, err
 }
 
 // Await is Open, but waits for a cluster that is about to start, as Kafka's clients do. It calls tell once, with the reason for
