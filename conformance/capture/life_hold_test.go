@@ -1,5 +1,7 @@
 package capture
 
+import "strings"
+
 const createPayments = `CREATE TABLE payments (id int PRIMARY KEY, card text) PARTITION BY LIST (id);
 	CREATE TABLE payments_1 PARTITION OF payments FOR VALUES IN (1); INSERT INTO payments VALUES (1, 'secret');`
 
@@ -126,4 +128,45 @@ func publishedOnlyC(r rig) {
 		r.t.Fatal("the table with a new empty partition has no snapshot")
 	}
 	r.says("topic of public.b lacks .* is held")
+}
+
+// Each of the tables a to d has one partition with one row. The settings hide nothing in c_1, and they hide the same in d and d_1.
+// publish.via.partition.root has its default, so the partitions have topics of their own.
+func snapshotRoots(r rig, more ...string) {
+	for name, card := range map[string]string{"a": "secret", "b": "secret", "c": "plain", "d": "secret"} {
+		r.exec(strings.NewReplacer("payments", name, "secret", card).Replace(createPayments))
+	}
+	r.exec("CREATE TABLE a_2 PARTITION OF a DEFAULT")
+	r.put(append(more, "table.exclude.list=public.a_1,public.excluded", "column.mask.with.3.chars=public.(b_1|d|d_1).card")...)
+}
+
+func publishedNoSecret(r rig) {
+	r.t.Helper()
+	for _, record := range r.c.records(r.name() + ".public.") {
+		if strings.Contains(string(record.Value), "secret") {
+			r.t.Errorf("a snapshot has published a hidden value: %s", record.Value)
+		}
+	}
+	r.wrote(5, `"table":"b_1"`, `"table":"c"`, `"table":"c_1"`, `"table":"d"`, `"table":"d_1"`)
+	r.says("topic of public.a lacks .* is held.*topic of public.b lacks .* is held")
+}
+
+func unstreamedRoots(r rig) {
+	r.exec("CREATE TABLE signals (id int PRIMARY KEY, type text, data text)")
+	snapshotRoots(r, "signal.data.collection=public.signals", "table.poll.interval.ms=200")
+	r.drain()
+	publishedNoSecret(r)
+	r.meanwhile("CREATE TABLE excluded (LIKE c INCLUDING ALL)", "ALTER TABLE c ATTACH PARTITION excluded DEFAULT")
+	r.says("topic of public.c lacks .* is held")
+	r.exec(`INSERT INTO signals VALUES (1, 'execute-snapshot', '{"data-collections": ["public.b"]}')`)
+	r.says("incremental snapshot is complete")
+	r.drain()
+	r.wrote(7, `"table":"b"`) // with the signal
+}
+
+func rootsWithoutStreaming(r rig) {
+	snapshotRoots(r, "snapshot.mode=initial_only")
+	r.says("the snapshot is complete")
+	r.w.await(r.name(), "the records", func() bool { return len(r.c.records(r.name()+".public.")) >= 5 })
+	publishedNoSecret(r)
 }

@@ -35,6 +35,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
 		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
 		"attached in a blocking snapshot": attachedInBlockingSnapshot, "attached in an incremental snapshot": attachedInIncrementalSnapshot,
+		"unstreamed roots": unstreamedRoots, "roots without streaming": rootsWithoutStreaming,
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,

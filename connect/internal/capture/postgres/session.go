@@ -180,7 +180,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	s.at.protectRebuilt(tables, s.format.frame)
 	s.format.protect(&s.at, tables)
 	if !s.mode.Streams {
-		return nil, nil
+		return s.holdUnstreamedRoots(copiesAll), nil
 	}
 	if capture.MigrationMode.Get(s.c) == "ignore" {
 		s.at.shapes = ""
@@ -190,6 +190,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	migrations, s.unwatched = s.at.migrate(tables)
 	s.newlyExposed = s.noteExposures(migrations, previous)
 	held := s.holdArrivals(migrations, previous, receivers)
+	held = append(held, s.holdUnstreamedRoots(copiesAll)...)
 	if copiesAll {
 		s.at.Filter = 0 // no table joins
 	}
