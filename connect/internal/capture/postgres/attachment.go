@@ -3,8 +3,6 @@ package postgres
 import (
 	"slices"
 	"strings"
-
-	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
 // This file finds the tables to which a partition brings rows that the settings have excluded or masked in another table.
@@ -42,33 +40,6 @@ func (s *session) revealingTables(all map[uint32]*listed, known map[uint32]bool,
 		}
 	}
 	return found
-}
-
-// holdUnstreamedRoots holds the partitioned tables that are not streamed, and whose snapshot would publish what the settings hide in a
-// partition. It returns those that it has held now. It must follow holdArrivals, and precede state.join. copiesAll is that of adopt.
-func (s *session) holdUnstreamedRoots(copiesAll bool) (held listing) {
-	all := s.listing.byOID()
-	for _, root := range s.listing.copyable() {
-		if root.published || capture.OverrideOf(s.c, root.String()) != "" { // the user's query chooses the rows
-			continue
-		}
-		automatic := copiesAll || s.at.initial || s.at.orphaned
-		needsHold := !s.at.IsHeld(root.oid) && (automatic || !s.at.Plans(root.oid))
-		attached := func(oid uint32) bool { return all[oid] != nil && s.at.broughtRows(all[oid], root) }
-		reveals := func(oid uint32) bool {
-			t := all[oid]
-			// A snapshot that the user has requested continues, unless the partition has arrived since.
-			if !needsHold && !attached(oid) && !slices.ContainsFunc(t.ancestors[:slices.Index(t.ancestors, root.oid)], attached) {
-				return false
-			}
-			return s.format.frame.ExcludesTable(t.schema, t.name) || s.at.IsHeld(oid) || s.revealsColumn(root, t, t.captured)
-		}
-		if slices.ContainsFunc(root.partitions, reveals) {
-			s.at.Hold(root.oid, root.nameHash())
-			held = append(held, root)
-		}
-	}
-	return held
 }
 
 func hasSorted(sorted []uint32, n uint32) bool {
@@ -111,13 +82,14 @@ func (s *session) clearColumns(t *listed) []string {
 
 // revealsTable reports whether root publishes a column that the settings hide in donor.
 func (s *session) revealsTable(root, donor *listed) bool {
-	return s.revealsColumn(root, donor, hasSorted(s.at.Tables, donor.oid))
+	return len(s.revealedColumns(root, donor, hasSorted(s.at.Tables, donor.oid))) > 0
 }
 
-// revealsColumn implements revealsTable. column.include.list counts only if donor has a topic: it need not name the columns of other tables.
-func (s *session) revealsColumn(root, donor *listed, hasTopic bool) bool {
-	return slices.ContainsFunc(s.clearColumns(root), func(column string) bool {
-		return s.protects(donor, column) || hasTopic && !s.format.frame.CapturesColumn(donor.schema, donor.name, column)
+// revealedColumns returns the columns that the records of t have, and that the settings hide in donor. column.include.list counts only if
+// donor has a topic: it need not name the columns of other tables.
+func (s *session) revealedColumns(t, donor *listed, hasTopic bool) []string {
+	return slices.DeleteFunc(s.clearColumns(t), func(column string) bool {
+		return !s.protects(donor, column) && (!hasTopic || s.format.frame.CapturesColumn(donor.schema, donor.name, column))
 	})
 }
 

@@ -133,15 +133,32 @@ func (k *catalog) listTables(frame *envelope.Frame) (listing, error) {
 			&allTables, &viaRoot, &t.rewritten, &t.renamed, &t.attachedBy, &t.file, &t.storedIndexes,
 			&t.createdBy, &t.typeWrittenBy, &t.schemaWrittenBy, &t.redefined, &t.horizon, &t.next)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == capture.SignalTable.Get(k.c)
+		t.excluded = len(t.ancestors) > 0 && frame.ExcludesTable(t.schema, t.name)
 		if t.captured {
 			t.topic = frame.TopicOf(t.schema, t.name)
 		}
 		return t, err
 	})
 	listing(tables).markPublished(allTables, viaRoot)
-	listing(tables).markPartitions()
-
+	var foreign listing
+	if err == nil && slices.ContainsFunc(tables, func(t *listed) bool { return t.partitioned }) {
+		foreign, err = k.listForeignPartitions(frame)
+	}
+	slices.Concat(listing(tables), foreign).markPartitions()
 	return tables, err
+}
+
+// listForeignPartitions lists the foreign tables that are partitions. They cannot be captured, but a snapshot of an ancestor reads them.
+func (k *catalog) listForeignPartitions(frame *envelope.Frame) (listing, error) {
+	rows, _ := k.db.Query(k.ctx, `SELECT c.oid, nspname, relname, ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid)
+		FROM pg_foreign_table JOIN pg_class c ON c.oid = ftrelid JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE relispartition ORDER BY nspname, relname`) // the rows have the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
+		t := &listed{}
+		err := row.Scan(&t.oid, &t.schema, &t.name, &t.ancestors)
+		t.excluded = frame.ExcludesTable(t.schema, t.name)
+		return t, err
+	})
 }
 
 // columnsQuery has a generated column if the log has it.

@@ -16,7 +16,7 @@ type listed struct {
 	relation
 	partitioned                 bool
 	ancestors                   []uint32 // the partitioned tables above it, the nearest first
-	partitions                  []uint32 // the tables below it, at all levels
+	partitions                  listing  // the tables below it, at all levels, including foreign tables
 	parents                     []uint32 // the tables that its INHERITS names
 	logged                      bool
 	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
@@ -51,6 +51,7 @@ type listed struct {
 	narrowedElsewhere  bool // one lacks columns of it
 
 	captured bool   // by the user's lists
+	excluded bool   // it is a partition that an exclude list names
 	signals  bool   // it is signal.data.collection
 	topic    string // of a captured table, before transforms
 
@@ -108,13 +109,19 @@ func (l listing) markPartitions() {
 	for _, t := range l {
 		for _, oid := range t.ancestors {
 			if above := all[oid]; above != nil {
-				above.partitions = append(above.partitions, t.oid)
+				above.partitions = append(above.partitions, t)
 				t.publishedElsewhere = t.publishedElsewhere || above.publishedElsewhere
 				t.limitedElsewhere = t.limitedElsewhere || above.limitedElsewhere
 				t.narrowedElsewhere = t.narrowedElsewhere || above.narrowedElsewhere
 			}
 		}
 	}
+}
+
+// excludesAllPartitions reports whether the exclude lists name every partition that can have rows. If t is captured, the user then wants
+// those rows in the topic of t.
+func (t *listed) excludesAllPartitions() bool {
+	return !slices.ContainsFunc(t.partitions, func(p *listed) bool { return !p.partitioned && !p.excluded })
 }
 
 // below reports whether t is a partition of one of some tables.
@@ -176,8 +183,10 @@ func (l listing) streamed() listing {
 // silent returns the tables that the user has asked for, themselves or by an ancestor, and whose changes give no records.
 func (l listing) silent() listing {
 	captured, streamed := l.where(func(t *listed) bool { return t.captured }).byOID(), l.streamed().byOID()
+	wantedWhole := l.where(func(t *listed) bool { return t.captured && t.excludesAllPartitions() }).byOID()
 	return l.where(func(t *listed) bool {
-		return t.signals && !t.published || !t.partitioned && t.within(captured) && !(t.logged && t.within(streamed))
+		wanted := t.within(captured) && (!t.excluded || t.below(wantedWhole))
+		return t.signals && !t.published || !t.partitioned && wanted && !(t.logged && t.within(streamed))
 	})
 }
 

@@ -47,12 +47,14 @@ func (s *session) progress(jobs []job, streaming bool) connect.Report {
 		t := s.byOID[jobs[0].Table]
 		p.Table, p.Rows, p.Estimate = t.String(), jobs[0].Rows, t.estimate
 	}
-	findings := s.at.DoubtFindings(s.Host.Connector, func(oid uint32) string {
+	findings, others := s.heldRootFindings()
+	findings = append(findings, others.DoubtFindings(s.Host.Connector, func(oid uint32) string {
 		if t := s.byOID[oid]; t != nil {
 			return t.String()
 		}
 		return fmt.Sprint("OID ", oid) // until the next listing
-	})
+	})...)
+	findings = append(findings, s.bypassedSettings...)
 	findings = append(findings, s.at.Protected.findings(s.byOID, s.format.frame)...)
 	findings.Add(len(s.unwatched) > 0, "Schema changes of %s are not detected, because the offset has no room for so many columns. "+
 		"Divide the tables among several connectors, or set schema.change.handling.mode=ignore.", s.unwatched)

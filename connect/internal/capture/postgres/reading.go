@@ -3,6 +3,7 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -88,9 +89,10 @@ func (k *catalog) lock(t *listed) (d definition, err error) {
 // so a snapshot must not publish rows before the next listing. The table's lock does not block ATTACH PARTITION, and a query also reads
 // the partitions that were attached after its view was taken. The check must therefore follow the start of the query.
 func (k *catalog) checkPartitions(t *listed) error {
+	known := slices.Collect(maps.Keys(t.partitions.byOID()))
 	var unlisted bool
 	err := k.db.QueryRow(k.ctx, `SELECT EXISTS (SELECT relid::oid FROM pg_partition_tree($1::oid) WHERE level > 0
-		EXCEPT SELECT unnest($2::oid[]) EXCEPT SELECT ftrelid FROM pg_foreign_table)`, t.oid, t.partitions).Scan(&unlisted)
+		EXCEPT SELECT unnest($2::oid[]))`, t.oid, known).Scan(&unlisted)
 	if err == nil && unlisted {
 		return errStale
 	}

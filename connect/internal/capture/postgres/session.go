@@ -39,6 +39,10 @@ type session struct {
 	unwatched   listing            // see position.migrate
 	// newlyExposed are the tables in which the last listing has found an exposure: see checkInformed.
 	newlyExposed listing
+
+	// These describe the last listing: see partitions.go.
+	bypassedSettings capture.Findings
+	holdReasons      map[uint32]listing // the partitions because of which a table is held
 }
 
 // session connects, and does a run of the snapshot or follows the log. Without an error, the next session begins after the pause.
@@ -179,6 +183,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	s.at.Doubts = slices.DeleteFunc(s.at.Doubts, func(d capture.Doubt[uint32]) bool { return s.byOID[d.Table] == nil })
 	s.at.protectRebuilt(tables, s.format.frame)
 	s.format.protect(&s.at, tables)
+	s.bypassedSettings = s.findBypassedSettings()
 	if !s.mode.Streams {
 		return s.holdUnstreamedRoots(copiesAll), nil
 	}

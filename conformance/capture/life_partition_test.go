@@ -1,0 +1,107 @@
+package capture
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/connect"
+)
+
+// TestSettingsOfPartitions checks what a connector publishes and reports if a setting names only a partitioned table, or only a partition.
+func TestSettingsOfPartitions(t *testing.T) {
+	t.Parallel()
+	server, nodes := connect.StartPostgres(t), startCluster(t)
+	w := nodes.worker()
+	const (
+		via, once   = " publish.via.partition.root=true", " snapshot.mode=initial_only"
+		mask        = "column.mask.with.3.chars="
+		inPartition = `topics of the partitions public.pay_1, public.pay_2 have columns in clear text .* only in public.pay: card\.`
+		inRoot      = `topic of public.pay has columns in clear text .* only in its partitions public.pay_1: card\.`
+		rowsInRoot  = "topic of public.pay has the rows of the excluded partitions public.pay_"
+		held        = `topic of public.pay lacks .* is held, .* its partitions public.pay_%\. .* Add public.pay to table.exclude.list.* would publish`
+		foreign     = `CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
+			CREATE FOREIGN TABLE pay_f PARTITION OF pay FOR VALUES IN (3) SERVER files OPTIONS (program 'echo 3,secret', format 'csv')`
+	)
+	heldFor := func(suffix string) string { return strings.Replace(held, "%", suffix, 1) }
+	anyFinding := regexp.MustCompile("in clear text|excluded partitions|is held|are not captured")
+	for name, c := range map[string]struct {
+		settings, setup string
+		secretIn        string // the tables whose topics have the secret of pay_1 or pay_f
+		finding         string
+		later           string // a statement after which the finding appears
+		correction      string // settings that end the finding
+	}{
+		"no setting":          {secretIn: "pay pay_1"},
+		"no setting via root": {settings: via, secretIn: "pay"},
+		"mask of all":         {settings: mask + "public.pay.*.card"},
+		"mask of the root": {settings: mask + "public.pay.card", secretIn: "pay_1", finding: inPartition,
+			correction: mask + "public.pay.*.card"},
+		"column of the root":        {settings: "column.exclude.list=public.pay.card", secretIn: "pay_1", finding: inPartition},
+		"mask of the root via root": {settings: mask + "public.pay.card" + via},
+		"include list via root":     {settings: "column.include.list=public.pay.(id|card)" + via, secretIn: "pay"},
+		"excluded root":             {settings: "table.exclude.list=public.pay", secretIn: "pay_1"},
+		"mask of a partition":       {settings: mask + "public.pay_1.card", finding: heldFor("1")},
+		"excluded partition": {settings: "table.exclude.list=public.pay_1", finding: heldFor("1"),
+			correction: "table.exclude.list=public.pay(_1)?"},
+		"mask of a partition via root": {settings: mask + "public.pay_1.card" + via, secretIn: "pay", finding: inRoot},
+		"excluded partition via root":  {settings: "table.exclude.list=public.pay_1" + via, secretIn: "pay", finding: rowsInRoot + "1,"},
+		"excluded once via root":       {settings: "table.exclude.list=public.pay_1" + via + once, secretIn: "pay", finding: rowsInRoot + "1,"},
+		"all excluded via root":        {settings: "table.exclude.list=public.pay_.*" + via, secretIn: "pay"},
+		"all excluded once":            {settings: "table.exclude.list=public.pay_.*" + once, secretIn: "pay"},
+		"foreign":                      {settings: "table.exclude.list=public.pay_f", setup: foreign, secretIn: "pay_1", finding: heldFor("f")},
+		"foreign via root": {settings: "table.exclude.list=public.pay_f" + via, setup: foreign, secretIn: "pay",
+			finding: rowsInRoot + "f,"},
+		"later partition": {settings: mask + "public.pay(_1|_2)?.card", finding: "topics of the partitions public.pay_3 have columns in clear text",
+			later: "CREATE TABLE pay_3 PARTITION OF pay (PRIMARY KEY (id)) DEFAULT"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig{newDatabase(t, server), &cluster{t, nodes.Node}, &worker{t, w.Worker}}
+			defer r.call("DELETE", "")
+			r.exec(`CREATE TABLE pay (id int, card text) PARTITION BY LIST (id); ALTER TABLE pay REPLICA IDENTITY FULL;
+				CREATE TABLE pay_1 PARTITION OF pay (PRIMARY KEY (id)) FOR VALUES IN (1);
+				CREATE TABLE pay_2 PARTITION OF pay (PRIMARY KEY (id)) FOR VALUES IN (2);
+				INSERT INTO pay VALUES (1, 'secret'), (2, 'plain');` + c.setup)
+			r.put(strings.Fields(c.settings + " table.poll.interval.ms=200")...)
+			if strings.Contains(c.settings, once) {
+				r.says("is done")
+				r.w.await(r.name(), "the records", func() bool { return len(r.c.records(r.name()+".public.")) >= 2 })
+			} else {
+				r.drain()
+				r.says("reads the log")
+			}
+			var secretIn []string
+			for _, table := range []string{"pay", "pay_1"} {
+				topic := r.name() + ".public." + table
+				for _, record := range r.c.records(topic) {
+					if record.Topic == topic && strings.Contains(string(record.Value), `"secret"`) {
+						secretIn = append(secretIn, table)
+						break
+					}
+				}
+			}
+			if got := strings.Join(secretIn, " "); got != c.secretIn {
+				t.Errorf("the secret is in the topics of %q, want %q", got, c.secretIn)
+			}
+			explanation := r.call("GET", "/explain")
+			want := 0
+			if c.finding != "" && c.later == "" {
+				want = 1
+			}
+			if len(anyFinding.FindAllString(explanation, -1)) != want || want == 1 && !regexp.MustCompile(c.finding).MatchString(explanation) {
+				t.Fatalf("want %d findings like %q: %s", want, c.finding, explanation)
+			}
+			if c.later != "" {
+				r.exec(c.later)
+				r.says(c.finding)
+			}
+			if c.correction != "" {
+				r.put(c.correction)
+				r.w.await(r.name(), "the end of the finding", func() bool {
+					explanation := r.call("GET", "/explain")
+					return strings.Contains(explanation, "reads the log") && !anyFinding.MatchString(explanation)
+				})
+			}
+		})
+	}
+}
