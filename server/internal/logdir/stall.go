@@ -120,7 +120,7 @@ func (w *syncWatch) stop() {
 // and no fsync would reveal it. For each append, the watch costs one atomic load in watchWrites, and two counter updates in the
 // commit log. While there are appends, the logs are checked writeChecks times in each timeout. An idle directory has no timer.
 type writeWatch struct {
-	checkScheduled atomic.Bool // true while the timer for checkWrites is set
+	state atomic.Int32 // one of the constants below
 	// checkMu is held during a check, and guards seen. reported is guarded by stallWatch.mu.
 	checkMu   sync.Mutex
 	seen      map[*Log]writeSeen
@@ -128,6 +128,16 @@ type writeWatch struct {
 	since     time.Time
 	partition kafka.TopicPartition // of the reported write
 }
+
+// The states of a writeWatch. A timer for checkWrites is set unless it is writesIdle.
+const (
+	writesIdle int32 = iota
+	// writesQuiet means that no write was announced since the last check.
+	writesQuiet
+	// writesAnnounced keeps the checks going for another interval. Without it: 1. an append announces its write, 2. a check finds
+	// no write in progress, and schedules no other check, 3. the write begins and hangs, and nothing notices.
+	writesAnnounced
+)
 
 // writeChecks is the number of checks in each stall timeout. A hang counts from the first check that finds the write, so this
 // determines how late it can be reported.
@@ -139,11 +149,16 @@ type writeSeen struct {
 	since    time.Time
 }
 
-// watchWrites is called before a write. It schedules a check unless one is scheduled.
+// watchWrites announces a write. It schedules a check unless one is scheduled.
 func (w *stallWatch) watchWrites() {
-	if x := &w.writes; !x.checkScheduled.Load() && x.checkScheduled.CompareAndSwap(false, true) {
-		w.dir.After(w.dir.config.SyncStallTimeout/writeChecks, w.checkWrites)
+	state := &w.writes.state
+	if state.Load() != writesAnnounced && state.Swap(writesAnnounced) == writesIdle {
+		w.scheduleCheck()
 	}
+}
+
+func (w *stallWatch) scheduleCheck() {
+	w.dir.After(w.dir.config.SyncStallTimeout/writeChecks, w.checkWrites)
 }
 
 // checkWrites compares the writes in progress with those at the last check, and reports one that has lasted for the whole timeout.
@@ -151,7 +166,6 @@ func (w *stallWatch) checkWrites() {
 	d, x, now := w.dir, &w.writes, time.Now()
 	x.checkMu.Lock()
 	defer x.checkMu.Unlock()
-	x.checkScheduled.Store(false) // before the check: an append that it misses schedules another
 	var seen map[*Log]writeSeen
 	var oldest *Log
 	for _, l := range d.Logs() {
@@ -172,8 +186,9 @@ func (w *stallWatch) checkWrites() {
 		}
 	}
 	x.seen = seen
-	if oldest != nil {
-		w.watchWrites()
+	if oldest != nil || !x.state.CompareAndSwap(writesQuiet, writesIdle) {
+		x.state.Store(writesQuiet)
+		w.scheduleCheck()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

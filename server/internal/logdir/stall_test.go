@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -71,8 +72,28 @@ func TestWriteStalls(t *testing.T) {
 				fail.Clear()
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
-				check(t, "a look at rest", n.d.stall.writes.checkScheduled.Load(), false)
+				check(t, "a look at rest", n.d.stall.writes.state.Load(), writesIdle)
 			})
 		})
 	}
+}
+
+// An append announces its write before it begins it, and a check can run in between.
+func TestAWriteThatBeginsJustAfterACheckIsWatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, func(o *Options) { o.Budget = nil }) // each append writes
+		defer n.close()
+		n.host("t", idT, 1)
+		check(t, "append", n.append("t", 0, "x"), nil)
+		l := n.log(0)
+		check(t, "before the write", l.BeforeWrite(true), nil)
+		time.Sleep(n.d.config.SyncStallTimeout / writeChecks)
+		synctest.Wait()
+
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/t-0/*.log", Hook: delay(10 * time.Second)})
+		_, err := l.log.Append(keyedBatch(nil, "y"), commitlog.AppendOptions{LeaderEpoch: n.topics["t"][0].epoch, ProduceVersion: 12}, time.Now())
+		check(t, "the write", err, nil)
+		check(t, "stalls", n.stalls.Load(), 1)
+	})
 }
