@@ -89,7 +89,11 @@ func (f *Cluster) bulk(w http.ResponseWriter, r *http.Request) {
 	}
 	var items []string
 	failed := false
-	body, _ := io.ReadAll(r.Body)
+	body, err := io.ReadAll(r.Body)
+	if err != nil { // the sink was killed while it sent the request
+		w.WriteHeader(http.StatusBadRequest)
+		return
+	}
 	f.Requests = append(f.Requests, string(body))
 	if bytes.Contains(body, []byte("unparsable")) { // the cluster parses updates before it applies any item
 		w.WriteHeader(400)
