@@ -142,9 +142,12 @@ func (r *replica) create(assignment []int32) {
 // A segment has room for one large record. A small one is large enough for an entry in the offset index.
 const large, small = 600_000, 5000
 
-func (r *replica) write(client *kgo.Client, key string, size int) {
+// write returns the offset of the record.
+func (r *replica) write(client *kgo.Client, key string, size int) int64 {
 	r.t.Helper()
-	r.must(client.ProduceSync(r.context(), &kgo.Record{Topic: r.topic, Key: []byte(key), Value: make([]byte, size)}).FirstErr())
+	record := &kgo.Record{Topic: r.topic, Key: []byte(key), Value: make([]byte, size)}
+	r.must(client.ProduceSync(r.context(), record).FirstErr())
+	return record.Offset
 }
 
 // writeInTransaction leaves the transaction open.
@@ -160,16 +163,25 @@ func (r *replica) writeFirstSegments() {
 	r.write(client, "0", large)
 	r.write(client, "1", small)
 	r.must(r.writeInTransaction("2").EndTransaction(r.context(), kgo.TryAbort))
-	r.await("the abort marker", func() bool {
-		ends, _ := kadm.NewClient(client).ListCommittedOffsets(r.context(), r.topic)
-		return ends[r.topic][0].Offset == 4
-	})
+	r.awaitAbort(kadm.NewClient(client), r.topic+"2")
 	r.write(client, "4", large)
 	r.write(client, "5", small)
 }
 
+// awaitAbort waits for the marker, and until the coordinator has recorded that it wrote it. If the coordinator stopped in between, its
+// successor would write the marker again, which would shift the offsets of the last segment.
+func (r *replica) awaitAbort(admin *kadm.Client, transactionalID string) {
+	r.await("the abort of transaction "+transactionalID, func() bool {
+		ends, _ := admin.ListCommittedOffsets(r.context(), r.topic)
+		transactions, _ := admin.DescribeTransactions(r.context(), transactionalID)
+		return ends[r.topic][0].Offset == 4 && transactions[transactionalID].State == "CompleteAbort"
+	})
+}
+
 func (r *replica) writeLastSegment() {
-	r.write(r.client(), "6", large)
+	if offset := r.write(r.client(), "6", large); offset != 6 {
+		r.t.Fatalf("the last segment of %s begins at offset %d; the procedures expect 6", r.topic, offset)
+	}
 	r.writeInTransaction("7")
 }
 
