@@ -100,6 +100,8 @@ func TestMirrorMaker(t *testing.T) {
 	awaitAll("after the target was killed", true)
 	mirror.Kill()
 	mirror = start()
+	// At least one of two transactions is committed, so the new process has records to copy.
+	transact()
 	transact()
 	awaitAll("after MirrorMaker was killed", true)
 	awaitAll("all", false)
@@ -110,9 +112,10 @@ func TestMirrorMaker(t *testing.T) {
 		}
 	}
 
-	// A group that has read half of partition 0 goes on at the copy.
-	half := len(committed[0]) / 2
-	at := offsetOf(t, source.Addr, committed[0][half])
+	// A group that has read all but the last record of partition 0 continues at the copy. MirrorMaker translates only offsets that follow
+	// an offset sync. It drops syncs while ten are in flight, and loses them in a kill, so the earlier records may have none.
+	unread := committed[0][len(committed[0])-1]
+	at := offsetOf(t, source.Addr, unread)
 	commits := kadm.Offsets{}
 	commits.AddOffset("orders", 0, at, -1)
 	if err := kadm.NewClient(producer).CommitAllOffsets(t.Context(), "bakery", commits); err != nil {
@@ -128,7 +131,7 @@ func TestMirrorMaker(t *testing.T) {
 			testrun.TimedOut(t, "the offset of the group did not come: %v %v", there, err)
 		}
 	}
-	if next := offsets[committed[0][half]]; moved > next {
+	if next := offsets[unread]; moved > next {
 		t.Errorf("the group goes on at %d of the copy, and %d is the next record that it has not read", moved, next)
 	}
 	t.Logf("%d transactions; the group is at %d of %s", n, moved, strconv.Quote("a.orders"))
