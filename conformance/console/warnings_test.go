@@ -68,6 +68,13 @@ func TestChangesSayWhatTheyDeleteOrSkip(t *testing.T) {
 	p.click("Change anyway")
 	p.see("Changed retention.ms.", "3600")
 
+	// The clone also gets a setting that has changed since the page was loaded.
+	p.visit("/topics/orders/settings")
+	p.see("54321")
+	larger := []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("65432")}}
+	if _, err := kadm.NewClient(c).AlterTopicConfigs(t.Context(), larger, "orders"); err != nil {
+		t.Fatal(err)
+	}
 	p.click("Clone settings")
 	p.fill("Name", "copy")
 	p.click("Create")
@@ -75,7 +82,7 @@ func TestChangesSayWhatTheyDeleteOrSkip(t *testing.T) {
 	p.click("Close")
 	p.see("Created topic copy.")
 	p.visit("/topics/copy/settings")
-	p.see("54321")
+	p.see("65432")
 }
 
 func TestAKafkaUserIsOfferedOnlyWhatWorks(t *testing.T) {

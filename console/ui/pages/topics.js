@@ -98,8 +98,10 @@ export function retention({ cleanup, retentionMs }) {
   return !cleanup?.includes('compact') ? time : cleanup.includes('delete') ? `compacted, ${time}` : 'compacted'
 }
 
-// clone opens the form for a new topic with the settings that a page has loaded.
+// clone opens the form for a new topic with the settings of a page's topic. It reloads them, because they may have changed meanwhile.
 export async function clone(page) {
+  await page.load()
+  if (page.signal.aborted || page.failed.topic || page.failed.configs) return
   const { topic: { partitions, replicas }, configs: { configs } } = page.data
   const own = configs.filter(c => c.source === 'topic' && !c.local && c.value !== null)
   if (await create({ partitions, replicas, more: write(Object.fromEntries(own.map(c => [c.name, c.value]))) })) page.go('/topics')
