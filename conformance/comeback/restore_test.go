@@ -24,6 +24,7 @@ func replaceMirroredRegion(t *testing.T) (*cell, *provenanceMirror) {
 	c := startMirrored(t, restored)
 	m := &provenanceMirror{mirror{cell: c}}
 	m.connect()
+	c.west.awaitRecords("a b")
 	c.west.produce("orders", "c")
 	c.east.awaitRecords("a b c")
 	c.save()
