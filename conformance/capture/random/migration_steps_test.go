@@ -108,6 +108,9 @@ func (p *pipeline) addColumn(t *migrated) {
 // addRequiredColumn does what Django does for a field with a default.
 func (p *pipeline) addRequiredColumn(t *migrated) {
 	c := &migratedColumn{pick(p.random, p.kinds...), p.newName(), true}
+	if c.form == coordinatesForm && !p.source.isPostgres() {
+		c.required = false // MySQL cannot add a spatial column as NOT NULL to a table with rows, even with a default
+	}
 	p.exec("ALTER TABLE %s ADD COLUMN %s DEFAULT (%s)", t.name, c.definition(), c.values[0])
 	p.exec("ALTER TABLE %s ALTER COLUMN %s DROP DEFAULT", t.name, c.name)
 	t.columns = append(t.columns, c)

@@ -120,6 +120,9 @@ def keep_writing(current, done):
         # MariaDB does not detect this deadlock: delete() has locked the many-to-many table in InnoDB and waits for a metadata lock,
         # while ALTER TABLE has the metadata lock and waits for the many-to-many table. The writer must give up first.
         connection.cursor().execute("SET lock_wait_timeout = 2")
+    else:
+        # The check of a foreign key can deadlock with a migration. The writer gives up before PostgreSQL looks for a deadlock.
+        connection.cursor().execute("SET lock_timeout = '100ms'")
     while not done.wait(0.2):
         for model in list(current):
             try:
