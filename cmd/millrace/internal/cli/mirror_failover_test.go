@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -22,9 +22,9 @@ import (
 func background(t *testing.T, args ...string) (stop func() (string, error)) {
 	t.Helper()
 	root := cli.Root()
-	var out bytes.Buffer
-	root.SetOut(&out)
-	root.SetErr(&out)
+	out := commandtest.NewOutput()
+	root.SetOut(out)
+	root.SetErr(out)
 	root.SetArgs(args)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

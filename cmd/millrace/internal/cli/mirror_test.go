@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -47,9 +47,9 @@ func TestKafkasScriptMirrors(t *testing.T) {
 		text += topic + ".replication.factor=1\n"
 	}
 	root := cli.Root()
-	var out bytes.Buffer
-	root.SetOut(&out)
-	root.SetErr(&out)
+	out := commandtest.NewOutput()
+	root.SetOut(out)
+	root.SetErr(out)
 	root.SetArgs([]string{"connect-mirror-maker", mirrorFile(t, text), "--clusters", "B"})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
