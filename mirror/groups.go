@@ -214,6 +214,16 @@ func (g *groupSync) loadEntries(b *book, positions []*position) {
 	}
 }
 
+// lowered returns the items of one side of positions whose offsets are below those of their entries.
+func (g *groupSync) lowered(b *book, positions []*position) (items []item) {
+	for _, p := range positions {
+		if o, it := g.sideIn(b, p); o.err == nil && o.At < o.entry.At {
+			items = append(items, it)
+		}
+	}
+	return items
+}
+
 // record stores new entries for one side of positions. A position whose entry another flow has changed gets errContended on both sides.
 func (g *groupSync) record(ctx context.Context, b *book, positions []*position, next func(*position) reconcile.Offset) error {
 	entries := map[item]reconcile.Offset{}
@@ -262,6 +272,11 @@ func (g *groupSync) look(ctx context.Context) ([]*position, error) {
 	}
 	g.loadEntries(source, positions)
 	g.loadEntries(target, positions)
+	for _, b := range []*book{source, target} {
+		if err := g.ledger.confirmStored(ctx, b, g.lowered(b, positions)); err != nil {
+			return nil, err
+		}
+	}
 	if !g.provenance {
 		g.forgetLostOffsets(ctx, positions)
 	}

@@ -51,6 +51,18 @@ type ledgerKey struct {
 type revision struct {
 	Revision int64           `json:"revision"`
 	Entry    json.RawMessage `json:"entry"`
+	record   ledgerRecord    // zero if the revision is kept only in memory
+}
+
+// ledgerRecord says where a revision was read.
+type ledgerRecord struct {
+	book      *book
+	partition int32
+	offset    int64
+}
+
+func (r revision) equal(other revision) bool {
+	return r.Revision == other.Revision && bytes.Equal(r.Entry, other.Entry)
 }
 
 // errContended says that another flow has changed an entry first, so the round has to look again.
@@ -82,9 +94,18 @@ type book struct {
 	producer *live.Writer
 }
 
+func newBook(e *endpoint, topic string) *book {
+	b := &book{endpoint: e, log: e.tail(topic), entries: map[item]revision{}, written: map[item]map[string]time.Time{}}
+	b.log.forget = func() {
+		clear(b.entries)
+		clear(b.written)
+	}
+	return b
+}
+
 func (b *book) add(r *kgo.Record) {
 	var key ledgerKey
-	var value revision
+	value := revision{record: ledgerRecord{b, r.Partition, r.Offset}}
 	if json.Unmarshal(r.Key, &key) != nil {
 		return
 	}
@@ -159,15 +180,7 @@ type ledger struct {
 const readOnly = ""
 
 func (s *session) ledger(topic, writer string, replicas *connect.Key[int16]) *ledger {
-	open := func(e *endpoint) *book {
-		b := &book{endpoint: e, log: e.tail(topic), entries: map[item]revision{}, written: map[item]map[string]time.Time{}}
-		b.log.forget = func() {
-			clear(b.entries)
-			clear(b.written)
-		}
-		return b
-	}
-	l := &ledger{session: s, name: writer, replicas: replicas.Get(s.config), source: open(s.source), target: open(s.target),
+	l := &ledger{session: s, name: writer, replicas: replicas.Get(s.config), source: newBook(s.source, topic), target: newBook(s.target, topic),
 		view: map[item]revision{}, unsaved: map[item]revision{}}
 	if s.provenance {
 		l.replicas = s.stateReplicas()
@@ -262,7 +275,7 @@ func swap[E any](ctx context.Context, l *ledger, about *book, entries map[item]E
 			return nil, err
 		}
 		if was := l.view[it]; !bytes.Equal(text, was.Entry) {
-			changed[it] = revision{was.Revision + 1, text}
+			changed[it] = revision{Revision: was.Revision + 1, Entry: text}
 		}
 	}
 	if err := l.store(ctx, about, changed); err != nil {
@@ -270,7 +283,7 @@ func swap[E any](ctx context.Context, l *ledger, about *book, entries map[item]E
 	}
 	lost = map[item]bool{}
 	for it, wanted := range changed {
-		if now := l.latest(it); now.Revision == wanted.Revision && bytes.Equal(now.Entry, wanted.Entry) {
+		if now := l.latest(it); now.equal(wanted) {
 			l.view[it] = now
 		} else {
 			lost[it] = true

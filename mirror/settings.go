@@ -197,6 +197,7 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 		}
 	}
 	var changed []string
+	var outdated []item
 	for topic, was := range k.stored {
 		if now, exists := k.now[topic]; exists {
 			if witnesses != nil {
@@ -210,6 +211,7 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 			k.observed[topic] = entry
 			if was.Observed && (was.TopicID != entry.TopicID || !maps.Equal(was.Values, entry.Values)) {
 				changed = append(changed, topic)
+				outdated = append(outdated, k.item(topic))
 			}
 		}
 	}
@@ -217,6 +219,9 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 		if err := k.corroborate(ctx, changed); err != nil {
 			return err
 		}
+	}
+	if err := l.confirmStored(ctx, k.book, outdated); err != nil {
+		return err
 	}
 	entries := map[item]reconcile.Settings{}
 	for topic, entry := range k.observed {

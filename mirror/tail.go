@@ -36,6 +36,12 @@ func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
 	return err
 }
 
+// restart makes the owner forget what it has read, and the next read begin at the start of the topic.
+func (t *tail) restart() {
+	t.forget()
+	t.log = scan.Tail{}
+}
+
 // absent reports whether an error is that of a topic that was not there when a reading began.
 func absent(err error) bool {
 	missing, is := errors.AsType[*scan.Missing](err)

@@ -1,7 +1,6 @@
 package comeback
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 func startMirrored(t *testing.T, how comeback) *cell {
 	testrun.NeedsWhole(t)
 	t.Parallel()
-	c := &cell{t: t, east: startRegion(t, "east"), west: startRegion(t, "west"), how: how, saved: filepath.Join(t.TempDir(), "saved")}
+	c := startCell(t, how)
 	c.east.run("topic create orders --partitions 1")
 	c.east.produce("orders", "a", "b")
 	return c

@@ -59,15 +59,20 @@ func runColumn(t *testing.T, newCopier func(*cell) copier) {
 					testrun.NeedsWhole(t)
 				}
 				t.Parallel()
-				c := &cell{t: t, east: startRegion(t, "east"), west: startRegion(t, "west"), how: how, failedOver: when == "after",
-					saved: filepath.Join(t.TempDir(), "saved")}
+				c := startCell(t, how)
+				c.failedOver = when == "after"
 				c.play(newCopier(c))
 			})
 		}
 	}
 }
 
-func (c *cell) play(k copier) {
+func startCell(t *testing.T, how comeback) *cell {
+	return &cell{t: t, east: startRegion(t, "east"), west: startRegion(t, "west"), how: how, saved: filepath.Join(t.TempDir(), "saved")}
+}
+
+// prepare saves a state of east, and returns when west has a later one.
+func (c *cell) prepare(k copier) {
 	c.east.run("topic create orders --partitions 1")
 	c.east.run("topic create prices --partitions 1")
 	c.east.produce("prices", "unchanged")
@@ -83,6 +88,10 @@ func (c *cell) play(k copier) {
 	c.east.run("acl remove User:leaver read topic:orders --yes")
 	c.want.readers = "joiner"
 	c.west.await(c.want)
+}
+
+func (c *cell) play(k copier) {
+	c.prepare(k)
 	c.lose()
 	if c.failedOver {
 		k.failOver()
