@@ -55,6 +55,10 @@ func (c *Console) tailTopic(w http.ResponseWriter, request *http.Request) {
 	ctx, cancel := context.WithCancel(request.Context())
 	defer cancel()
 	defer context.AfterFunc(c.streams.ctx, cancel)()
+	if err := c.streams.ctx.Err(); err != nil { // AfterFunc calls cancel in a goroutine, which may run after the tail has opened
+		c.fail(w, request, err)
+		return
+	}
 	t, err := c.openTail(ctx, w, request)
 	if err != nil {
 		c.fail(w, request, err)
