@@ -1,17 +1,14 @@
 package canary
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // Operation is something that the test asks of the cluster.
@@ -95,7 +92,7 @@ func (s *stats) succeed(operation Operation, now time.Time, latency time.Duratio
 
 // fail ignores the errors that the end of the test causes.
 func (s *stats) fail(operation Operation, err error) {
-	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) {
+	if transport.Abandoned(err) {
 		return
 	}
 	o := s.operations[operation]

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"math"
 	"net"
@@ -18,8 +17,8 @@ import (
 // millrace runs a command to its end.
 func millrace(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	var out, errs bytes.Buffer
-	code = Main(append([]string{"millrace"}, args...), strings.NewReader(""), &out, &errs)
+	out, errs := commandtest.NewOutput(), commandtest.NewOutput()
+	code = Main(append([]string{"millrace"}, args...), strings.NewReader(""), out, errs)
 	return code, out.String(), errs.String()
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -43,17 +44,17 @@ var passedStall = regexp.MustCompile(`(millrace: \S+ refuses records: .*\n)+mill
 // try runs a command with text on stdin and returns all that it says, except for a stall that has passed.
 func (s *shell) try(stdin string, args ...string) (code int, stdout, stderr string) {
 	s.t.Helper()
-	var out, errs bytes.Buffer
+	out, errs := commandtest.NewOutput(), commandtest.NewOutput()
 	args = append(append([]string{"millrace"}, args...), "--bootstrap-server", s.cluster.Addrs()[0])
-	code = cli.Main(args, strings.NewReader(stdin), &out, &errs)
+	code = cli.Main(args, strings.NewReader(stdin), out, errs)
 	return code, out.String(), passedStall.ReplaceAllString(errs.String(), "")
 }
 
 // millrace runs a command that finds its cluster by itself.
 func millrace(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	var out, errs bytes.Buffer
-	code = cli.Main(append([]string{"millrace"}, args...), strings.NewReader(""), &out, &errs)
+	out, errs := commandtest.NewOutput(), commandtest.NewOutput()
+	code = cli.Main(append([]string{"millrace"}, args...), strings.NewReader(""), out, errs)
 	return code, out.String(), errs.String()
 }
 

@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -16,8 +16,8 @@ import (
 // tool runs the binary under the name of one of Kafka's tools.
 func (s *shell) tool(stdin, name string, args ...string) (code int, stdout, stderr string) {
 	s.t.Helper()
-	var out, errs bytes.Buffer
-	code = cli.Main(append([]string{"/opt/kafka/bin/" + name}, args...), strings.NewReader(stdin), &out, &errs)
+	out, errs := commandtest.NewOutput(), commandtest.NewOutput()
+	code = cli.Main(append([]string{"/opt/kafka/bin/" + name}, args...), strings.NewReader(stdin), out, errs)
 	return code, topicIDs.ReplaceAllString(out.String(), "TopicId: ID"), errs.String()
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/access"
@@ -148,8 +149,8 @@ func (s *stage) command(line string) (code int, stdout, stderr string) {
 			args = append(args, "--"+flag, address)
 		}
 	}
-	var out, errs bytes.Buffer
-	code = cli.Main(args, strings.NewReader("1\n"), &out, &errs)
+	out, errs := commandtest.NewOutput(), commandtest.NewOutput()
+	code = cli.Main(args, strings.NewReader("1\n"), out, errs)
 	return code, out.String(), errs.String()
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // outages reports brokers that go down and come back while a long command keeps retrying. It is silent until a first broker has
@@ -33,7 +35,7 @@ func (h *outages) OnBrokerConnect(meta kgo.BrokerMetadata, _ time.Duration, _ ne
 	switch was := h.gone[address]; {
 	case err == nil && !was:
 		h.reached = true
-	case !h.reached || errors.Is(err, context.Canceled):
+	case !h.reached || transport.Abandoned(err):
 	case err != nil && !was:
 		h.gone[address] = true
 		reason := err
