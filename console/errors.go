@@ -15,7 +15,6 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
-	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // problem is an error as browsers see it.
@@ -109,7 +108,7 @@ func (c *Console) problem(err error) *problem {
 	if faults.Unsupported(err) {
 		return &problem{http.StatusNotImplemented, kerr.UnsupportedVersion.Message, "The brokers are too old for this request."}
 	}
-	if transport.Abandoned(err) {
+	if faults.Abandoned(err) {
 		return errClosing.with("The console is closing.")
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kgo.ErrRecordTimeout) {
@@ -134,7 +133,7 @@ type reach struct {
 
 // OnBrokerConnect is called for each connection that was tried.
 func (r *reach) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if transport.Abandoned(err) {
+	if faults.Abandoned(err) {
 		return
 	}
 	r.mu.Lock()

@@ -38,7 +38,9 @@ func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
 
 // restart makes the owner forget what it has read, and the next read begin at the start of the topic.
 func (t *tail) restart() {
-	t.forget()
+	if t.forget != nil {
+		t.forget()
+	}
 	t.log = scan.Tail{}
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // sourceTrouble is a hook that puts a consumer's failures into the status of its task. No poll returns those to connect and to log in,
@@ -80,7 +80,7 @@ func (s *sourceTrouble) expireFailures() {
 }
 
 func (s *sourceTrouble) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if err != nil && !transport.Abandoned(err) {
+	if err != nil && !faults.Abandoned(err) {
 		s.task.Retrying(fmt.Errorf("connecting to %s: %w", s.alias, err))
 	}
 }

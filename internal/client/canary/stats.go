@@ -8,7 +8,6 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // Operation is something that the test asks of the cluster.
@@ -92,7 +91,7 @@ func (s *stats) succeed(operation Operation, now time.Time, latency time.Duratio
 
 // fail ignores the errors that the end of the test causes.
 func (s *stats) fail(operation Operation, err error) {
-	if transport.Abandoned(err) {
+	if faults.Abandoned(err) {
 		return
 	}
 	o := s.operations[operation]
