@@ -13,8 +13,8 @@ import (
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/access"
 	clusterlinks "github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
-	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
 // The bytes are those of MirrorMaker 2's formats.

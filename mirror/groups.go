@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
-	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
 // groupSync replicates the offsets of groups along one flow, by the steps of package reconcile. The checkpoint connector, provenance

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // The index agrees with a list of all records, through gaps on both sides, records that are copied again, and a topic that is made anew.

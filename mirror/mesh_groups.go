@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // Where several regions write, their logs interleave differently, and one offset does not say what a group has read. What it has read is a

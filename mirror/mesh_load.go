@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // loader finds the states of the partitions that a lineup adds. It only reads, so it may run beside the writer's transactions.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // A provenance header names the id of the topic that a record was first written to. A restored topic has a new id, so its records would

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // lineup is the upstreams and topics that a writer copies. When they change, the next lineup is prepared while the writer continues

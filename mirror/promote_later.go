@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // A promotion waits for the records below each source's fixed end. What a record beyond that end means depends on its origin:

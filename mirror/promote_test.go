@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/mirror"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // keepWriting produces four records per round trip to the topic t, until the test ends.

@@ -20,7 +20,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/mirror/provenance"
+	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
 
 // vectorForm begins the metadata of an offset that say what a group has read: CLUSTER/TOPIC-ID/EPOCH/OFFSET by origin, with spaces between.

@@ -21,9 +21,9 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // source is the connector that copies records, and keeps partitions, settings and ACLs of topics in step.

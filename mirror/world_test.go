@@ -27,9 +27,9 @@ import (
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
-	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/peer"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )

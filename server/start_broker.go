@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/broker"
 	"github.com/millrace-io/millrace/server/internal/controller"

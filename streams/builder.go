@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/streams/codec"
 	"github.com/millrace-io/millrace/streams/internal/destination"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // Builder collects the operators of a topology. It numbers nodes and stores as Kafka Streams does, so that internal

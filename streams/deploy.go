@@ -18,8 +18,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ErrStateLoss is the error of a topology that would lose state which the application has built. Run has changed nothing then, and the

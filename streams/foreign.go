@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/murmur3"
 
 	"github.com/millrace-io/millrace/streams/codec"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // A join by foreign key takes two hops. An entry of the left table subscribes, by its foreign key, at the task that has

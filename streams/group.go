@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/streams/codec"
 	"github.com/millrace-io/millrace/streams/internal/destination"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // Windowed is a key within a window of time, in ms since 1970. The end of a tumbling or hopping window is outside it,

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // input is a partition that a task reads, with the records that it has not taken yet.

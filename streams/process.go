@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // AnyStore is a store that a processor can be given.

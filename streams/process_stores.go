@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // declared is a store for processors, with its codecs.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // A cluster link keeps the id and the offsets of a changelog, but a failover can replace its last records: 1. the application runs in

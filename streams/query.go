@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 const (

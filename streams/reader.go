@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/streams/codec"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // ErrNotReady is the error of a query whose partition no instance can serve now, as during a rebalance or a restore. Try again.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // TestAQuietStoreDoesNotAge reads the date by which a restart decides whether to rebuild a store, in an active task and in its standby.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // tombstonesKept is how long a changelog surely keeps deletions: delete.retention.ms, less an hour.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // Limit is how much Suppress holds back at most; 0 is without a limit. Beyond it the oldest updates go out early.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/streams/codec"
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // Null is a value that may be missing, as sql.Null.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // Header is a record's header.

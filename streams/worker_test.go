@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/millrace-io/millrace/streams/state"
+	"github.com/millrace-io/millrace/streams/internal/state"
 )
 
 // TestRevokedWhileOpening: a task that the group took away when it was just open is not kept, since another member changes its state.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/connect/convert"
 )
 
 // converted is a test for a converter, as drivers/Converters.java reads it: a value to write, as JSON with its schema, or bytes to read.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // anyDatabase is a database of PostgreSQL or MySQL.

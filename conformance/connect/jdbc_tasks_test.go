@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // Tasks with different keys create, extend and fill one table at the same time. None of them needs a retry.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // capturedValue is what a source sends for a literal.

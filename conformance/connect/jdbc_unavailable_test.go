@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
-	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // keyChange returns the deletion, the tombstone and the new row. Headers have no schemas, as from the default converter.

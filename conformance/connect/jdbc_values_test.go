@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // Without client_encoding, PostgreSQL takes and sends text in the encoding of the database.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 

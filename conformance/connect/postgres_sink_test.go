@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 var shopOrder = sdk.StructOf("order", sdk.Field{Name: "id", Schema: sdk.Int32Schema}, sdk.Field{Name: "name", Schema: sdk.StringSchema.Optional()},

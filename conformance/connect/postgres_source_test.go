@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 func testSourceThroughCrashes(t *testing.T, db *database) {

@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // TestPostgres runs the JDBC connectors against a real PostgreSQL, each case in a database of its own.

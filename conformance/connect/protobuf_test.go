@@ -23,8 +23,8 @@ import (
 	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/process"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/convert"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
+	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
 )
 
 var (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/convert"
-	"github.com/millrace-io/millrace/connect/transform"
+	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/connect/transform"
 )
 
 // transformed is a test for a transform, as drivers/Transforms.java reads it.

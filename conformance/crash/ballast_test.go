@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/socket"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 const ballastPartitions = 24

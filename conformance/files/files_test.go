@@ -11,9 +11,9 @@ import (
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/connectors/s3"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )

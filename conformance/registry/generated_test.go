@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // TestDeadLetterQueue rejects records, and reads them from the dead-letter queue of the group (KIP-1191).

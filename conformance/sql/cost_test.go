@@ -20,7 +20,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
 const partitions = 4

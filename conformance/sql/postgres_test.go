@@ -22,10 +22,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 	"github.com/millrace-io/millrace/registry/serde"
-	"github.com/millrace-io/millrace/sql/plan"
-	"github.com/millrace-io/millrace/sql/query"
-	"github.com/millrace-io/millrace/sql/syntax"
 )
 
 //go:embed testdata/statements.sql

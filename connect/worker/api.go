@@ -12,11 +12,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/rest"
-	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/rest"
+	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // Chain applies the transforms, predicates, converters and error tolerance of a source connector outside a worker. It has the

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/connect/connectors/file"
-	"github.com/millrace-io/millrace/connect/internal/confine"
 	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/connect/confine"
+	"github.com/millrace-io/millrace/internal/connectors/file"
 	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"

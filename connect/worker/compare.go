@@ -12,14 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/capture"
-	"github.com/millrace-io/millrace/connect/internal/expression"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/routing"
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
-	"github.com/millrace-io/millrace/connect/internal/verify"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/expression"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/routing"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
+	"github.com/millrace-io/millrace/internal/connect/verify"
 )
 
 // compareTimeout bounds a step of `millrace capture verify`.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // A count names a number of a transform that is a connect.Counter.

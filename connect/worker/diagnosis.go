@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/finding"
 )
 

@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/task"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 )

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/rest"
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/rest"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // Explain implements rest.Worker. discreet hides the secrets.

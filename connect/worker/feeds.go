@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/jdbc"
-	"github.com/millrace-io/millrace/connect/internal/routing"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/jdbc"
+	"github.com/millrace-io/millrace/internal/connect/routing"
 )
 
 // storedProps returns the configuration of each connector, with its variables unresolved.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/connect/internal/confine"
+	"github.com/millrace-io/millrace/internal/connect/confine"
 )
 
 func TestNoProviderGivesAConnectorTheHiddenFile(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 )
 
 func TestAnEarlierReleaseIsToldFromKafka(t *testing.T) {

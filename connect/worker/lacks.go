@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/capture/mysql"
-	"github.com/millrace-io/millrace/connect/internal/capture/postgres"
-	"github.com/millrace-io/millrace/connect/internal/group"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/rest"
-	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/connect/capture/mysql"
+	"github.com/millrace-io/millrace/internal/connect/capture/postgres"
+	"github.com/millrace-io/millrace/internal/connect/group"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/rest"
+	"github.com/millrace-io/millrace/internal/connect/store"
 )
 
 // verdict is what plugin.Set.Missing has said about a configuration. It is kept because each heartbeat asks, and parsing may be slow.

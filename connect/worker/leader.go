@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/connect/herder"
 )
 
 // leaderLog is the config topic as the leader of a group writes it where sources may write exactly once (KIP-618): in transactions, so that

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/capture"
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/shellword"
+	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/connect/store"
 )
 
 func TestASinksFindingsAreStoredUntilTheyAreDismissed(t *testing.T) {

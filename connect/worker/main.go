@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/connectors/file"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/hangup"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/internal/connect/herder"
 )
 
 // bound says what keeps the memory of some plugins within a limit, and which tests show it.
@@ -97,7 +97,7 @@ func TestEachPluginHasABoundOnItsMemory(t *testing.T) {
 			t.Errorf("a plugin has the type %T", c)
 		}
 	}
-	tests := testsIn(t, "..", "../../conformance/connect", "../../conformance/capture")
+	tests := testsIn(t, "..", "../../internal/connect", "../../internal/connectors", "../../conformance/connect", "../../conformance/capture")
 	for _, b := range bounds {
 		for class := range strings.FieldsSeq(b.classes) {
 			if !has[class] {

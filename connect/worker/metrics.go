@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/metrics"
 )
 

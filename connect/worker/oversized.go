@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // lasting is an error that a restart does not heal before mended returns true.

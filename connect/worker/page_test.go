@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/mirror"
 )
 

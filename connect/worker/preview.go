@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 )
 
 // previewWithin bounds a plan that a request waits for. The connector may ask its database.

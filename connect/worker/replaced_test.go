@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/connect/connectors/s3"
+	"github.com/millrace-io/millrace/internal/connectors/s3"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/internal/client/scan/scantest"
+	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/internal/connect/herder"
 )
 
 // logFindings logs the settings that don't act as written. The connector, or the worker, runs all the same.

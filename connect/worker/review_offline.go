@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/capture"
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/routing"
+	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/routing"
 )
 
 func chainOf(props map[string]string) routing.Chain {

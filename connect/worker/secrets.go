@@ -15,9 +15,9 @@ import (
 	"unicode"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/rest"
+	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 

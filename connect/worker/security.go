@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/finding"
 )
 

@@ -12,11 +12,11 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/tenancytest"
 	"github.com/millrace-io/millrace/kafkatest"
 )

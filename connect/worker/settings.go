@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/connectors/file"
 )
 
 // The settings of a worker, with Kafka's names and defaults. Those of its clients are passed on to them.

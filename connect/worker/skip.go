@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 	"github.com/millrace-io/millrace/internal/parallel"
 )
 

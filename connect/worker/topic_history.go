@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/jdbc"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
-	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/connect/jdbc"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // The history of a topic ends at either limit, because the task's other topics wait while it is read.

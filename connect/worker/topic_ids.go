@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // topicIDsOwner is the name under which the ids of topics are stored among the positions of sources:

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/store"
-	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // troubleInterval is the least time between two records in the status topic that differ only in the text of a trouble.

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // probePrefix begins the names that the backup asks for, and that nothing uses.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestTheNextPointWritesALostObjectAgainAndCopiesNothingAnew(t *testing.T) {

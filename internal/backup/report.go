@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/metrics"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Metrics are the figures of a running backup. The zero value is ready, and may be read while Run uses it.

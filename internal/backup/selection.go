@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // selects follows the options that the writer inherits when it opens the backup. It may run on any goroutine.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backupproto"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // source is the cluster that is copied: a real one, or the model of the tests. Each call returns when all brokers have answered or

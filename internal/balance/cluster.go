@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Cluster is all that a decision depends on. It is neither changed nor kept. The same order of brokers and partitions gives the same moves.

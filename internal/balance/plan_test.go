@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // full makes the tests run at the sizes that docs/operate/balancing.md names.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // A topic that is idle today may be busy tomorrow. So a new broker gets a part of each topic, and then leads its share of each.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // withTopics divides the partitions into topics of one length. They are idle, and their sizes differ from topic to topic.

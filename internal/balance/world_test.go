@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // world is a simulated cluster: brokers with disks, replicas that take time to copy, reports that come late, and a controller that may be

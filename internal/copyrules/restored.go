@@ -3,7 +3,7 @@ package copyrules
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // RestoreLinkPrefix begins the name of the link through which a restore copies its topics.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/schemalog"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // SchemaVerdict says how the target's registry would decode copied records, which keep the schema ids of the source.

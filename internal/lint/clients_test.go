@@ -22,17 +22,17 @@ import (
 var harmlessClients = map[string]int{
 	"client/client.go": 2, // the calling program owns them
 	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
-	"connect/internal/store/topics.go":                             1,
+	"internal/connect/store/topics.go":                             1,
 	"connect/worker/api.go":                                        1,
 	"connect/worker/clients.go":                                    4,
 	"connect/worker/replay.go":                                     1,
-	"console/console.go":                                           1,
-	"console/group_explain.go":                                     1,
+	"internal/console/console.go":                                  1,
+	"internal/console/group_explain.go":                            1,
 	"mirror/clients.go":                                            1,
 	"mirror/maker.go":                                              2,
-	"registry/journal.go":                                          3,
-	"restproxy/instance.go":                                        1,
-	"restproxy/restproxy.go":                                       1,
+	"internal/registry/journal.go":                                 3,
+	"internal/restproxy/instance.go":                               1,
+	"internal/restproxy/restproxy.go":                              1,
 	"streams/instance.go":                                          1,
 	"streams/restore.go":                                           1,
 }
@@ -44,7 +44,8 @@ var transactionalClients = map[string]int{
 }
 
 // services are the directories of the programs that are clients.
-var services = []string{"client", "cmd", "connect", "console", "mirror", "registry", "restproxy", "sql", "streams"}
+var services = []string{"client", "cmd", "connect", "mirror", "registry", "streams", "internal/connect", "internal/connectors",
+	"internal/console", "internal/registry", "internal/restproxy", "internal/sql"}
 
 // eachFile parses the Go files under some directories, except tests.
 func eachFile(t *testing.T, dirs []string, do func(path string, file *ast.File)) {
@@ -135,7 +136,7 @@ var withoutTail = map[string]string{
 	"cmd/millrace/internal/kafkatools/recordtools/consolesource.go": "it has no end",
 
 	"cmd/millrace/internal/records/consume.go": "Tail.Skip finds its ends",
-	"connect/internal/store/topics.go":         "Tail.Sync finds its ends",
+	"internal/connect/store/topics.go":         "Tail.Sync finds its ends",
 	"internal/backup/cluster_logs.go":          "it copies the bytes of batches, of many topics in one request",
 	"internal/client/canary/consume.go":        "it has no end",
 	"internal/client/groups/age.go":            "it wants one timestamp of each partition, and does without it after a timeout",
@@ -145,7 +146,7 @@ var withoutTail = map[string]string{
 	"internal/client/scan/tail_round.go":       "it is Tail",
 	"mirror/mesh.go":                           "it has no end",
 	"mirror/source.go":                         "it has no end",
-	"registry/journal.go":                      "Tail.Sync finds its ends",
+	"internal/registry/journal.go":             "Tail.Sync finds its ends",
 	"streams/commit.go":                        "Tail.Skip finds its ends",
 	"streams/topics.go":                        "it has no end",
 }

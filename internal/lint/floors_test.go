@@ -42,7 +42,7 @@ var levels = map[level][]string{
 	testAids: {"internal/lint", "internal/testrun/..."},
 
 	0: {
-		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
+		"internal/kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
 		"internal/metrics", "internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
 		"internal/smallfile", "internal/work", "internal/yield", "internal/acl", "internal/hangup", "internal/parallel",
 		"server/internal/invariants",
@@ -81,10 +81,11 @@ var levels = map[level][]string{
 
 	clientGroup: {"client", "internal/client/...", "registry/format"},
 	enginesGroup: {
-		"connect/...", "internal/avrojson", "internal/backup/format", "internal/backup/store/...", "internal/columns",
-		"internal/footprint", "registry/format/...", "registry/serde", "sql/...", "streams/...",
+		"connect/...", "internal/connect/...", "internal/connectors/...", "internal/avrojson", "internal/backup/format", "internal/backup/store/...",
+		"internal/columns", "internal/footprint", "internal/registry/avro", "internal/registry/jsonschema", "internal/registry/protobuf",
+		"registry/serde", "internal/sql/...", "streams/...",
 	},
-	servicesGroup: {"connect/worker", "console/...", "internal/backup/...", "mirror/...", "registry/...", "restproxy/..."},
+	servicesGroup: {"connect/worker", "internal/console/...", "internal/backup/...", "mirror/...", "internal/registry/...", "internal/restproxy"},
 	commandsGroup: {"cmd/millrace/...", "kafkatest", "examples/...", "internal/tenancytest"},
 }
 
@@ -137,7 +138,7 @@ const kafkaTools = "cmd/millrace/internal/kafkatools/..."
 
 // libraries has each outside library, with the packages that may import it.
 var libraries = map[string][]string{
-	"github.com/klauspost/compress":           {"internal/record", "connect/internal/capture/binlog"},
+	"github.com/klauspost/compress":           {"internal/record", "internal/connect/capture/binlog"},
 	"github.com/dlclark/regexp2/v2":           {"internal/javaregex"},
 	"github.com/pierrec/lz4":                  {"internal/record"},
 	"github.com/pavlo-v-chernykh/keystore-go": {"internal/keystore"},
@@ -146,29 +147,29 @@ var libraries = map[string][]string{
 	"github.com/jcmturner/gokrb5/v8":          {"server/internal/login", "internal/gssapi", "internal/gssapi/..."},
 	"software.sslmate.com/src/go-pkcs12":      {"internal/keystore"},
 	"go.etcd.io/raft":                         {"server/internal/quorum", "server/internal/sim/cluster"},
-	"google.golang.org/protobuf": {"server/internal/quorum", "registry/...", "connect/convert", "sql/query/decode", "internal/footprint",
-		"console/internal/example"},
-	"github.com/bufbuild/protocompile":         {"registry/format/protobuf"},
-	"github.com/santhosh-tekuri/jsonschema/v6": {"registry/format/jsonschema"},
-	"github.com/google/btree":                  {"internal/ordered", "streams/state"},
-	"github.com/cockroachdb/pebble":            {"streams/state"},
-	"github.com/twmb/murmur3":                  {"streams", "connect/pipeline"},
-	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
-	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/apply/manifest"},
-	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines", "connect/internal/capture/mytypes"},
+	"google.golang.org/protobuf": {"server/internal/quorum", "registry/...", "internal/registry/...", "internal/connect/convert",
+		"internal/sql/query/decode", "internal/footprint", "internal/console/example"},
+	"github.com/bufbuild/protocompile":         {"internal/registry/protobuf"},
+	"github.com/santhosh-tekuri/jsonschema/v6": {"internal/registry/jsonschema"},
+	"github.com/google/btree":                  {"internal/ordered", "streams/internal/state"},
+	"github.com/cockroachdb/pebble":            {"streams/internal/state"},
+	"github.com/twmb/murmur3":                  {"streams", "internal/connect/pipeline"},
+	"github.com/oschwald/maxminddb-golang/v2":  {"internal/connect/pipeline"},
+	"go.yaml.in/yaml/v3":                       {"internal/connect/pipeline", "internal/connect/logstash", "cmd/millrace/internal/apply/manifest"},
+	"golang.org/x/text":                        {"internal/connect/pipeline", "internal/connect/lines", "internal/connect/capture/mytypes"},
 	"golang.org/x/sys": {"server/internal/vfs", "server/internal/listener", "internal/smallfile", "cmd/millrace/internal/node",
 		"cmd/millrace/internal/command"},
 	"github.com/twmb/franz-go":            franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":   franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":   franzGo,
-	"github.com/twmb/avro":                {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson", "connect/connectors/s3"},
+	"github.com/twmb/avro":                {"registry/...", "internal/registry/...", "internal/sql/query/decode", "internal/footprint", "internal/avrojson", "internal/connectors/s3"},
 	"github.com/parquet-go/parquet-go":    {"internal/columns"},
-	"github.com/go-sql-driver/mysql":      {"connect/internal/jdbc", "connect/internal/mywire", "connect/internal/capture/mysql"},
-	"github.com/leodido/go-syslog":        {"connect/connectors/syslog"},
-	"github.com/minio/minio-go/v7":        {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
+	"github.com/go-sql-driver/mysql":      {"internal/connect/jdbc", "internal/connect/mywire", "internal/connect/capture/mysql"},
+	"github.com/leodido/go-syslog":        {"internal/connectors/syslog"},
+	"github.com/minio/minio-go/v7":        {"internal/aws", "internal/s3client", "internal/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
 	"github.com/aws/aws-sdk-go-v2":        {"internal/aws"},
-	"github.com/jackc/pgx/v5":             {"connect/internal/jdbc", "connect/internal/capture/postgres", "connect/internal/pgwire"},
-	"github.com/jackc/pglogrepl":          {"connect/internal/capture/postgres"},
+	"github.com/jackc/pgx/v5":             {"internal/connect/jdbc", "internal/connect/capture/postgres", "internal/connect/pgwire"},
+	"github.com/jackc/pglogrepl":          {"internal/connect/capture/postgres"},
 	"github.com/spf13/cobra":              {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":    {"cmd/millrace/..."},
 	"github.com/spf13/pflag":              {"cmd/millrace/..."},
@@ -178,8 +179,9 @@ var libraries = map[string][]string{
 }
 
 // franzGo are the packages that are clients.
-var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "restproxy", "console", "kafkatest",
-	"cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/...", "examples/...", "internal/tenancytest"}
+var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "internal/restproxy", "internal/console",
+	"kafkatest", "cmd/millrace/...", "connect/...", "internal/connect/...", "internal/connectors/...", "registry/...", "internal/registry/...",
+	"streams/...", "mirror/...", "internal/sql/query/...", "examples/...", "internal/tenancytest"}
 
 type pkg struct {
 	ImportPath                         string
@@ -231,15 +233,15 @@ func TestFloorsRefuseEachKindOfImport(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{"server/internal/replica", "server/internal/commitlog", ""},
 		{"server/internal/commitlog", "server/internal/commitlog/segment", ""},
-		{"connect/transform", "connect/convert", ""},
+		{"internal/connect/transform", "internal/connect/convert", ""},
 		{"kafkatest", "server", ""},
 		{"server/internal/commitlog", "server/internal/replica", "layer 3 is below layer 5"},
 		{"server/internal/quorum", "server/internal/metadata", "within layer 4"},
 		{"server", "internal/client", "layer 11 is below group client"},
-		{"internal/client/topics", "registry/format/avro", "group client is below group engines"},
-		{"connect/convert", "connect/worker", "group engines is below group services"},
-		{"console", "kafkatest", "group services is below group commands"},
-		{"console", "server", "Kafka's protocol"},
+		{"internal/client/topics", "internal/registry/avro", "group client is below group engines"},
+		{"internal/connect/convert", "connect/worker", "group engines is below group services"},
+		{"internal/console", "kafkatest", "group services is below group commands"},
+		{"internal/console", "server", "Kafka's protocol"},
 		{"cmd/millrace/internal/topic", "cmd/millrace/internal/kafkatools/tool", "only cli"},
 	} {
 		if got := brokenRule(c.from, c.to); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

@@ -25,10 +25,10 @@ var moreDecoders = []string{
 
 // reachedThrough names the fuzz target that reaches a decoder which it does not call itself, and how.
 var reachedThrough = map[string]string{
-	"connect/internal/capture/pgtypes.decodeIntervalMicros":  "FuzzColumnTexts: by Column.Decode",
-	"connect/internal/capture/pgtypes.decodeIntervalText":    "FuzzColumnTexts: by Column.Decode",
-	"connect/internal/capture/pgtypes.decodeString":          "FuzzColumnTexts: by Column.Decode",
-	"connect/internal/capture/pgtypes.decodeVariableDecimal": "FuzzColumnTexts: by Column.Decode",
+	"internal/connect/capture/pgtypes.decodeIntervalMicros":  "FuzzColumnTexts: by Column.Decode",
+	"internal/connect/capture/pgtypes.decodeIntervalText":    "FuzzColumnTexts: by Column.Decode",
+	"internal/connect/capture/pgtypes.decodeString":          "FuzzColumnTexts: by Column.Decode",
+	"internal/connect/capture/pgtypes.decodeVariableDecimal": "FuzzColumnTexts: by Column.Decode",
 
 	"internal/wire.decodeTyped":                         "FuzzStored: by DecodeMetadataRecord and its siblings",
 	"internal/finding.decode":                           "FuzzSubmission: by ParseSubmission",

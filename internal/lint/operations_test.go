@@ -21,7 +21,7 @@ var operations = map[string]struct{ requests, methods string }{
 
 func TestFrontEndsBuildNoRequestThatAnOperationHas(t *testing.T) {
 	sources := make(map[string][]byte)
-	for _, dir := range []string{"cmd", "console", "restproxy"} {
+	for _, dir := range []string{"cmd", "internal/console", "internal/restproxy"} {
 		if err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				sources[path], err = os.ReadFile(path)

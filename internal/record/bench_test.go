@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // benchBatch is some 100 KB of JSON-like records of 1 KB, compressed.

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // seeds are all batches that the goldens know of, good and bad.

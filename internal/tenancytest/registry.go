@@ -3,7 +3,7 @@ package tenancytest
 import (
 	"net/http"
 
-	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/internal/registry"
 )
 
 // Registry runs a schema registry behind a gate, and returns its URL.

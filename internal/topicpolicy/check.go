@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Topic is what policies judge.

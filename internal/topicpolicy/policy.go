@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // KeyPrefix begins the settings that hold policies.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The buckets of every range that a broker accepts cover it, and each position falls into the bucket that has it.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Fetch is a FetchRequest for the hot path: it is decoded again and again into the same memory, and all bytes in it

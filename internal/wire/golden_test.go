@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/wire/definitions"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Stored records, which kmsg has not, against bytes and fields that Apache Kafka's own classes gave.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func fromHex(t *testing.T, s string) []byte {

@@ -7,10 +7,10 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/wire/definitions"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func stringOf(p *string) []byte {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // keepElements is how many elements a reusable request keeps room for. What a larger one needed is given back.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"unsafe"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // ErrMalformed is the class of every error that a decoder reports: the bytes are not what the schema says.

@@ -2,7 +2,7 @@
 
 package wire
 
-import "github.com/millrace-io/millrace/kafka"
+import "github.com/millrace-io/millrace/internal/kafka"
 
 // ControlRecordTypeSchema is a message, versions 0-0.
 type ControlRecordTypeSchema struct {

@@ -2,7 +2,7 @@
 
 package wire
 
-import "github.com/millrace-io/millrace/kafka"
+import "github.com/millrace-io/millrace/internal/kafka"
 
 // ProduceRequest is a request of API key 0, versions 0-13.
 type ProduceRequest struct {

@@ -3,7 +3,7 @@ package wire
 import (
 	"fmt"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // ShareFetchEncoder encodes a ShareFetchResponse whose records are ranges, like FetchEncoder. The caller calls Begin, for each topic Topic and

@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/avro"
 
 	"github.com/millrace-io/millrace/internal/avrojson"
+	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
-	avroformat "github.com/millrace-io/millrace/registry/format/avro"
 )
 
 // avroCodec writes Avro's binary encoding.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
-	avroformat "github.com/millrace-io/millrace/registry/format/avro"
 )
 
 // doubling returns a schema whose default doubles at each level.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/registry/jsonschema"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/avro"
-	"github.com/millrace-io/millrace/registry/format/jsonschema"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
 
 // Bare reads the records of one schema that have no id in front. Its methods may be called at once.

@@ -7,9 +7,9 @@ import (
 	"io"
 
 	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/registry/jsonschema"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/jsonschema"
 )
 
 // jsonCodec writes JSON that its schema allows.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
 
 // protobufCodec writes messages of a file.

@@ -15,10 +15,10 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/memo"
 	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/registry/jsonschema"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/avro"
-	"github.com/millrace-io/millrace/registry/format/jsonschema"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
 
 // Schema is a schema and what it refers to.

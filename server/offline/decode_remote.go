@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // remoteText renders a record of __remote_log_metadata as Kafka's classes print themselves.

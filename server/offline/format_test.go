@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 

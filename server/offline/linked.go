@@ -3,8 +3,8 @@ package offline
 import (
 	"fmt"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // linked refuses a node that has copies. Kafka would take writes to them while their logs still know the producers and open transactions

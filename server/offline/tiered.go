@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // tiered refuses a node that has topics with records in object storage alone: Kafka's plug-ins and Millrace do not read each other's

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	testdata  = "../../../connect/internal/capture/binlog/testdata"
+	testdata  = "../../../internal/connect/capture/binlog/testdata"
 	firstFile = "binlog.000001"
 )
 

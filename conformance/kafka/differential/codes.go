@@ -1,8 +1,8 @@
 package differential
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // possible lists the error codes that Kafka's protocol describes for each API; the run prints them beside those that it provoked.

@@ -3,8 +3,8 @@ package differential
 import (
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func (w *world) metadata(change func(s *Side, m *wire.MetadataRequest)) {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func (w *world) describeConfigs(change func(r *wire.DescribeConfigsRequest), resources ...wire.DescribeConfigsRequestResources) {

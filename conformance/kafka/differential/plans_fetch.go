@@ -1,8 +1,8 @@
 package differential
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func fetchRequest() *wire.FetchRequest {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // member is a client that joins a group. Each side gives it another id, so answers show its name instead.

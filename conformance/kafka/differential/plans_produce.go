@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // appendBatch is a produce request that succeeds on an ordinary topic.

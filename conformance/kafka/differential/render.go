@@ -9,10 +9,10 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	rec "github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/wire/definitions"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Leaf is one field of an answer, as text. Path names the field without array positions; Where has what tells

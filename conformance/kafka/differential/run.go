@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Runner runs sequences against the two sides and counts what happened.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Side is one of the two servers, with what it chose itself so far.

@@ -25,7 +25,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The places of objects in a store.

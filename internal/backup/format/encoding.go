@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A point is a header and two parts. The header is big-endian:

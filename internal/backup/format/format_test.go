@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func must[T any](v T, err error) T {

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ParseTopics reads values of --topics or --exclude. A valid name matches only itself: as a regular expression, a.b would match a-b.

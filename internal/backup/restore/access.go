@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func (r *Restore) checkQuotas(ctx context.Context, c *cluster) error {

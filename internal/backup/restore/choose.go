@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func (r *Restore) checkRequest(context.Context) error {

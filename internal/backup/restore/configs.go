@@ -22,7 +22,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 const (

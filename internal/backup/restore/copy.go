@@ -17,9 +17,9 @@ import (
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // storeLink creates the link, or points that of an earlier run at this one's server.

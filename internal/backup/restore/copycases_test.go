@@ -14,9 +14,9 @@ import (
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/copyrules/copycases"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A restore is a link, so this file runs the shared cases through both.

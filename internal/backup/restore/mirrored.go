@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 const notMirrored = "The mirror does not copy a restored topic from or to a region that still has its records"

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A restored topic may violate a topic policy: its retention is extended, and it may be older than the policy. Policies judge only

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // explainRights adds to a failed authorization the rights that a restore needs.

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 const wrongSchemaRisk = "Restored records keep their schema ids, so consumers that use this cluster's registry can decode them with the wrong schema"

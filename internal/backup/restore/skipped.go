@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // skipped has a digest of the offsets that a run leaves out, for each slot with a damaged topic. A copy is right only if all runs that

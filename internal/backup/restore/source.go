@@ -19,8 +19,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/serve"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // source is the server that the link reads.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // BenchmarkCopy compares a restore with a link of the same records, each from the link's creation until all records are there.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The checks in this file concern a target that is in use, and has its own topics, ACLs, quotas or group settings.

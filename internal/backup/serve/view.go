@@ -7,8 +7,8 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // View is what a server shows: some topics of a point, perhaps with other names, ids and settings.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // expiryHorizon makes records count that expire just after a change, so that a retention of seconds counts all records.

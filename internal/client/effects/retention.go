@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The settings that decide which records a topic keeps. The brokers' defaults have the same keys after "log.".

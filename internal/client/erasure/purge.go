@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/replicas"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // purgeTimeout is how long a broker may take for a purge.

@@ -40,7 +40,7 @@ func TestExceptionsAreKafkas(t *testing.T) {
 
 // Every error code of the protocol has its class.
 func TestEveryCodeHasItsException(t *testing.T) {
-	codes, err := os.ReadFile("../../../kafka/errors.tsv")
+	codes, err := os.ReadFile("../../kafka/errors.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}

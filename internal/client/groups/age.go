@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // TimestampReader returns the options of a client for TimestampsAt. Only the first partition of a response gets a batch that exceeds

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/pace"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Reads returns the topics of Topics and those that members subscribe to by name, sorted.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // ResetScope returns the partitions that a reset changes if the user names none: those in which the group has committed. It leaves out

@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/txns"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // FindOpenTransactions sets Open to the first offset of an open transaction, in each lag of a consumer group that has not passed it.

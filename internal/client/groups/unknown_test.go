@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func TestAGroupIsNotUpToDateWhileALeaderIsSilent(t *testing.T) {

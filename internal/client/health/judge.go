@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // verdict is what the client concludes from a look.

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // topicCheck is the findings about the settings of topics.

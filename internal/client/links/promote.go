@@ -16,9 +16,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Promotion is a promotion that is done.

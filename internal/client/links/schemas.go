@@ -13,10 +13,10 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // checkSchemas refuses the copies whose schema ids mean other schemas in this cluster's registry. It reads records, so a command calls

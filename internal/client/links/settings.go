@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Settings returns the settings of a link from the properties of a Kafka client, and the keys that it has left out since they are for

@@ -10,9 +10,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A planned swap closes this cluster before the other one is promoted. So it first checks what would stop that promotion.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // SwapWarnings returns what would stop the promotion in the other cluster after Back has closed the topics of a plan. Back does not

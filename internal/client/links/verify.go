@@ -14,10 +14,10 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Verified is the result of comparing a topic with its source.

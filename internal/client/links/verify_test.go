@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // stored is a batch and the offsets by which a broker finds it.

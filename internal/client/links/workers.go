@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A Connect worker checks only at its start whether its topics are copies. After `link back` it would keep running its connectors,

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // prepareTimeout bounds ConsumerConfig.Prepare and Prepared.Begun.

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-// The walk through batches is tested with the console's search, and budgets with sql/query.
+// The walk through batches is tested with the console's search, and budgets with internal/sql/query.
 
 const records = 40
 

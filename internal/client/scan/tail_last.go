@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // countedTopics is how many topics Find reads at once. Each holds a response of every broker.

@@ -20,8 +20,8 @@ import (
 
 	positions "github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Topic is a topic and the client that reads it. One goroutine uses it at a time.

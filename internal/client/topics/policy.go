@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Policy has the settings that decide which records a topic takes, and what may be deleted.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Listing is a transactional id.

@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // AlterReplicaLogDirs, versions 0 to 2 (KIP-113): replicas on this broker move to other log directories. The answer comes when a move

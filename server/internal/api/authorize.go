@@ -4,7 +4,7 @@ import (
 	"math"
 	"net"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // ACLOperation is an operation that a caller may be allowed (KIP-11), in the protocol's numbering.

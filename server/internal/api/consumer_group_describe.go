@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ConsumerGroupDescribe, versions 0 to 1 (KIP-848): groups of the consumer protocol with their members. A group that shows

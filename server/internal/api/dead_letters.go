@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 const deadLetterTopicKey = "errors.deadletterqueue.topic.name"

@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // DeleteGroups, versions 0 to 3: groups without members, with their offsets. A group that is named twice is deleted, and

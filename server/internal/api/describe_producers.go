@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // DescribeProducers, version 0 (KIP-664): the producers that partitions remember, asked of their leader or of another replica.

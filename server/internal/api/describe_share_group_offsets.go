@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // DescribeShareGroupOffsets, versions 0 to 1 (KIP-932): where share groups are in partitions. Version 1 has how many records

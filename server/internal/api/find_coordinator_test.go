@@ -3,8 +3,8 @@ package api
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The topics of the coordinators are created once, when the first client comes, and keep the replicas that they get then. A broker that is down at

@@ -12,9 +12,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/bundleproto"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/profile"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The private tag of DescribeCluster by which `doctor --bundle` asks a node about its process. A broker passes the question on to a voter

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ListConfigResources, versions 0 to 1 (KIP-1142): the resources that have settings. Version 0 lists client-metrics

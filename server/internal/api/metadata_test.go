@@ -3,8 +3,8 @@ package api
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestMetadataByIDs(t *testing.T) {

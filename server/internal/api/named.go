@@ -1,6 +1,6 @@
 package api
 
-import "github.com/millrace-io/millrace/kafka"
+import "github.com/millrace-io/millrace/internal/kafka"
 
 // named counts how often a request names the same thing. Kafka answers once for each mention. Here the repeats are limited, so that the
 // response to a small request is bounded by the size of the cluster, and fits into memory.

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func TestWhatIsNamedTooOftenIsRefused(t *testing.T) {

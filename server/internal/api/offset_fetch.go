@@ -3,8 +3,8 @@ package api
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // OffsetFetch, versions 0 to 10: where groups are. One group before version 8, several after (KIP-709); all of its

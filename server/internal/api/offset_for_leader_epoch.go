@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // OffsetForLeaderEpoch, versions 0 to 4 (KIP-320): where a leader epoch ended. What is not known is -1.

@@ -3,8 +3,8 @@ package api
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 	"github.com/millrace-io/millrace/server/internal/metadata"

@@ -1,8 +1,8 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ShareGroupDescribe, version 1 (KIP-932): share groups with their members. A group that shows a topic that the caller may not

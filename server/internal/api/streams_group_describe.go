@@ -3,8 +3,8 @@ package api
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // StreamsGroupDescribe, versions 0 to 1 (KIP-1071): streams groups with their topologies and members. A group that has a topic which the caller

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // What the coordinator of a transaction answers to that of a group, as producers are told it.

@@ -3,8 +3,8 @@ package api
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The private tags of DescribeCluster that ask a broker about its clients, and about the last use of its topics. Both name clients, so

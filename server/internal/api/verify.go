@@ -1,9 +1,9 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The private tags of DescribeLogDirs and AlterReplicaLogDirs that compare replicas and copy one anew (package verifyproto). A request

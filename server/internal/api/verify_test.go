@@ -3,9 +3,9 @@ package api
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestComparisonsAndCopiesNeedTheirRights(t *testing.T) {

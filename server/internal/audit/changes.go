@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/auth"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestRecordsOutlastAnOutageOfTheTopic(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Topic is the last use of one incarnation of a topic on one broker. It does not depend on the limits of the census. The methods that note

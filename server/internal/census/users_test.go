@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func TestTheTotalsOfUsersAreBoundedAndOutliveTheirClients(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"unique"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 	"github.com/millrace-io/millrace/server/internal/vfs"

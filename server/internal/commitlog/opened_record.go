@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // An opened record is the control record that marks where a linked partition, a mirror of a partition in another cluster, was

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )

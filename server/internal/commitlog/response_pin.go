@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // PinForResponse prepares a slice for a fetch response, which its client may take minutes to read. A slice keeps its file open

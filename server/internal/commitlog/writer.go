@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // A log has one writer at a time, for one leader epoch: either the leader, or the fetcher that follows another leader. SetWriter

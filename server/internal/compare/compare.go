@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Members are the replicas of a partition in one leader epoch.

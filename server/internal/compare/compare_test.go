@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // model is a Cluster whose logs are maps from offsets to hashes. Node 0 leads. Package replica tests with real logs.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ground is why some offsets are accounted for.

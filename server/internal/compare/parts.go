@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // outvoted returns the places of the values that differ from the majority's. Without a majority it returns all, and tie.

@@ -3,8 +3,8 @@ package compare
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Witness is what another in-sync replica has said about itself.

@@ -2,8 +2,8 @@ package controller
 
 import (
 	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/auth"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )

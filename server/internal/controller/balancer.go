@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/balance"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Terms: a load report is a broker's measurement of its disk usage and traffic (load_reports.go). A broker's balance.State comes

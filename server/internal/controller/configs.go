@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/work"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )

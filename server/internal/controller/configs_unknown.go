@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 var timeUnit = regexp.MustCompile(`\.(seconds|minutes|hours|days)$`)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // A broker is elected leader only as a last resort in three cases: an operator has demoted it (balance.broker=demote), an operator

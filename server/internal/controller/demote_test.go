@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // threeReplicas makes a cluster whose t-0 is on the brokers 1, 2 and 3.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A preferred leader election that a client requests is carried out as a handover: the current leader first lets its followers catch

@@ -3,7 +3,7 @@ package controller
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

@@ -3,8 +3,8 @@ package controller
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A replica whose log is damaged, which its broker tells by the directory LOST, leads no more and has no seat, also where the ISR falls

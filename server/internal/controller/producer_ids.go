@@ -3,8 +3,8 @@ package controller
 import (
 	"strconv"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // producerIDBlock is how many producer ids a broker gets at a time (KIP-730).

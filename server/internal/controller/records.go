@@ -1,8 +1,8 @@
 package controller
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // record is a metadata record and the version it is written in.

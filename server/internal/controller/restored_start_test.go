@@ -3,8 +3,8 @@ package controller
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // reportLog reports the log of a broker, and returns the start offset that the controller asks it to save, or 0.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // TestTieringSettings compares with what Apache Kafka 4.4 answers.

@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // TestAnUncleanElectionThatTheQuorumRefuses ends the leadership, and nothing else is decided in it.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Gather calls done once, with what list returns for all partitions that this node coordinates, in any order. A partition that moves away

@@ -3,9 +3,9 @@ package coordinator
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // batch is the records that were decided and replayed, and are not appended yet.

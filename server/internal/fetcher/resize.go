@@ -4,7 +4,7 @@ import (
 	"hash/fnv"
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // When num.replica.fetchers changes, Resize only lists the partitions that belong to another fetcher. Their present fetcher keeps

@@ -9,7 +9,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The session epochs with a special meaning.

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // chainNotes names the copies and promoted topics whose source is itself a copy of a third cluster. The checks see neither that

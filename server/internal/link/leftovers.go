@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A standby deletes a group's offsets in the copies in which that group has none at the source. Otherwise it would skip records after

@@ -6,8 +6,8 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // RulesReplaced describes the ACLs and quotas of this cluster that a link in standby mode would delete or overwrite if it had these

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

@@ -3,7 +3,7 @@ package logdir
 import (
 	"fmt"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 

@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // wide returns an image of n topics with a partition each.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Delta builds the next image by replaying records over a base image, and tracks what they touched. A Delta is not safe for

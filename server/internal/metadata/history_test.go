@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestALateRecordMeetsTheNewerChangeOfItsSubject(t *testing.T) {

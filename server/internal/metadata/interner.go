@@ -5,7 +5,7 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // maxInterned is the number of entries at which a table of the interner is cleared. A cluster has far fewer distinct sets of replicas

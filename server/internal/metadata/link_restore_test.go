@@ -3,8 +3,8 @@ package metadata
 import (
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestASnapshotOfAReleaseWithoutLinksKeepsCopiesLinked(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A link copies topics from another cluster, its source. With the setting link.sync it also copies ACLs and quotas, which this file

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // LinkState says whether a link keeps a partition as a read-only copy of a partition in another cluster, the source. A promotion ends

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // VersionedRecord is a metadata record together with the version in which to encode it.

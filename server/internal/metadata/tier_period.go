@@ -2,7 +2,7 @@ package metadata
 
 import (
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // TierPeriodKey is a hidden topic setting that counts how often tiered storage was enabled again for the topic. The count identifies

@@ -3,8 +3,8 @@ package nodetest_test
 import (
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 const largeSegments = 1 << 30

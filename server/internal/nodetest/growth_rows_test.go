@@ -3,8 +3,8 @@ package nodetest_test
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // growthRow is a step of TestRequestsGrowInProportion: a request, or an action that makes the nodes send requests to each other.

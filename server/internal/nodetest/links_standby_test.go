@@ -12,9 +12,9 @@ import (
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/copyrules/copycases"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )

@@ -1,8 +1,8 @@
 package nodetest_test
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/rig"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/observe"

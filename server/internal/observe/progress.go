@@ -1,8 +1,8 @@
 package observe
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/pace"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Progress is what the coordinator's last look found of one group. It is immutable.

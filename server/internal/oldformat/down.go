@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/invariants"

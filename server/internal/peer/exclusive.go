@@ -3,8 +3,8 @@ package peer
 import (
 	"context"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // exclusiveLanes is how many calls of CallExclusive may be under way. Their lanes are the negative ones.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Lane sets apart the connections to one node. A request waits for the responses to those before it in its lane.

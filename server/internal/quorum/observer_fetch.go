@@ -8,9 +8,9 @@ import (
 	"path"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/streak"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // This file changes the set of voters while the quorum is running (KIP-853). Unless stated otherwise, a method returns when its

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1. Earlier records become unreadable,

@@ -3,7 +3,7 @@ package replica
 import (
 	"math"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 

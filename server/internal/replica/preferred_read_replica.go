@@ -3,7 +3,7 @@ package replica
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Consumers may fetch from a follower in their own rack instead of the leader (KIP-392). The leader names this preferred read replica

@@ -1,8 +1,8 @@
 package replica
 
 import (
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // When a partition has no electable replica left, the controller elects the one with the longest log (controller/restored_dirs.go).

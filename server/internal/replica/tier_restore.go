@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The leader of a tiered partition may have an empty log because it has lost its disk, as may all other replicas. Object storage then

@@ -3,7 +3,7 @@ package replica
 import (
 	"iter"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )

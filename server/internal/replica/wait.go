@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // This file has the data structures of requests that wait, which correspond to Kafka's purgatory. A waiting, or "parked", request has

@@ -3,7 +3,7 @@ package replication
 import (
 	"math"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // EpochEnd says where a leader epoch ended: Offset is the first offset after it. Both are -1 if that is unknown.

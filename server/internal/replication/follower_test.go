@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // fakeEnds is a log.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/planted"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // LeaderState is what the leader of a partition knows about the other replicas during one leader epoch: their positions, which of

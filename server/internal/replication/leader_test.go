@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 var tenSecondLags = LagLimits{MaxLag: 10 * time.Second, MaxSilence: 10 * time.Second}

@@ -3,8 +3,8 @@ package sharepartition
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The types of acknowledgement (KIP-932, KIP-1222).

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Share session epochs with a special meaning (KIP-932).

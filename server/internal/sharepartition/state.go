@@ -6,8 +6,8 @@ import (
 	"sort"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // status is the delivery state of a record. The numbers are those of the stored state.

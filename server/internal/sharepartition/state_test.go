@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 var update = flag.Bool("update", false, "rewrite the transcripts with the current output")

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // ledger is what is committed, replayed by the simplest means, and judged as it comes. All that it keeps in order is of

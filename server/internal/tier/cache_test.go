@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // gated is a partition with one segment of ten chunks, in a store whose requests for bytes the test counts, fails and holds up.

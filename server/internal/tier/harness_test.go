@@ -7,8 +7,8 @@ import (
 	"sort"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 var orders = kafka.TopicPartition{Topic: "orders", Partition: 3}

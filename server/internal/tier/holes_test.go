@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // tiered copies a log in segments of ten offsets, up to an offset where the local log then begins.

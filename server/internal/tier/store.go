@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Classes of errors, for errors.Is. All others pass: the same call may succeed later.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The leaders of a deleted topic delete its objects, unless they are away. What they leave is swept, but only if a broker has seen the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // The roster and the mutes are settings of metadata.NotesBroker. Earlier releases keep those and never read them, a backup does not copy

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/internal/balance"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // applying is the command `apply` with its flags.

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // ReplicationFactor begins the reassignments that give an existing topic a replication factor. It reports whether any were needed.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/balance"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func TestAssignments(t *testing.T) {

@@ -25,8 +25,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/topics"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 type partitions = []kmsg.MetadataResponseTopicPartition

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // level says what a result means for the migration. The command's help explains each.

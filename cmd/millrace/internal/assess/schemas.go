@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/internal/registry"
 )
 
 // schemas reports the stored schemas that Millrace's registry could not parse. They are no blockers, because the old registry can

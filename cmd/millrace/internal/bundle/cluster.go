@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // requestTimeout is how long one answer is awaited.

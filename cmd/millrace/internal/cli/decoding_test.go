@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/registry"
 )
 
 // withRegistry is a shell whose commands can use a registry and files of schemas.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 // operation is one step as the command, Kafka's script, the console and the REST proxy take it, and the state after it. A front end

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // A node that was alone becomes the first of three while it serves, and goes then: what the other two have is the cluster.

@@ -129,7 +129,7 @@ func edges(t *testing.T, logins bool) []edge {
 }
 
 // listenSources opens the one server that takes text and forms, as senders of logs post them.
-const listenSources = "connect/connectors/listen/http.go"
+const listenSources = "internal/connectors/listen/http.go"
 
 // listenSource has a worker run a source that listens for HTTP, with the worker's login.
 func listenSource(t *testing.T, worker edge) edge {

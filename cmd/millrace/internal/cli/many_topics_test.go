@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 // BenchmarkManyTopics reads the lists of a node with 20,000 topics and 5,000 groups, and reports the CPU seconds of node and client together.

@@ -56,7 +56,7 @@ func TestEveryCommandHasAMistake(t *testing.T) {
 
 // The console does not export its routes, so the test finds their patterns in its source.
 func TestEveryConsoleActionHasAMistake(t *testing.T) {
-	files, _ := filepath.Glob("../../../../console/*.go")
+	files, _ := filepath.Glob("../../../../internal/console/*.go")
 	routes, untried := http.NewServeMux(), map[string]bool{}
 	declaration := regexp.MustCompile(`\("((?:POST|PUT|PATCH|DELETE) /api/[^"]*)"`)
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {

@@ -25,18 +25,18 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 // stage is a cluster with all front ends and services, and a second cluster with the topic t.

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func drainCommand() *cobra.Command {

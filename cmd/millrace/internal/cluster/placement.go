@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // placement is where the replicas of any Kafka are, in the terms of the package balance.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // returnLeaders gives a restarted broker the partitions whose preferred leader it is. The controller would do that only at its next

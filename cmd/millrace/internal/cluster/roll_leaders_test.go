@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

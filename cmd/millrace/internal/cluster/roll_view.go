@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/roll"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // rollView reads what a roll decides by. It uses no cached metadata: that could show a stopped broker as in sync.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 var berlin = time.FixedZone("CET", 3600)

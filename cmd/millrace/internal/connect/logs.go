@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/connect/connectors/elastic"
-	"github.com/millrace-io/millrace/connect/logstash"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/connect/logstash"
+	"github.com/millrace-io/millrace/internal/connectors/elastic"
 )
 
 func LogsCommand() *cobra.Command {

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
-	"github.com/millrace-io/millrace/connect/logstash"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/connect/logstash"
 )
 
 // maxTriedLine is the most that sources make one event of.

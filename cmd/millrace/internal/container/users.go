@@ -20,7 +20,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // usersFile, in the directory of the metadata log, lists the logins of the variables at the last start. Only a change of the variables

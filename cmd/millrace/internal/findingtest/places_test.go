@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/console"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/testrun"
 )

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
 	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/registry"
 )
 
 func (s *scene) registryFile(address string, more ...string) string {

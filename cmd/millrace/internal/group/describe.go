@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/pace"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // groupDescription is a line of `group describe --output json`.

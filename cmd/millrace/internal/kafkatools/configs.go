@@ -20,8 +20,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // configEntity is a kind of things that have configs: the option that names one, and the option for the

@@ -17,7 +17,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func runDeleteRecords(c *tool.Call) error {

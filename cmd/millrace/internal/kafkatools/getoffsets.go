@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // offsetTimes are the named values of --time, as ListOffsets has them.

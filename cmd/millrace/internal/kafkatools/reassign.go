@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // reassigner moves partitions to other brokers and directories. reassign_execute.go begins and cancels, reassign_verify.go looks how

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // execute begins a reassignment: throttles first, then the partitions, then the directories.

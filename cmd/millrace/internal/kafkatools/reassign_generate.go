@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // clusterNow is which brokers there are, with their racks, and which replicas some topics have.

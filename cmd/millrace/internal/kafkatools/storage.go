@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server"
 	"github.com/millrace-io/millrace/server/offline"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/javaregex"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // alterTopicConfigs is the hint that kafka-topics adds when --alter is given with configs.

@@ -21,12 +21,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 	"github.com/millrace-io/millrace/mirror/handler"
-	"github.com/millrace-io/millrace/registry"
-	"github.com/millrace-io/millrace/restproxy"
 	"github.com/millrace-io/millrace/streams"
 )
 

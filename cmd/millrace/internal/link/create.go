@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // linkShape are the flags that say what a link is like.

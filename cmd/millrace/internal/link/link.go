@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func Command() *cobra.Command {

@@ -6,8 +6,8 @@ import (
 	"context"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/console"
 	"github.com/millrace-io/millrace/mirror"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/sql/plan"
-	"github.com/millrace-io/millrace/sql/query"
-	"github.com/millrace-io/millrace/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 )
 
 // readSchemas are the flags that say where the schemas of stored records are.

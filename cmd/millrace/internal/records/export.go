@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transfer"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 )
 
 // ExportCommand is `millrace export`.

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/internal/client/erasure"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/sql/plan"
-	"github.com/millrace-io/millrace/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 )
 
 // KeySchemas are the flags of a command that decodes only keys.

@@ -16,10 +16,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/avrojson"
 	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
 	"github.com/millrace-io/millrace/registry/serde"
-	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 // recordSchemas are the flags of `produce` for records with schemas.

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transfer"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/sql/query"
-	"github.com/millrace-io/millrace/sql/syntax"
+	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 // selectionFlags choose the records of `export` and `resend`.

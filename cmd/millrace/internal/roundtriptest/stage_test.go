@@ -29,14 +29,14 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/internal/testrun/slownet"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/registry"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 // The addresses of the two clusters, and of a running restore.

@@ -87,7 +87,7 @@ func TestRoundTripsDoNotGrowWithTheItems(t *testing.T) {
 func TestNoCommandOrRouteIsLeftOut(t *testing.T) {
 	root, routes := cli.Root(), http.NewServeMux()
 	left := commandsBelow(root)
-	files, _ := filepath.Glob("../../../../console/*.go") // the console does not export its routes
+	files, _ := filepath.Glob("../../../../internal/console/*.go") // the console does not export its routes
 	for _, file := range slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
 		for _, m := range regexp.MustCompile(`(?:answers|streams)\("([^"]+)"`).FindAllStringSubmatch(read(t, file), -1) {
 			routes.Handle(m[1], http.NotFoundHandler())

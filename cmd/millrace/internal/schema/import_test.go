@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/registry"
 )
 
 // startRegistry returns the URL of an empty registry, which calls onPost before each registration.

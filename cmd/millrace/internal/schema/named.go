@@ -15,12 +15,12 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/registry/jsonschema"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/registry/format"
-	"github.com/millrace-io/millrace/registry/format/avro"
-	"github.com/millrace-io/millrace/registry/format/jsonschema"
-	"github.com/millrace-io/millrace/registry/format/protobuf"
 	"github.com/millrace-io/millrace/registry/serde"
-	"github.com/millrace-io/millrace/sql/query"
 )
 
 // NameHelp says how a flag names a schema.

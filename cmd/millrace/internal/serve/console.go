@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/console"
-	"github.com/millrace-io/millrace/console/ui"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/console/ui"
 	"github.com/millrace-io/millrace/internal/front"
 )
 

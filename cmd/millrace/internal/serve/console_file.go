@@ -18,11 +18,11 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/console"
-	"github.com/millrace-io/millrace/console/signon"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/console/signon"
 	"github.com/millrace-io/millrace/internal/front"
 )
 

@@ -27,7 +27,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"
-	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/internal/registry"
 	"github.com/millrace-io/millrace/server"
 )
 

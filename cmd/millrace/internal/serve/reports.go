@@ -13,9 +13,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/redact"
-	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/internal/registry"
 )
 
 // registryInterval is the time between two checks of a registry.

@@ -22,8 +22,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/registry/serde"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 // DefaultRESTProxy is where `up` has its REST proxy, as every client of one expects.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/restproxy"
 )
 
 func TestTheConsumersOfAProxyWithAFileFollowItsSettings(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/transfer"
-	"github.com/millrace-io/millrace/sql/plan"
-	"github.com/millrace-io/millrace/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
 // answerWriter prints the answer of a query. An answer that is incomplete says so on stdout in every format, so that a file keeps it.

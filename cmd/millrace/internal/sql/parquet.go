@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/columns"
-	"github.com/millrace-io/millrace/sql/plan"
-	"github.com/millrace-io/millrace/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
 // parquetFormat writes the answer as one Parquet file. Only the last row settles the type of a column, so the rows wait in a

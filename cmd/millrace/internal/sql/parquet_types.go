@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/columns"
-	"github.com/millrace-io/millrace/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 // class is a set of sorts of values.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 func TestExactNumbersAmongFloatsKeepTheirDigits(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/sql/query"
-	"github.com/millrace-io/millrace/sql/syntax"
+	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 // exitIncomplete is the exit code of an answer that is incomplete.

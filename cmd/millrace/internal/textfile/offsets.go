@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Offsets reads the offsets of groups from the CSV of a reset: topic,partition,offset where one group is named, otherwise

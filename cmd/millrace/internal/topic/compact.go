@@ -18,9 +18,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // compactionRequested is the topic config that asks for compaction, with a value that it has not had before.

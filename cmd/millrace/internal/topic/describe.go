@@ -17,8 +17,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func describeCommand() *cobra.Command {

@@ -21,11 +21,11 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/connectors/file"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/mirror"
 )
 

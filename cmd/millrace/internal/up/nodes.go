@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/internal/front"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server"
 	"github.com/millrace-io/millrace/server/offline"
 )

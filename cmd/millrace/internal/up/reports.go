@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/internal/registry"
 )
 
 // The services of `up` report their findings, and none enrols. They end only with the nodes, and a guest without requests leaves by

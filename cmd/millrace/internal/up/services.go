@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/console"
-	"github.com/millrace-io/millrace/console/ui"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
-	"github.com/millrace-io/millrace/registry"
-	"github.com/millrace-io/millrace/restproxy"
+	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/console/ui"
+	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/restproxy"
 	"github.com/millrace-io/millrace/server"
 )
 

@@ -20,8 +20,8 @@ import (
 	"hash/maphash"
 	"math"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // MaxBatches is how many refused batches one connection remembers. It limits their memory to about 200 KiB.

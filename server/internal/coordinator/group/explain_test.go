@@ -3,7 +3,7 @@ package group
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // explain GROUP: what happened, with the time since the coordinator began to know.

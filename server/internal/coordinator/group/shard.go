@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/classic"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/consumer"

@@ -5,8 +5,8 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Log is the log of one partition in one leadership of it; it is a coordinator.Log. It is for one goroutine.

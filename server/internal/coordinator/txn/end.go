@@ -3,7 +3,7 @@ package txn
 import (
 	"math"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 const maxEpoch = math.MaxInt16

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // transact opens and ends a transaction. The channel gets the answer to EndTxn.

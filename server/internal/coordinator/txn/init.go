@@ -3,7 +3,7 @@ package txn
 import (
 	"errors"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // errNeedsID says that a decision needs a new producer id: it is made again with one.

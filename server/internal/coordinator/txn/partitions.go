@@ -1,7 +1,7 @@
 package txn
 
 import (
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // holds reports whether a producer is the one that has the transactional id.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/pace"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/auth"
 	"github.com/millrace-io/millrace/server/internal/broker"

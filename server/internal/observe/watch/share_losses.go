@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // shareLossesEvery is longer than groupsEvery, because share groups never expire, and asking for a log start offset opens a cold log.

@@ -3,7 +3,7 @@ package linklead
 import (
 	"fmt"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // A linked partition replicates a partition of another cluster, the source. This file has the reasons why that replication can stop,

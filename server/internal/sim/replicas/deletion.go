@@ -3,7 +3,7 @@ package replicas
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // deletions is what the operator has asked of DeleteRecords, and was told. An unclean election voids the latter.

@@ -23,8 +23,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // The special timestamps of ListOffsets.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/internal/client/groups"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 func (g *shareGroups) describe() error {

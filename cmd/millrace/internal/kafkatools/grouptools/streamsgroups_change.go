@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/streamsgroups"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // delete deletes whole groups, of those that are streams groups and empty, and their internal topics with --delete-all-internal-topics.

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // consumerSource reads for kafka-console-consumer.

@@ -3,7 +3,7 @@ package assign
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Assignor is a way to share partitions out.

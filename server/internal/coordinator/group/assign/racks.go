@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // racks knows which members are in the rack of a replica of a partition. Kafka's assignors have ignored racks since 4.0. Here racks

@@ -3,7 +3,7 @@ package assign
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Simple assigns the partitions of a share group, where several members may have the same partition (KIP-932). It is Kafka's

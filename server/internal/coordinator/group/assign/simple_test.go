@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // randomShare makes a share group: members, and the partitions that can be assigned.

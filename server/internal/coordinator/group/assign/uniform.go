@@ -3,7 +3,7 @@ package assign
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Uniform gives every member the same number of partitions, as far as the subscriptions allow, and moves as few as it can: a partition

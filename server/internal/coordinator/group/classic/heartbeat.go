@@ -3,8 +3,8 @@ package classic
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // Heartbeat puts the end of a member's session off. REBALANCE_IN_PROGRESS calls the member to join again.

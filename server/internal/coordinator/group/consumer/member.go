@@ -3,7 +3,7 @@ package consumer
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/assign"
 )
 

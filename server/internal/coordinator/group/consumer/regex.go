@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/work"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/history"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/rebalance"

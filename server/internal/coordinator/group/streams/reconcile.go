@@ -3,7 +3,7 @@ package streams
 import (
 	"maps"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/tasks"
 )
 

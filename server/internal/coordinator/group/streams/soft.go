@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/tasks"
 )
 

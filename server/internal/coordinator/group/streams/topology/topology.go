@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // None is the epoch of a topology that is not there.

@@ -1,0 +1,28 @@
+package logical
+
+import (
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
+)
+
+var (
+	wkbField  = envelope.Field("wkb", connect.BytesSchema)
+	sridField = envelope.Field("srid", connect.Int32Schema.Optional())
+)
+
+// The schemas of geometric values.
+var (
+	Point = shapeSchema("Point", "Geometry (POINT)", double("x"), double("y"),
+		envelope.Field("wkb", connect.BytesSchema.Optional()), sridField)
+	Circle    = shapeSchema("Circle", "Geometry (CIRCLE)", envelope.Field("center", Point), double("radius")).Optional()
+	Line      = shapeSchema("Line", "Geometry (LINE)", double("a"), double("b"), double("c")).Optional()
+	Geography = shapeSchema("Geography", "Geography", wkbField, sridField)
+	Geometry  = shapeSchema("Geometry", "Geometry", wkbField, sridField,
+		envelope.Field("extensions", connect.MapOf(connect.StringSchema, connect.StringSchema).Optional())).WithVersion(2).Optional()
+)
+
+func shapeSchema(name, doc string, fields ...connect.Field) *connect.Schema {
+	return envelope.Struct("io.debezium.data.geometry."+name, fields...).WithDoc(doc)
+}
+
+func double(name string) connect.Field { return envelope.Field(name, connect.Float64Schema) }

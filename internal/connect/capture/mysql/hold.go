@@ -1,0 +1,139 @@
+package mysql
+
+import (
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/capture/statement"
+)
+
+// This file finds the tables that arrive by a detach, or by a rename from a name that was not captured: see capture.Copies.Hold.
+
+func (s *stream) holdTable(r relation)    { s.Hold(r, r.hash().short()) }
+func (s *stream) releaseTable(r relation) { s.Release(r, r.hash().short()) }
+
+// noteHolds takes each statement, because a hold also follows its table through names that are not captured.
+func (s *stream) noteHolds(st statement.Statement) error {
+	switch st.Kind {
+	case statement.DropTable:
+		s.ForgetHeld(func(r relation) bool {
+			return slices.Contains(st.Tables, statement.Name{Database: r.Database, Table: r.Name})
+		})
+	case statement.DropDatabase:
+		s.ForgetHeld(func(r relation) bool { return r.Database == st.Database })
+	}
+	if st.Move != statement.NoMove {
+		if err := s.noteMove(st.Move, relationOf(st.Tables[0]), relationOf(st.Partner)); err != nil {
+			return err
+		}
+	}
+	for i, r := range st.Renames {
+		from, to := relationOf(r.From), relationOf(r.To)
+		if from == to {
+			continue
+		}
+		vacated := slices.ContainsFunc(st.Renames[:i], func(earlier statement.Rename) bool { return earlier.From == r.To })
+		wasHeld := s.HeldNames.Has(to.hash().short())
+		if s.IsHeld(from) || !s.captures(from) && s.arrivesHeld(to, vacated) || wasHeld && r.Migrates() {
+			s.holdTable(to)
+		} else {
+			s.releaseTable(to)
+		}
+		s.ForgetHeld(func(held relation) bool { return held == from })
+		s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool {
+			return d.Cause == capture.HeldTable && (d.Table == from || d.Table == to && !(s.IsHeld(to) && s.captures(to)))
+		})
+	}
+	return nil
+}
+
+// arrivesHeld reports whether a table that gets a name by a rename or a detach is held. vacated says that the same statement has renamed
+// the table which had that name.
+func (s *stream) arrivesHeld(r relation, vacated bool) bool {
+	name := r.hash().short()
+	replaces := (vacated || s.Retired.Has(name)) && !s.HeldNames.Has(name)
+	return s.captures(r) && !replaces && !capture.SpellsOut(s.config, r.String())
+}
+
+// noteMove holds a detached partition, and a table that gets the rows of a held, excluded or masked one.
+func (s *stream) noteMove(move statement.Move, partitioned, partner relation) error {
+	holdsPartitioned := move != statement.Detach && s.IsHeld(partner)
+	holdsPartner := move != statement.Attach && s.IsHeld(partitioned) || move == statement.Detach && s.arrivesHeld(partner, false)
+	var err error
+	if !holdsPartitioned && move != statement.Detach {
+		if holdsPartitioned, err = s.reveals(partner, partitioned); err != nil {
+			return err
+		}
+	}
+	if !holdsPartner && move == statement.Exchange {
+		if holdsPartner, err = s.reveals(partitioned, partner); err != nil {
+			return err
+		}
+	}
+	if holdsPartitioned {
+		s.holdTable(partitioned)
+	}
+	if holdsPartner {
+		s.holdTable(partner)
+	}
+	if move == statement.Attach {
+		s.ForgetHeld(func(held relation) bool { return held == partner })
+	}
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool {
+		return d.Cause == capture.HeldTable && (d.Table == partitioned || d.Table == partner) && !(s.IsHeld(d.Table) && s.captures(d.Table))
+	})
+	return nil
+}
+
+// reveals reports whether rows leave the reach of an exclusion or a mask when they move between two tables, which have the same columns.
+// A receiver that the include list lacks counts too, because it can pass the rows on.
+func (s *stream) reveals(donor, receiver relation) (bool, error) {
+	switch {
+	case s.frame.ExcludesTable(receiver.Database, receiver.Name):
+		return false, nil
+	case s.frame.ExcludesTable(donor.Database, donor.Name):
+		return true, nil
+	case !s.frame.HidesColumns():
+		return false, nil
+	}
+	hides := func(r relation, column string) bool {
+		return s.protects(r, column, true) || s.captures(r) && !s.frame.CapturesColumn(r.Database, r.Name, column)
+	}
+	for _, r := range []relation{receiver, donor} {
+		d, err := s.outside.definition(r, nil)
+		if err != nil {
+			return false, err
+		}
+		if d == nil {
+			continue
+		}
+		for _, c := range d.columns {
+			if hides(donor, c.Name) && !hides(receiver, c.Name) {
+				return true, nil
+			}
+		}
+		return false, nil
+	}
+	return true, nil // the catalog has neither table, so the columns are unknown
+}
+
+// mayBeRenamed reports whether a table that the binlog has not announced must be held. It may have been renamed with sql_log_bin=0,
+// or during a gap. The connector cannot tell that from a new table, or from one on which its user has got a permission.
+func (s *stream) mayBeRenamed(r relation) bool {
+	name := r.hash().short()
+	replaces := s.Retired.Has(name) && !s.HeldNames.Has(name)
+	return s.Lists != nil && s.frame.Excludes() && !s.accounted.has(r) && !s.Announced.Has(name) && !replaces &&
+		s.Lists.capture(r) && (s.FormerLists == nil || s.FormerLists.capture(r)) && !capture.SpellsOut(s.config, r.String())
+}
+
+// holdUnannounced takes tables that the catalog has, before they are accounted for.
+func (s *stream) holdUnannounced(tables []relation) {
+	for _, r := range tables {
+		if s.mayBeRenamed(r) {
+			s.holdTable(r)
+		} else if !s.IsHeld(r) {
+			s.releaseTable(r) // a predecessor may have been held
+		}
+		s.Announced = s.Announced.Without(r.hash().short())
+	}
+}

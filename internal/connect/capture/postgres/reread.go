@@ -1,0 +1,88 @@
+package postgres
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/connect/pgwire"
+)
+
+// reread replaces the unchanged large values of a row with those that the table has now. If the row has changed again, a later
+// record has that change, so the last record of each key is right. A value stays unknown if its row, column or table is gone.
+func (f *follower) reread(t *table, row []envelope.Cell) error {
+	var wanted []int
+	var names []string
+	for i, cell := range row {
+		if cell.Unchanged && t.writer.Uses(i) {
+			wanted, names = append(wanted, i), append(names, quote(t.columns[i].Name))
+		}
+	}
+	if wanted == nil || t.identity == nil {
+		return nil
+	}
+	if xid := f.stream.open.xid; xid != f.visible { // an earlier change of the transaction may have written the value
+		if err := f.awaitVisible(xid); err != nil {
+			return err
+		}
+		f.visible = xid
+	}
+	from := listed{relation: t.relation, partitioned: t.partitioned}
+	query := fmt.Sprintf("SELECT %s FROM %s WHERE to_regclass($1) = %d::oid", strings.Join(names, ", "), from.only(), t.oid)
+	parameters := []string{t.quoted()}
+	for _, name := range t.identity {
+		at := t.index(name)
+		parameters = append(parameters, string(row[at].Text))
+		query += fmt.Sprintf(" AND %s %s $%d", quote(name), t.equality(name), len(parameters))
+	}
+	f.catalog.wire.OnLarge = func(m *pgwire.Message) error {
+		if m.Type == pgwire.DataRow {
+			m.Row(func(_, size int) string { return admit(m, size, f.reserve) })
+		}
+		return nil
+	}
+	defer func() { f.catalog.wire.OnLarge = nil }()
+	defer f.closeAfter(2*quietLimit + lockTimeout.Get(f.c)).Stop()
+	result, found := f.rows(query, parameters), false
+	for result.NextRow() {
+		found = true
+		for i, text := range result.Values() {
+			if at := wanted[i]; result.FieldDescriptions()[i].DataTypeOID == baseOf(t.columns[at].Type).OID {
+				row[at] = envelope.Cell{Text: slices.Clone(text)}
+				f.bytes += len(text)
+			} else {
+				f.warnUnread(t, "the column "+t.columns[at].Name+" has another type now")
+			}
+		}
+	}
+	_, err := result.Close()
+	if err == nil && !found {
+		var same bool
+		err = f.db.QueryRow(f.ctx, "SELECT coalesce(to_regclass($1::text) = $2::oid, false)", t.quoted(), t.oid).Scan(&same)
+		if err == nil && !same {
+			f.warnUnread(t, "another table has its name now")
+		}
+	}
+	switch state := sqlState(err); {
+	case err == nil:
+		return t.allowNulls(row)
+	case state == noTable || state == noColumn || state == noOperator || strings.HasPrefix(state, badData): // DDL has come since
+		f.warnUnread(t, err.Error())
+		return nil
+	}
+	return fmt.Errorf("reading the unchanged large values of %s again: %w", t.relation, err)
+}
+
+func (f *follower) warnUnread(t *table, why string) {
+	f.format.log.Warn("an unchanged TOAST value cannot be read again from its table, so its change event lacks it",
+		"table", t.String(), "error", why)
+}
+
+// equality returns the operator that the index of a key's column serves.
+func (d *definition) equality(column string) string {
+	if schema := d.operators[column]; schema != "" {
+		return "OPERATOR(" + quote(schema) + ".=)"
+	}
+	return "="
+}

@@ -1,0 +1,206 @@
+package convert
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/sr"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+// Protobuf writes records in Protobuf, with schemas in a registry.
+var Protobuf = connect.ConverterClass{
+	Class: "io.confluent.connect.protobuf.ProtobufConverter", Version: version,
+	Doc: "Protobuf, with the schema in a schema registry.", Config: slices.Concat(registryKeys, protoKeys),
+	New: func(c connect.Config, use connect.Use) (connect.Converter, error) {
+		r, err := newRegistered(c, use, func(p format.Parsed) (*protoFile, error) {
+			s, ok := p.(*protobuf.Schema)
+			if !ok {
+				return nil, fmt.Errorf("it is no schema of Protobuf")
+			}
+			return &protoFile{FileDescriptor: s.File(), ambiguous: s.AmbiguousIndex}, nil
+		})
+		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
+			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c), keepNull.Get(c)}}, err
+	},
+}
+
+var (
+	protoFullNames = connect.Optional("enhanced.protobuf.schema.support", false, "Whether the names of what is read have their package.")
+	protoScrub     = connect.Optional("scrub.invalid.names", false, "Whether names that Protobuf does not allow are changed. Otherwise they are refused.")
+	protoOptional  = connect.Optional("optional.for.nullables", false, "Whether fields that may be null are written with the word optional. Otherwise a null is read as 0 or an empty text.")
+	protoWrap      = connect.Optional("wrapper.for.nullables", false, "Whether fields that may be null are written as messages such as google.protobuf.StringValue.")
+	protoRaw       = connect.Optional("wrapper.for.raw.primitives", true, "Whether a record that is a message such as google.protobuf.StringValue is read as its plain value.")
+	protoInts      = connect.Optional("int.for.enums", false, "Whether the values of enumerations are read as their numbers.")
+	protoSums      = connect.Optional("generalized.sum.type.support", false, "Whether enumerations and unions (oneof) have the same parameters as those of Avro and JSON Schema.")
+	protoEmpty     = connect.Optional("generate.struct.for.nulls", false, "Whether a message that is missing is read as one with the defaults of its fields.")
+	protoIndex     = connect.Optional("generate.index.for.unions", true, "Whether the name of a union ends with its index in the message.")
+	protoFlat      = connect.Optional("flatten.unions", false, "Whether the fields of a union are read as fields of the message.")
+
+	protoKeys = connect.ConfigDef{protoFullNames, protoScrub, protoOptional, protoWrap, protoRaw, protoInts, protoSums, protoEmpty, protoIndex, protoFlat,
+		connect.Refused("optional.for.proto2, skip.known.types", "Remove the key.", "true"),
+		connect.Refused("reference.lookup.only", "Set auto.register.schemas=false.", "false"),
+		connect.Ignored("reference.subject.name.strategy", "The schemas that are written import only types that every registry knows."),
+		connect.Ignored("derive.type, specific.protobuf.key.type, specific.protobuf.value.type", "It selects Java classes."),
+	}
+)
+
+// What enumerations and unions have in all languages, with generalized.sum.type.support.
+const (
+	sumEnum  = "org.apache.kafka.connect.data.Enum"
+	sumUnion = "org.apache.kafka.connect.data.Union"
+)
+
+// protoSpace begins the names by which Confluent's converter keeps what only Protobuf has.
+const protoSpace = "io.confluent.connect.protobuf."
+
+type protoOptions struct {
+	fullNames, scrub, optional, wrap, raw bool
+	intEnums, sums, empty, index, flat    bool
+	keepNull                              bool
+}
+
+type protoConverter struct {
+	schemas *registered[*protoFile]
+	options protoOptions
+	lossReporter
+}
+
+// protoFile is a schema of the registry. A record says which message of it it is.
+type protoFile struct {
+	protoreflect.FileDescriptor
+	ambiguous func(protoreflect.MessageDescriptor) bool
+	messages  sync.Map              // *protoRoot by the path of the message as text
+	bytes     atomic.Int64          // of their schemas
+	weigh     func(*connect.Schema) // counts a schema among those of all files
+}
+
+// protoRoot is a message that records are, and what it is here.
+type protoRoot struct {
+	descriptor protoreflect.MessageDescriptor
+	schema     *connect.Schema
+	doubt      string // the text of a finding, if its index is ambiguous
+}
+
+// maxProtoPath is how deep in a file a message of a record may be.
+const maxProtoPath = 32
+
+func (c *protoConverter) Decode(topic string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	return byHeaderOrPrefix(c.schemas.idHeader(h), data, func(header, data []byte) (connect.Datum, error) {
+		return c.read(topic, header, data)
+	})
+}
+
+func (c *protoConverter) read(topic string, idHeader, data []byte) (_ connect.Datum, err error) {
+	if data == nil {
+		return connect.Datum{}, nil
+	}
+	file, rest, err := c.schemas.written(idHeader, data)
+	if err != nil {
+		return connect.Datum{}, err
+	}
+	var header sr.ConfluentHeader
+	path, rest, err := header.DecodeIndex(rest, maxProtoPath)
+	if err != nil {
+		return connect.Datum{}, fmt.Errorf("the place of the message in its schema: %w", err)
+	}
+	root, err := file.message(path, c.options)
+	if err != nil {
+		return connect.Datum{}, err
+	}
+	if root.doubt != "" {
+		c.lose(topic, ambiguousIndex, root.doubt)
+	}
+	values := protoValues{protoOptions: &c.options, meter: newMeter(len(data))}
+	defer values.close(&err)
+	if !footprint.Protobuf(&values.Account, nil, root.descriptor, rest) {
+		return connect.Datum{}, values.Err()
+	}
+	m := dynamicpb.NewMessage(root.descriptor)
+	if err := proto.Unmarshal(rest, m); err != nil {
+		return connect.Datum{}, err
+	}
+	v, err := values.message(root.schema, m)
+	if values.wrapped {
+		c.lose(topic, "uint64", "have unsigned integers from 2^63 on, which the converter has made negative. Add 2^64 to restore them.")
+	}
+	return connect.Datum{Schema: root.schema, Value: v}, err
+}
+
+func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err error) {
+	key := fmt.Sprint(path)
+	if root, found := f.messages.Load(key); found {
+		return root.(*protoRoot), nil
+	}
+	var at protoreflect.MessageDescriptor
+	for _, n := range path {
+		all := f.Messages()
+		if at != nil {
+			all = at.Messages()
+		}
+		if n < 0 || n >= all.Len() {
+			return nil, fmt.Errorf("the schema has no message at %v", path)
+		}
+		at = all.Get(n)
+	}
+	if at == nil || at.IsMapEntry() {
+		return nil, fmt.Errorf("the schema has no message at %v", path)
+	}
+	r := &protoReader{options, newMeter(0), map[protoreflect.FullName]bool{}}
+	defer r.close(&err)
+	s, err := r.root(at)
+	if err != nil {
+		return nil, err
+	}
+	f.weigh(s)
+	if size := int64(weight.OfSchema(s)); f.bytes.Add(size) > cacheBytes {
+		f.messages.Clear()
+		f.bytes.Store(size)
+	}
+	found := &protoRoot{descriptor: at, schema: s}
+	if f.ambiguous(at) {
+		found.doubt = fmt.Sprintf("were decoded as the nested message %s, but their producer may mean a sibling of it, because a map "+
+			"precedes it in the registered schema. Compare a record with its producer's, and see \"Nested Protobuf messages\" in "+
+			"docs/use/registry.md.", at.FullName())
+	}
+	root, _ := f.messages.LoadOrStore(key, found)
+	return root.(*protoRoot), nil
+}
+
+func (c *protoConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
+	if d.Schema == nil {
+		if d.IsNull() {
+			return nil, nil
+		}
+		return nil, errNoSchema
+	}
+	if d.IsNull() {
+		return nil, nil // as Confluent's converter does, whatever the schema says
+	}
+	w := d.Schema.Cached(c.options, func() any { return newProtoWriter(d.Schema, c.options) }).(*protoWriter)
+	if w.err != nil {
+		return nil, w.err
+	}
+	id, err := c.schemas.id(topic, w.name, d.Schema, func() (sr.Schema, error) { return sr.Schema{Schema: w.text, Type: sr.TypeProtobuf}, nil })
+	if err != nil {
+		return nil, err
+	}
+	var header sr.ConfluentHeader
+	if dst, err = header.AppendEncode(dst, id, []int{w.index}); err != nil {
+		return nil, err
+	}
+	if w.scalar != nil {
+		return w.scalar.append(dst, d.Value)
+	}
+	return w.message.append(dst, d.Value)
+}

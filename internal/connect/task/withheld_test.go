@@ -1,0 +1,150 @@
+package task
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
+)
+
+type schemasInMemory map[string]string
+
+func (m schemasInMemory) Load(name string) string { return m[name] }
+
+func (m schemasInMemory) Store(_ context.Context, name, digest string) error {
+	m[name] = digest
+	return nil
+}
+
+// withholding returns what release 0.7.0 has stored under a name after the hidden column s has become b.
+func withholding(name string) schemasInMemory {
+	return schemasInMemory{name: "50000\nstring a\nstring b\nwithheld b"}
+}
+
+const unwrappedTable = "in t.Value [  ]"
+
+// rowOfLetters returns a record of the topic "in" that has a column for each letter.
+func rowOfLetters(letters string) *connect.Record {
+	var fields []connect.Field
+	for _, letter := range letters {
+		fields = append(fields, envelope.Field(string(letter), connect.StringSchema))
+	}
+	return &connect.Record{Topic: "in", Value: connect.Datum{Schema: connect.StructOf("t.Value", fields...)}}
+}
+
+// written returns the letters of the columns that a new task of a sink writes.
+func written(t *testing.T, s *Sink, record *connect.Record) (letters string, err error) {
+	g := withholder{sink: &sink{Sink: s, hidden: s.hiddenFields()}}
+	_, _, err = g.apply(t.Context(), record.Mark, record)
+	for _, f := range record.Value.Schema.Fields() {
+		letters += f.Name
+	}
+	return letters, err
+}
+
+type transformFunc func(*connect.Record) (bool, error)
+
+func (f transformFunc) Apply(r *connect.Record) (bool, error) { return f(r) }
+
+// maskingSink has a mask m, and a transform r. Both route records to the topic "out".
+func maskingSink(stored schemasInMemory, settings string) *Sink {
+	route := transformFunc(func(r *connect.Record) (bool, error) {
+		r.Topic = "out"
+		return true, nil
+	})
+	return &Sink{KeySchemas: stored,
+		Spec: Spec{Config: connect.Config{}.With(strings.Fields("transforms.m.fields s " + settings)...),
+			Steps: []Step{{Name: "m", Class: "MaskField$Value", Apply: route}, {Name: "r", Apply: route}}},
+		Class: connect.Sink{Config: connect.ConfigDef{
+			connect.Optional("field.include.list", "", ""), connect.Optional("field.exclude.list", "", ""),
+		}}}
+}
+
+func TestASinkDoesNotGuessRenames(t *testing.T) {
+	stored := schemasInMemory{}
+	for _, letters := range []string{"as", "ab"} {
+		if got, err := written(t, maskingSink(stored, ""), rowOfLetters(letters)); got != letters || err != nil || len(stored) > 0 {
+			t.Errorf("of %s the sink writes %s, and stores %q: %v", letters, got, stored, err)
+		}
+	}
+}
+
+// The sink's class does not have fields.whitelist.
+func TestWhichSettingsEndTheWithholding(t *testing.T) {
+	for settings, want := range map[string]string{
+		"":                               "ac",
+		"transforms.m.fields s,b":        "abc",
+		"field.exclude.list out:b":       "abc",
+		"field.exclude.list in:b":        "ac",
+		"fields.whitelist a,s":           "ac",
+		"field.include.list a,s":         "abc",
+		"field.include.list out:a,out:s": "abc",
+		"field.include.list out:a,out:b": "ac",
+		"field.include.list other:a":     "ac",
+		"transforms.r.renames b:b":       "abc",
+		"transforms.r.renames a:a,b:c":   "ac",
+	} {
+		if got, err := written(t, maskingSink(withholding(unwrappedTable), settings), rowOfLetters("abc")); got != want || err != nil {
+			t.Errorf("with %q the task gets %s, want %s: %v", settings, got, want, err)
+		}
+	}
+}
+
+func TestTheSettingsOfAnotherTopicDoNotEndTheWithholding(t *testing.T) {
+	s := maskingSink(withholding(unwrappedTable), "transforms.m.fields s,b transforms.r.renames b:b")
+	for i := range s.Steps {
+		s.Steps[i].If = func(r *connect.Record) bool { return r.Topic == "other" }
+	}
+	if got, err := written(t, s, rowOfLetters("ab")); got != "a" || err != nil {
+		t.Errorf("the task gets %s: %v", got, err)
+	}
+}
+
+// A sink stops only if it would otherwise skip records, or give different rows the same key.
+func TestWhenASinkCannotLeaveAColumnOut(t *testing.T) {
+	anyRow := func(*connect.Record) (bool, error) { return true, nil }
+	needsRow := func(r *connect.Record) (bool, error) { return len(r.Value.Schema.Fields()) == 2, nil }
+	for name, c := range map[string]struct {
+		class, key string
+		transform  transformFunc
+		stops      bool
+	}{
+		"a value":                  {"MaskField$Value", "a", anyRow, false},
+		"a key that is not masked": {"MaskField$Value", "b", anyRow, false},
+		"a masked key":             {"MaskField$Key", "b", anyRow, true},
+		"another column of a key":  {"MaskField$Key", "a", anyRow, false},
+		"a transform needs it":     {"MaskField$Value", "a", needsRow, true},
+	} {
+		s, record := maskingSink(withholding(unwrappedTable), ""), rowOfLetters("ab")
+		s.Steps = []Step{{Name: "m", Class: c.class, Apply: c.transform}}
+		record.Key = rowOfLetters(c.key).Value
+		if got, err := written(t, s, record); (err != nil) != c.stops || got != "a" {
+			t.Errorf("%s: %v, with the columns %s", name, err, got)
+		}
+	}
+}
+
+// The record of a repair has the source's name of the schema, and the stored entry has that of a converter.
+func TestARepairKnowsWhatASinkWithholds(t *testing.T) {
+	for _, c := range []struct{ stored, header, event string }{
+		{"in my_db.t.Value [  ]", "", ""},
+		{"in Value [  t]", "t", ""},
+		{"in  [  t]", "", "t"},
+	} {
+		for letters, refused := range map[string]bool{"as": false, "ab": true} {
+			r := rowOfLetters(letters)
+			r.Value.Schema = r.Value.Schema.Named("my-db.t.Value")
+			r.Headers = []connect.Header{{Key: "__table", Value: connect.String(c.header)}}
+			if c.event != "" {
+				source := connect.Struct(connect.StructOf("", envelope.Field("table", connect.StringSchema)), connect.StringValue(c.event))
+				event := connect.StructOf("", envelope.Field("after", r.Value.Schema.Optional()), envelope.Field("source", source.Schema))
+				r.Value = connect.Struct(event, connect.Value{}, source.Value)
+			}
+			if err := maskingSink(withholding(c.stored), "").CheckWithheld(t.Context(), *r, *r); (err != nil) != refused {
+				t.Errorf("%q, with the columns %s: %v", c, letters, err)
+			}
+		}
+	}
+}

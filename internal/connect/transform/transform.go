@@ -1,0 +1,161 @@
+// Package transform has the transforms and predicates of Apache Kafka and Debezium, which change records on their way
+// or choose those that are changed.
+//
+// With a schema the output is Java's, byte for byte. Without one, a map has the same entries; their order, which in Java depends on the
+// version of the JVM, is that of a new HashMap.
+package transform
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/connect/weight"
+)
+
+// version is that of Kafka whose classes these follow.
+const version = "4.3.1"
+
+const javaPackage = "org.apache.kafka.connect.transforms."
+
+// Transforms lists the transforms.
+var Transforms = concat(
+	cast, extractField, flatten, headerFrom, hoistField, insertField, maskField, replaceField, setSchemaMetadata, timestampConverter,
+	[]connect.TransformClass{dropHeaders, filter, insertHeader, regexRouter, timestampRouter, valueToKey},
+	[]connect.TransformClass{byLogicalTableRouter, eventRouter, extractNewRecordState, readToInsertEvent},
+)
+
+func concat(all ...[]connect.TransformClass) (out []connect.TransformClass) {
+	for _, classes := range all {
+		out = append(out, classes...)
+	}
+	return out
+}
+
+// change changes the key or the value of a record; both are the same Datum of r.
+type change func(r *connect.Record, d *connect.Datum) error
+
+// sided returns the classes NAME$Key and NAME$Value.
+func sided(name, doc string, config connect.ConfigDef, make func(c connect.Config) (change, error)) []connect.TransformClass {
+	class := func(side string, of func(*connect.Record) *connect.Datum) connect.TransformClass {
+		return connect.TransformClass{
+			Class: javaPackage + name + "$" + side, Version: version, Doc: doc, Config: config,
+			New: func(c connect.Config) (connect.Transform, error) {
+				f, err := make(c)
+				if err != nil {
+					return nil, err
+				}
+				return whole(func(r *connect.Record) (bool, error) { return true, f(r, of(r)) }), nil
+			},
+		}
+	}
+	return []connect.TransformClass{
+		class("Key", func(r *connect.Record) *connect.Datum { return &r.Key }),
+		class("Value", func(r *connect.Record) *connect.Datum { return &r.Value }),
+	}
+}
+
+// whole is a transform that looks at more than the key or the value.
+type whole func(r *connect.Record) (keep bool, err error)
+
+func (f whole) Apply(r *connect.Record) (bool, error) { return f(r) }
+
+var replaceNull = connect.Optional("replace.null.with.default", true, "Whether a field that is null gets the default value of its schema.")
+
+// field returns the value of a field of a struct, and its default instead of null if this is wanted.
+func field(f connect.Field, v connect.Value, replace bool) connect.Value {
+	if v.IsNull() && replace {
+		v, _ = f.Schema.Default()
+	}
+	return v
+}
+
+// isMap refuses a schema-free value that has no fields.
+func isMap(d *connect.Datum, purpose string) error {
+	if d.Type() != connect.TypeMap {
+		return fmt.Errorf("Only Map objects supported in absence of schema for [%s], found: %s", purpose, d.Type())
+	}
+	return nil
+}
+
+func isStruct(d *connect.Datum, purpose string) error {
+	if d.Type() != connect.TypeStruct {
+		return fmt.Errorf("Only Struct objects supported for [%s], found: %s", purpose, d.Type())
+	}
+	return nil
+}
+
+// structOf is connect.StructOf for fields whose names come from users and records.
+func structOf(fields []connect.Field) (*connect.Schema, error) {
+	seen := make(map[string]bool, len(fields))
+	for _, f := range fields {
+		if seen[f.Name] {
+			return nil, fmt.Errorf("Cannot create field because of field name duplication %s", f.Name)
+		}
+		seen[f.Name] = true
+	}
+	return connect.StructOf("", fields...), nil
+}
+
+// withFields returns the schema of a struct with other fields, and without a default.
+func withFields(old *connect.Schema, fields []connect.Field) (*connect.Schema, error) {
+	s, err := structOf(fields)
+	if err != nil {
+		return nil, err
+	}
+	if old.IsOptional() {
+		s = s.Optional()
+	}
+	return envelope.Like(old, s), nil
+}
+
+// put sets an entry of a map, in its place or at the end.
+func put(entries []connect.Entry, name string, v connect.Value) []connect.Entry {
+	for i := range entries {
+		if entries[i].Key.Type() == connect.TypeString && entries[i].Key.Str() == name {
+			entries[i].Value = v
+			return entries
+		}
+	}
+	return append(entries, connect.Entry{Key: connect.StringValue(name), Value: v})
+}
+
+// memo keeps what was made of the last schemas.
+type memo[T any] struct {
+	mu    sync.Mutex
+	made  map[*connect.Schema]T
+	bytes int
+}
+
+// memoSize and memoBytes bound the schemas that a transform remembers: records can bring any number, of any size.
+const memoSize, memoBytes = 64, 8 << 20
+
+func (m *memo[T]) get(s *connect.Schema, make func() (T, error)) (T, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if found, ok := m.made[s]; ok {
+		return found, nil
+	}
+	made, err := make()
+	if err != nil {
+		return made, err
+	}
+	size := weight.OfSchema(s)
+	if result, is := any(made).(*connect.Schema); is && result != nil {
+		size = max(size, weight.OfSchema(result)) // a flat one can be far larger
+	}
+	if m.bytes += size; m.made == nil || len(m.made) >= memoSize || m.bytes > memoBytes {
+		m.made, m.bytes = map[*connect.Schema]T{}, size
+	}
+	m.made[s] = made
+	return made, nil
+}
+
+func notEmptyList(items []string) error {
+	if len(items) == 0 {
+		return errors.New("Empty list")
+	}
+	return nil
+}

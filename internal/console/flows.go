@@ -1,0 +1,139 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/kafka"
+)
+
+// Flow is how far a mirror has copied from one cluster to another.
+type Flow struct {
+	Source, Target string
+	Topics         int
+	Records        *int64        // that the source has and the target does not; nil if unknown
+	Behind         time.Duration // the age of the first of them
+	Err            error         // why the rest is unknown
+}
+
+func (f Flow) name() string { return f.Source + "->" + f.Target }
+
+const (
+	// flowsFresh is how long a measurement of the flows is used. It reads from all of their clusters.
+	flowsFresh = 10 * time.Second
+	// flowLate is the delay from which on a flow needs attention. MirrorMaker 2 stores its positions once a minute.
+	flowLate = 90 * time.Second
+)
+
+type flowLine struct {
+	Name    string   `json:"name"`
+	Source  string   `json:"source"`
+	Target  string   `json:"target"`
+	Topics  int      `json:"topics"`
+	Lag     *int64   `json:"lag"`
+	Delay   *float64 `json:"delay"`   // seconds
+	Problem *string  `json:"problem"` // what keeps it back
+}
+
+func (c *Console) flowRoutes() []route {
+	return []route{answers("GET /api/flows", viewCluster, c.listFlows)}
+}
+
+func (c *Console) listFlows(r *call) (any, error) {
+	c.look()
+	all, err := c.allFlows(r.ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := []flowLine{}
+	for _, f := range all {
+		line := flowLine{Name: f.name(), Source: f.Source, Target: f.Target, Topics: f.Topics, Problem: f.problem()}
+		if f.Err == nil {
+			line.Lag, line.Delay = f.Records, new(f.Behind.Seconds())
+		}
+		list = append(list, line)
+	}
+	return map[string]any{"flows": list}, nil
+}
+
+func (f Flow) problem() *string {
+	switch {
+	case errors.Is(f.Err, context.DeadlineExceeded):
+		return new(fmt.Sprintf("The flow cannot be measured: %s or %s does not answer in time.", f.Source, f.Target))
+	case f.Err != nil:
+		return new(fmt.Sprintf("The flow cannot be measured: %v.", f.Err))
+	case f.Behind < flowLate:
+		return nil
+	case f.Records == nil:
+		return new(fmt.Sprintf("No heartbeat of %s has arrived for %v: the mirror has stopped, or cannot reach it.", f.Source, f.Behind.Round(time.Second)))
+	}
+	return new(fmt.Sprintf("Both clusters answer, but a record of %v ago is not copied: the mirror has stopped, or is too slow.", f.Behind.Round(time.Second)))
+}
+
+func (c *Console) allFlows(ctx context.Context) ([]Flow, error) {
+	return c.watch.flows.getWithin(ctx, c.asks, flowsFresh, maxFresh, func(ctx context.Context) ([]Flow, error) {
+		measure := c.cfg.Flows
+		if measure == nil {
+			measure = c.flowsByHeartbeats
+		}
+		ctx, cancel := context.WithTimeout(ctx, flowsFresh) // the browser still waits, and learns which flow is slow
+		defer cancel()
+		flows, err := measure(ctx)
+		if err == nil {
+			c.watch.sawFlows(flows, time.Now())
+		}
+		return flows, err
+	})
+}
+
+// flowsByHeartbeats finds the flows into this cluster by the topics of MirrorMaker 2's default policy. A flow copies the heartbeats of its
+// source A to A.heartbeats, so the age of the last one is its delay.
+func (c *Console) flowsByHeartbeats(ctx context.Context) ([]Flow, error) {
+	m, err := c.cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	beats := make(kadm.TopicDetails)
+	for name, t := range m.Topics {
+		if source, is := strings.CutSuffix(name, ".heartbeats"); is && (m.Topics.Has("mm2-offsets."+source+".internal") || m.Topics.Has(source+".checkpoints.internal")) {
+			beats[name] = t
+		}
+	}
+	ends, err := c.offsetsAt(ctx, beats, latestOffset, false)
+	if err != nil {
+		return nil, err
+	}
+	last := make(map[kafka.TopicPartition]int64)
+	for tp, end := range ends {
+		if end > 0 && tp.Partition == 0 {
+			last[tp] = end - 1
+		}
+	}
+	times := c.timestampsAt(ctx, last)
+	var flows []Flow
+	for _, topic := range beats.Names() {
+		f := Flow{Source: strings.TrimSuffix(topic, ".heartbeats"), Target: "this cluster"}
+		if c.cfg.Name != "" {
+			f.Target = c.cfg.Name
+		}
+		for name := range m.Topics {
+			if strings.HasPrefix(name, f.Source+".") && name != topic && !isInternal(name) {
+				f.Topics++
+			}
+		}
+		if at, read := times[kafka.TopicPartition{Topic: topic}]; read && !at.IsZero() {
+			f.Behind = max(0, time.Since(at.Time))
+		} else {
+			f.Err = fmt.Errorf("%s has no heartbeat that can be read", topic)
+		}
+		flows = append(flows, f)
+	}
+	slices.SortFunc(flows, func(a, b Flow) int { return strings.Compare(a.Source, b.Source) })
+	return flows, nil
+}

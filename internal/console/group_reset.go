@@ -1,0 +1,156 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
+)
+
+// resetAsk is the body of a reset.
+type resetAsk struct {
+	Topics []topicPartitions `json:"topics"` // null for all in which the group has committed, except internal ones of a streams group; a topic without partitions is all of them
+	To     string            `json:"to"`     // earliest, latest, offset, time or shift
+	Value  *int64            `json:"value"`  // the offset, the milliseconds since 1970, or by how many records
+	DryRun bool              `json:"dryRun"`
+	// CommittedOnly leaves out the partitions without a committed offset, as `millrace group reset` does by default.
+	CommittedOnly bool `json:"committedOnly"`
+}
+
+// resetView is the response to a reset.
+type resetView struct {
+	Offsets []resetLine       `json:"offsets"`
+	LeftOut []topicPartitions `json:"leftOut,omitempty"` // because of committedOnly
+}
+
+type resetLine struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Before    *int64 `json:"before"`
+	Start     int64  `json:"start"` // of the log, where a group without an offset counts as standing
+	After     int64  `json:"after"`
+	Skipped   int64  `json:"skipped,omitempty"` // unread offsets that the reset passes
+	Clamped   bool   `json:"clamped,omitempty"` // the offset that was asked for is outside the log
+}
+
+// resetGroup sets the offsets of a group. Offsets outside the log become its start or its end.
+func (c *Console) resetGroup(r *call) (any, error) {
+	var ask resetAsk
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	needs := ask.To == "offset" || ask.To == "time" || ask.To == "shift"
+	switch {
+	case !needs && ask.To != "earliest" && ask.To != "latest":
+		return nil, errInvalid.with("to is %q; it is earliest, latest, offset, time or shift.", ask.To)
+	case needs != (ask.Value != nil):
+		return nil, errInvalid.with("value goes with offset, time and shift, and with nothing else.")
+	case !ask.DryRun && r.readOnly:
+		return nil, r.require(manageGroup, r.PathValue("group"))
+	}
+	name := r.PathValue("group")
+	g, err := c.findGroup(r.ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if !g.Idle() && !ask.DryRun {
+		return nil, &problem{409, "NON_EMPTY_GROUP", fmt.Sprintf("Group %s has members (its state is %s); stop them, then reset it.", name, g.State)}
+	}
+	if g.Type == groups.Streams && ask.Topics == nil { // for its internal topics
+		groups.Describe(r.ctx, c.groupClient.Client(), g)
+	}
+	groups.FetchOffsets(r.ctx, c.groupClient.Client(), g)
+	if err := cmp.Or(g.Err, g.OffsetsErr); err != nil {
+		return nil, err
+	}
+	for _, t := range ask.Topics { // the preview shows offsets
+		if err := r.require(viewTopic, t.Topic); err != nil && !slices.Contains(g.Topics(), t.Topic) {
+			return nil, err
+		}
+	}
+	scope, err := c.resetScope(r.ctx, ask, g)
+	if err != nil {
+		return nil, err
+	}
+	var leftOut []kafka.TopicPartition
+	if ask.CommittedOnly {
+		scope, leftOut = g.SplitByCommit(scope)
+	}
+	if len(scope) == 0 && ask.CommittedOnly {
+		return nil, errInvalid.with("The group has no committed offset in these partitions, so the reset would leave out all of them.")
+	}
+	plan, err := c.planReset(r.ctx, g, scope, ask.target())
+	v := resetView{Offsets: []resetLine{}, LeftOut: byTopic(leftOut)}
+	for _, s := range plan {
+		v.Offsets = append(v.Offsets, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After})
+	}
+	if err != nil || ask.DryRun {
+		return v, err
+	}
+	refused, err := groups.Commit(r.ctx, c.groupAdmin(), g, plan.Offsets())
+	if len(refused) > 0 {
+		err = refused[0].Err
+	}
+	c.changed()
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// resetScope returns the partitions that a request selects. Where no topics are named, internal ones are left out.
+func (c *Console) resetScope(ctx context.Context, ask resetAsk, g *groups.Group) ([]kafka.TopicPartition, error) {
+	m, err := c.clusterNow(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if ask.Topics == nil {
+		for _, topic := range g.Topics() {
+			if m.Topics.Has(topic) && !slices.Contains(g.Internal, topic) {
+				ask.Topics = append(ask.Topics, topicPartitions{Topic: topic})
+			}
+		}
+		if len(ask.Topics) == 0 {
+			return nil, errInvalid.with("The group has committed no offsets; set topics to the topics to reset.")
+		}
+	}
+	var scope []kafka.TopicPartition
+	for _, t := range ask.Topics {
+		detail, exists := m.Topics[t.Topic]
+		if !exists {
+			return nil, errNoTopic.with("There is no topic %s.", t.Topic)
+		}
+		if len(t.Partitions) == 0 {
+			t.Partitions = detail.Partitions.Numbers()
+		}
+		for _, p := range t.Partitions {
+			if _, exists := detail.Partitions[p]; !exists {
+				return nil, errNoTopic.with("Topic %s has no partition %d.", t.Topic, p)
+			}
+		}
+		scope = append(scope, offsets.Partitions(t.Topic, t.Partitions...)...)
+	}
+	return scope, nil
+}
+
+func (c *Console) planReset(ctx context.Context, g *groups.Group, scope []kafka.TopicPartition, target groups.Target) (groups.Plan, error) {
+	plan, err := g.PlanReset(ctx, offsets.Leaders{Client: c.client}, scope, target)
+	if silent, ok := errors.AsType[*offsets.Error](err); ok && faults.Starting(err) {
+		return nil, errCluster.with("The leader of partition %d of %s does not answer.", silent.Partition, silent.Topic)
+	}
+	return plan, err
+}
+
+func (ask *resetAsk) target() groups.Target {
+	if ask.To == "shift" { // the console counts a partition without an offset as unread
+		return groups.Target{Shift: ask.Value, Uncommitted: &offsets.Position{Kind: offsets.Start}}
+	}
+	kinds := map[string]offsets.Kind{"earliest": offsets.Start, "latest": offsets.End, "offset": offsets.Offset, "time": offsets.Time}
+	return groups.Target{To: offsets.Position{Kind: kinds[ask.To], N: *cmp.Or(ask.Value, new(int64))}}
+}

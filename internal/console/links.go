@@ -1,0 +1,255 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/kafka"
+)
+
+// A change of a link needs the right to manage the cluster, and the topics that it concerns.
+func (c *Console) linkRoutes() []route {
+	return []route{
+		answers("GET /api/links", viewCluster, c.listLinks),
+		answers("POST /api/links", manageCluster, c.createLink),
+		answers("DELETE /api/links/{link}", manageCluster, c.onLink(deleteLink)),
+		answers("POST /api/links/{link}/promote", manageCluster, c.onLink(promoteCopies)),
+		answers("POST /api/links/{link}/pause", manageCluster, c.onLink(pauseCopies)),
+		answers("POST /api/links/{link}/resume", manageCluster, c.onLink(resumeCopies)),
+		answers("POST /api/links/{link}/restart", manageCluster, c.onLink(restartCopies)),
+		answers("POST /api/links/{link}/back", manageCluster, c.onLink(linkBack)),
+		answers("POST /api/links/{link}/check", manageCluster, c.onLink(verifyCopies)),
+	}
+}
+
+var errLinkState = fault{http.StatusConflict, "LINK_STATE"}
+
+// linkProblem gives the errors of package links their status.
+func linkProblem(err error) error {
+	_, refused := errors.AsType[*links.Refusal](err)
+	_, waited := errors.AsType[*links.NotReady](err)
+	_, missing := errors.AsType[*links.Missing](err)
+	switch {
+	case refused, waited, errors.Is(err, links.ErrUnsupported):
+		return errLinkState.with("%s", asSentence(err))
+	case missing:
+		return errNotFound.with("%s", asSentence(err))
+	}
+	return err
+}
+
+func asSentence(err error) string {
+	text := []rune(err.Error())
+	if strings.HasPrefix(err.Error(), "th") || strings.HasPrefix(err.Error(), "a ") || strings.HasPrefix(err.Error(), "nothing") { // not a name
+		text[0] = unicode.ToUpper(text[0])
+	}
+	return string(text)
+}
+
+// linkView is the status of a link, with the number of partitions in place of their list.
+type linkView struct {
+	*links.Status
+	Topics []copyLine `json:"topics"`
+}
+
+type copyLine struct {
+	links.Topic
+	Partitions int `json:"partitions"`
+}
+
+func (c *Console) listLinks(r *call) (any, error) {
+	names, err := links.List(r.ctx, c.client)
+	supported := !errors.Is(err, links.ErrUnsupported)
+	if err != nil && supported {
+		return nil, err
+	}
+	list := []linkView{}
+	for _, name := range names {
+		l, err := links.Open(r.ctx, c.client, name)
+		if _, deleted := errors.AsType[*links.Missing](err); deleted {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		s, err := l.Status(r.ctx)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, r.visibleOf(s))
+	}
+	return map[string]any{"supported": supported, "links": list}, nil
+}
+
+// visibleOf leaves out the topics and groups that the user may not see.
+func (r *call) visibleOf(s *links.Status) linkView {
+	itself := func(name string) string { return name }
+	v := linkView{s, []copyLine{}}
+	for _, t := range visible(r, viewTopic, s.Topics, func(t links.Topic) string { return t.Topic }) {
+		v.Topics = append(v.Topics, copyLine{t, len(t.Partitions)})
+	}
+	s.Left = visible(r, viewTopic, s.Left, itself)
+	s.Writers = visible(r, viewTopic, s.Writers, func(w links.Writer) string { return w.Topic })
+	s.Groups = visible(r, viewGroup, s.Groups, func(g links.Group) string { return g.Group })
+	for i := range s.Groups {
+		s.Groups[i].Topics = visible(r, viewTopic, s.Groups[i].Topics, itself)
+	}
+	return v
+}
+
+// createLink takes key stores as text only: the console reads no files for a browser.
+func (c *Console) createLink(r *call) (any, error) {
+	var ask struct {
+		Name   string     `json:"name"`
+		Config settingMap `json:"config"`
+		DryRun bool       `json:"dryRun"`
+	}
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	settings, ignored, err := links.Settings(map[string]string(ask.Config))
+	if err != nil {
+		return nil, errInvalid.with("%v", err)
+	}
+	// The patterns may match any name.
+	if err := r.require(manageTopic, ""); err != nil {
+		return nil, err
+	}
+	if err := r.require(manageGroup, ""); err != nil && settings[kafka.LinkGroups] != "" {
+		return nil, err
+	}
+	defer c.changed()
+	_, err = links.Create(r.ctx, c.client, ask.Name, settings, ask.DryRun)
+	return map[string]any{"ignored": append([]string{}, ignored...)}, linkProblem(err)
+}
+
+// onLink makes an operation of a function on the link that the path names.
+func (c *Console) onLink(do func(*call, *links.Link) (any, error)) operation {
+	return func(r *call) (any, error) {
+		l, err := links.Open(r.ctx, c.client, r.PathValue("link"))
+		if err != nil {
+			return nil, linkProblem(err)
+		}
+		defer c.changed()
+		answer, err := do(r, l)
+		return answer, linkProblem(err)
+	}
+}
+
+// linkTopics is the part of a request that names topics. An empty list means all topics of the link, and needs the right on all topics.
+type linkTopics struct {
+	Topics []string `json:"topics"`
+}
+
+// decodeTopics reads a request that has linkTopics in it, and checks a right on them.
+func (r *call) decodeTopics(ask any, named *linkTopics, n need) error {
+	if err := r.decode(ask); err != nil {
+		return err
+	}
+	if len(named.Topics) == 0 {
+		return r.require(n, "")
+	}
+	for _, topic := range named.Topics {
+		if err := r.require(n, topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func deleteLink(r *call, l *links.Link) (any, error) { return done{}, l.Delete(r.ctx) }
+
+func promoteCopies(r *call, l *links.Link) (any, error) {
+	var ask struct {
+		linkTopics
+		Force         bool `json:"force"`
+		IgnoreMembers bool `json:"ignoreMembers"`
+		IgnoreGroups  bool `json:"ignoreGroups"`
+		IgnoreSchemas bool `json:"ignoreSchemas"`
+		DryRun        bool `json:"dryRun"`
+	}
+	if err := r.decodeTopics(&ask, &ask.linkTopics, manageTopic); err != nil {
+		return nil, err
+	}
+	choice := links.Choice{Topics: ask.Topics, Force: ask.Force, IgnoreMembers: ask.IgnoreMembers, IgnoreGroups: ask.IgnoreGroups,
+		IgnoreSchemas: ask.IgnoreSchemas}
+	if ask.DryRun {
+		return l.Plan(r.ctx, choice)
+	}
+	return l.Promote(r.ctx, choice, callTimeout/3, nil)
+}
+
+func pauseCopies(r *call, l *links.Link) (any, error) {
+	var ask linkTopics
+	if err := r.decodeTopics(&ask, &ask, manageTopic); err != nil {
+		return nil, err
+	}
+	return done{}, l.Pause(r.ctx, ask.Topics)
+}
+
+func resumeCopies(r *call, l *links.Link) (any, error) {
+	var ask struct {
+		linkTopics
+		Cut int64 `json:"cut"`
+	}
+	if err := r.decodeTopics(&ask, &ask.linkTopics, manageTopic); err != nil {
+		return nil, err
+	}
+	return done{}, l.Resume(r.ctx, ask.Topics, ask.Cut)
+}
+
+func restartCopies(r *call, l *links.Link) (any, error) {
+	var ask linkTopics
+	if err := r.decodeTopics(&ask, &ask, manageTopic); err != nil {
+		return nil, err
+	}
+	if len(ask.Topics) == 0 {
+		return nil, errInvalid.with("A restart deletes records, so it needs the names of the topics.")
+	}
+	return done{}, l.Restart(r.ctx, ask.Topics)
+}
+
+func linkBack(r *call, l *links.Link) (_ any, err error) {
+	var ask struct {
+		linkTopics
+		Cut    int64 `json:"cut"`
+		DryRun bool  `json:"dryRun"`
+	}
+	if err := r.decodeTopics(&ask, &ask.linkTopics, manageTopic); err != nil {
+		return nil, err
+	}
+	var returns []links.Return
+	if ask.DryRun {
+		returns, err = l.PlanBack(r.ctx, ask.Topics)
+	} else {
+		returns, err = l.Back(r.ctx, ask.Topics, ask.Cut)
+	}
+	return map[string]any{"topics": returns}, err
+}
+
+func verifyCopies(r *call, l *links.Link) (any, error) {
+	var ask linkTopics
+	if err := r.decodeTopics(&ask, &ask, viewTopic); err != nil {
+		return nil, err
+	}
+	results := []links.Verified{}
+	findings, err := l.Verify(r.ctx, ask.Topics, func(v links.Verified) { results = append(results, v) }, nil)
+	if errors.Is(r.ctx.Err(), context.DeadlineExceeded) {
+		return nil, errTimeout.with("The comparison takes longer than the console waits. `millrace link verify %s` has no limit.", l.Name)
+	}
+	findings = slices.DeleteFunc(findings, func(f links.Finding) bool { return !f.Blocks }) // notes name groups that the user may not view
+	return map[string]any{"topics": results, "findings": append([]links.Finding{}, findings...)}, err
+}
+
+// requireForLinkKeys checks the right to manage the cluster where settings of a topic would link it, promote it, or cut it.
+func (r *call) requireForLinkKeys(keys []string) error {
+	if slices.ContainsFunc(keys, func(key string) bool { return key == kafka.TopicLink || strings.HasPrefix(key, kafka.TopicLink+".") }) {
+		return r.require(manageCluster, "")
+	}
+	return nil
+}

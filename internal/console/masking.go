@@ -1,0 +1,102 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/millrace-io/millrace/internal/console/rights"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
+)
+
+// masker returns the function that hides what the user may not see of a topic's records; nil if the user sees all. Every reader of records
+// applies it first, before it decodes, filters or shows: so a condition cannot probe a hidden field.
+//
+// The function replaces the key, the value and the headers of the record, and writes to none of their bytes. What it puts there is valid
+// until its next call. It is for one goroutine. The context bounds its requests to the schema registry. When it ends,
+// the fields that have never matched are logged.
+func (c *Console) masker(ctx context.Context, r *call, topic string) func(*record.Record) {
+	fields, secrets := permitOf(r.Request).access.Masker(topic), !r.may(manageConnector, "")
+	if fields == nil && !secrets {
+		return nil
+	}
+	d := decoderOf(ctx, c.decoder())
+	d.Envelopes = decode.Wrapped
+	hidden := []byte(rights.Hidden)
+	var headers []record.RecordHeader
+	var mu sync.Mutex // the report may come while the reader is still at work
+	records := 0
+	if fields != nil {
+		context.AfterFunc(ctx, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, u := range fields.Unmatched(records) {
+				c.cfg.Log.Warn("a field of a mask has matched in no record so far, so the console may show sensitive data unmasked; "+
+					"check the field's spelling and path", "mask", u.Mask, "field", u.Text, "topic", topic, "records", u.Records)
+			}
+		})
+	}
+	return func(r *record.Record) {
+		if secrets && hasConnectSecrets(r) {
+			r.Value = hidden
+		}
+		if fields == nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		records++
+		stored := r.Headers
+		headers = append(headers[:0], stored...)
+		hide := func(part decode.Part, b []byte, mask func([]byte) []byte) []byte {
+			// What remains is JSON or hidden, so no schema of a header fits it.
+			headers = slices.DeleteFunc(headers, func(h record.RecordHeader) bool { return string(h.Key) == part.Header() })
+			return mask(readable(d, part, b, stored))
+		}
+		if fields.InKey() {
+			r.Key = hide(decode.KeyPart, r.Key, fields.Key)
+		}
+		if fields.InValue() {
+			r.Value = hide(decode.ValuePart, r.Value, fields.Value)
+		}
+		for i, h := range headers {
+			if fields.Header(h.Key) {
+				headers[i].Value = hidden
+			}
+		}
+		r.Headers = headers
+	}
+}
+
+// checkMasks logs the masks that apply to none of these topics.
+func (c *Console) checkMasks(topics []string) {
+	if c.site.policy == nil {
+		return
+	}
+	for _, u := range c.site.policy.Current(c.cfg.Log).UnmatchedTopics(c.id, topics) {
+		c.cfg.Log.Warn("a mask applies to no topic of a cluster, so the console may show sensitive data unmasked; check the mask's "+
+			"topic pattern", "mask", u.Mask, "topics", u.Text, "cluster", c.id)
+	}
+}
+
+// readable returns the JSON of a key or a value that has a schema, and else its bytes. It is the JSON of conditions, so they find the same
+// in fields without a mask as they do for other users.
+func readable(d *decode.Decoder, part decode.Part, b []byte, headers []record.RecordHeader) []byte {
+	if opened := d.Read(part, b, headers); opened.Form == plan.Schema {
+		return opened.Bytes
+	}
+	return b
+}
+
+// hasConnectSecrets reports whether a record has the configuration of a connector, with its passwords, or the key by which workers sign
+// requests. The topic may have any name; Kafka's worker proposes connect-configs.
+func hasConnectSecrets(r *record.Record) bool {
+	if string(r.Key) == "session-key" {
+		return true
+	}
+	return (bytes.HasPrefix(r.Key, []byte("connector-")) || bytes.HasPrefix(r.Key, []byte("task-"))) &&
+		bytes.HasPrefix(bytes.TrimSpace(r.Value), []byte("{")) && bytes.Contains(r.Value, []byte(`"properties"`))
+}

@@ -1,0 +1,376 @@
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"unsafe"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// State is what a group has of one aggregate. The zero value is that of no rows.
+type State struct {
+	value Value
+	count int64
+	list  *[]Value
+}
+
+// StateSize is the memory of a State in bytes, without what it points to.
+const StateSize = int(unsafe.Sizeof(State{}))
+
+// sliceSize is the memory of a slice in bytes, without its elements.
+const sliceSize = int(unsafe.Sizeof([]Value{}))
+
+// Aggregate is an aggregate in a statement.
+type Aggregate struct {
+	Argument, Filter Eval
+	Distinct         bool
+
+	*aggregate
+	number    numberType // of the argument
+	parameter Value
+	comparer  *comparer
+	placed    func(error) error
+	order     []Order // of a value and its others
+	// others has the second operand, or the keys of the order, of the row that Argument has seen last. A list has them behind each value.
+	others []Value
+}
+
+// aggregate is a kind of aggregates. It has fold, keeps or collect, or none of them if it only counts.
+type aggregate struct {
+	takes     func(Value) (Value, error)
+	fold      func(so, next Value) (Value, error)
+	collect   func(all []Value, parameter Value) (Value, error)
+	parameter func(Value) (Value, error) // converts the second argument; nil if there is none
+	keeps     int                        // 1 for the greatest value, -1 for the least
+	mean      bool                       // the result is divided by the count
+	pairs     bool                       // it takes two numbers of each row
+	sorts     bool                       // collect needs the values in ascending order
+	ordered   bool                       // the result depends on the order of the rows
+}
+
+var aggregates = sync.OnceValue(func() map[string]*aggregate {
+	joined := func(all []Value, between Value) (Value, error) { return join(between.s, all) }
+	sum := func(so, next Value) (Value, error) { return arithmetic('+', so, next) }
+	return map[string]*aggregate{
+		"count":           {takes: asAny},
+		"sum":             {takes: summable, fold: sum},
+		"avg":             {takes: summable, fold: sum, mean: true},
+		"min":             {takes: asAny, keeps: -1},
+		"max":             {takes: asAny, keeps: 1},
+		"bool_and":        {takes: asBool, keeps: -1},
+		"bool_or":         {takes: asBool, keeps: 1},
+		"array_agg":       {takes: asAny, collect: arrayOf, ordered: true},
+		"string_agg":      {takes: asAny, parameter: asText, collect: joined, ordered: true},
+		"percentile_cont": {takes: asNumber, parameter: asFraction, collect: percentileBetween},
+		"percentile_disc": {takes: asNumber, parameter: asFraction, collect: percentileAt},
+		"variance":        {takes: asNumber, collect: spread(1)},
+		"stddev":          {takes: asNumber, collect: spread(0.5)},
+		"mode":            {takes: asAny, collect: mode, sorts: true},
+		"corr":            {takes: asNumber, collect: correlation, pairs: true},
+	}
+})
+
+// aggregateOf returns the kind of an aggregate of groups, nil for other expressions.
+func aggregateOf(e *syntax.Expr) *aggregate {
+	if e.Kind != syntax.Call || e.Over != nil {
+		return nil
+	}
+	return aggregates()[e.Text]
+}
+
+func hasAggregate(e *syntax.Expr) bool {
+	return !e.Walk(func(e *syntax.Expr) bool { return aggregateOf(e) == nil })
+}
+
+// ofGroup returns the node of an expression that is a key of the groups or an aggregate. Any other column is an error.
+func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
+	if item := aliased(s.aliases, e); item != nil && !s.isField(e) {
+		s.aliases = nil
+		return s.compile(item), true
+	}
+	text := s.canonical(e)
+	n, known := s.groupSlots[text]
+	if kind := aggregateOf(e); kind != nil && !known {
+		a := scope{resolver: s.resolver, clause: "another aggregate"}.aggregate(e, kind)
+		n, known = typeAs(e, slot(len(s.Keys)+len(s.Aggregates), usesRecords, a.number)), true
+		s.groupSlots[text], s.Aggregates = n, append(s.Aggregates, a)
+	}
+	if _, column := s.reference(e); column && !known {
+		s.fail(e, "%s must appear in group by, or be used in an aggregate", e.Text)
+	}
+	return n, known
+}
+
+// aggregate compiles a call whose arguments have the scope s.
+func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
+	a := &Aggregate{aggregate: kind, Distinct: e.Distinct, placed: func(err error) error { return s.placed(e, err) }}
+	a.comparer = s.comparer(e, forSorting)
+	if kind.parameter != nil || kind.pairs {
+		s.count(e, 2, 2)
+	} else {
+		s.count(e, 1, 1)
+	}
+	if kind.parameter != nil {
+		n := s.strict(e.Args[1], s.all(e.Args[1:]), func(v []Value) (Value, error) { return kind.parameter(v[0]) })
+		if a.parameter = n.constant; a.parameter.Kind == Null {
+			s.fail(e.Args[1], "%s needs a constant here", e.Text)
+		}
+	}
+	n := s.argument(e, a)
+	a.Argument, a.number = n.eval, n.number
+	if e.Distinct {
+		a.Argument = s.resolver.grouped(e, a.Argument)
+	}
+	if e.Filter != nil {
+		filter := s.condition(e.Filter)
+		a.Filter, n.uses = filter.eval, n.uses|filter.uses
+	}
+	if n.uses&^usesRecords == usesOuter && e.Over == nil { // SQL gives such an aggregate to the outer select
+		s.fail(e, "%s has only columns of the outer select; compute it there, in a select in from", e.Text)
+	}
+	s.orderAggregate(e, a)
+	return a
+}
+
+// argument compiles what a row gives to an aggregate.
+func (s scope) argument(e *syntax.Expr, a *Aggregate) node {
+	switch first := e.Args[0]; {
+	case e.Text == "count" && first.Kind == syntax.Star && !e.Distinct:
+		return constant(boolean(true))
+	case e.Text == "count" && first.Kind == syntax.List:
+		return s.key(first, first.Args)
+	case !a.pairs:
+		return s.compile(first)
+	case e.Distinct:
+		s.fail(e, "%s takes no distinct", e.Text)
+	}
+	a.others = make([]Value, 1)
+	args := append(s.all(e.Args), varying)
+	return s.strict(e, args, typed(func(v []Value) (Value, error) {
+		a.others[0] = v[1]
+		return v[0], nil
+	}, asNumber))
+}
+
+// key compiles some expressions into bytes that are equal for the rows of one group.
+func (s scope) key(e *syntax.Expr, parts []*syntax.Expr) node {
+	args := s.all(parts)
+	for i, part := range parts {
+		args[i].eval = s.resolver.grouped(part, args[i].eval)
+	}
+	return s.apply(e, args, false, func(v []Value) (Value, error) {
+		var key []byte
+		for i := range v {
+			key = v[i].AppendKey(key)
+		}
+		return Value{Kind: Bytes, s: view(key)}, nil
+	})
+}
+
+// orderAggregate compiles the order by within a call. Argument then computes the keys, too.
+func (s scope) orderAggregate(e *syntax.Expr, a *Aggregate) {
+	if a.sorts {
+		a.order = []Order{{comparer: a.comparer}}
+	}
+	var keys []Eval
+	for i, o := range e.Order {
+		if e.Distinct && s.canonical(o.Expr) != s.canonical(e.Args[0]) {
+			s.fail(o.Expr, "with distinct, an aggregate is ordered only by its argument")
+		}
+		if key := s.compile(o.Expr); a.ordered {
+			keys, a.order = append(keys, key.eval), append(a.order, s.order(o, 1+i))
+		}
+	}
+	if keys == nil {
+		return
+	}
+	argument := a.Argument
+	a.others = make([]Value, len(keys))
+	a.Argument = func(row []Value) (_ Value, err error) {
+		for i, key := range keys {
+			if a.others[i], err = key(row); err != nil {
+				return Value{}, err
+			}
+		}
+		return argument(row)
+	}
+}
+
+// Add takes in the value that Argument has returned last, which is not null.
+// It returns by how many bytes the state has grown.
+func (a *Aggregate) Add(s *State, v Value) (grown int, err error) {
+	if v, err = a.takes(v); err != nil {
+		return 0, a.placed(err)
+	}
+	s.count++
+	switch {
+	case a.collect != nil:
+		if s.list == nil {
+			s.list, grown = new([]Value), sliceSize
+		}
+		room := cap(*s.list)
+		*s.list = append(*s.list, v.Clone())
+		for _, other := range a.others {
+			*s.list, grown = append(*s.list, other.Clone()), grown+other.Size()
+		}
+		clear(a.others)
+		return grown + v.Size() + (cap(*s.list)-room)*ValueSize*3/2, nil // a slice that grows is there twice for a moment
+	case a.fold == nil && a.keeps == 0:
+		return 0, nil
+	case s.count == 1:
+		s.value = v.Clone()
+		return v.Size(), nil
+	}
+	was := s.value.Size()
+	err = a.combine(&s.value, &v)
+	return s.value.Size() - was, err
+}
+
+// combine folds a further value into that of a state, or keeps the extreme of the two.
+func (a *Aggregate) combine(so, next *Value) (err error) {
+	if order := 0; a.fold != nil {
+		*so, err = a.fold(*so, *next)
+	} else if order, err = a.comparer.compare(next, so); order == a.keeps {
+		*so = next.Clone()
+	}
+	return a.placed(err)
+}
+
+// merge returns the state of the rows of two states. Only the second may have a list.
+func (a *Aggregate) merge(first, second State) (_ State, err error) {
+	switch {
+	case first.count == 0:
+		return second, nil
+	case second.count > 0 && (a.fold != nil || a.keeps != 0):
+		err = a.combine(&first.value, &second.value)
+	}
+	first.count += second.count
+	return first, err
+}
+
+// collected returns the result of a list, in the order of the aggregate if it has one.
+func (a *Aggregate) collected(list []Value) (Value, error) {
+	if a.order == nil {
+		return a.collect(list, a.parameter)
+	}
+	sorter, width := Sorter{Order: a.order, Account: a.comparer.account}, 1+len(a.others)
+	scratch := len(list) / width * (ValueSize + sliceSize)
+	if !sorter.Account.Take(scratch) {
+		return Value{}, sorter.Account.Err()
+	}
+	defer sorter.Account.Give(scratch)
+	rows := slices.AppendSeq(make([][]Value, 0, len(list)/width), slices.Chunk(list, width))
+	if err := sorter.sortStable(rows); err != nil {
+		return Value{}, err
+	}
+	values := make([]Value, len(rows))
+	for i, row := range rows {
+		values[i] = row[0]
+	}
+	return a.collect(values, a.parameter)
+}
+
+// Result returns the aggregate of a group.
+func (a *Aggregate) Result(s *State) (v Value, err error) {
+	switch {
+	case a.fold == nil && a.keeps == 0 && a.collect == nil:
+		return integer(s.count), nil
+	case s.count == 0:
+		return Value{}, nil
+	case a.collect != nil:
+		v, err = a.collected(*s.list)
+	case a.mean:
+		v, err = arithmetic('/', s.value, Value{Kind: Decimal, n: s.count})
+	default:
+		v = s.value
+	}
+	return v, a.placed(err)
+}
+
+func summable(v Value) (Value, error) {
+	if v.Kind == Interval {
+		return castInterval(v)
+	}
+	return asNumber(v)
+}
+
+func asFraction(v Value) (Value, error) {
+	v, err := asNumber(v)
+	if f := v.float(); err == nil && !(0 <= f && f <= 1) {
+		err = errors.New("a percentile is a number from 0 to 1")
+	}
+	return float(v.float()), err
+}
+
+func arrayOf(all []Value, _ Value) (Value, error) {
+	b := []byte{'['}
+	for _, v := range all {
+		if b = append(v.AppendJSON(b), ','); len(b) > maxText {
+			return Value{}, errTextLength
+		}
+	}
+	b[len(b)-1] = ']'
+	return Value{Kind: JSON, s: view(b)}, nil
+}
+
+func percentileAt(all []Value, fraction Value) (Value, error) {
+	slices.SortFunc(all, compareNumbers)
+	return all[int(cmp.Or(math.Ceil(fraction.float()*float64(len(all))), 1))-1], nil
+}
+
+func percentileBetween(all []Value, fraction Value) (Value, error) {
+	slices.SortFunc(all, compareNumbers)
+	at, part := math.Modf(fraction.float() * float64(len(all)-1))
+	low, high := all[int(at)].float(), all[min(int(at)+1, len(all)-1)].float()
+	return finite(low + part*(high-low))
+}
+
+// spread returns a power of the variance of a sample.
+func spread(exponent float64) func([]Value, Value) (Value, error) {
+	return func(all []Value, _ Value) (Value, error) {
+		if len(all) < 2 {
+			return Value{}, nil
+		}
+		var mean, squares float64 // Welford's method
+		for i, v := range all {
+			distance := v.float() - mean
+			mean += distance / float64(i+1)
+			squares += distance * (v.float() - mean)
+		}
+		return finite(math.Pow(squares/float64(len(all)-1), exponent))
+	}
+}
+
+// mode returns the most frequent of sorted values, and of several the first.
+func mode(all []Value, _ Value) (best Value, _ error) {
+	longest := 0
+	for from, to := 0, 0; from < len(all); from = to {
+		key := string(all[from].AppendKey(nil))
+		for to < len(all) && string(all[to].AppendKey(nil)) == key {
+			to++
+		}
+		if to-from > longest {
+			best, longest = all[from], to-from
+		}
+	}
+	return best, nil
+}
+
+// correlation returns Pearson's coefficient of pairs of numbers. It is null if one side does not vary.
+func correlation(pairs []Value, _ Value) (Value, error) {
+	var meanX, meanY, xx, yy, xy float64 // Welford's method
+	for i := range len(pairs) / 2 {
+		x, y := pairs[2*i].float(), pairs[2*i+1].float()
+		dx, dy := x-meanX, y-meanY
+		meanX, meanY = meanX+dx/float64(i+1), meanY+dy/float64(i+1)
+		xx, yy, xy = xx+dx*(x-meanX), yy+dy*(y-meanY), xy+dx*(y-meanY)
+	}
+	if xx == 0 || yy == 0 {
+		return Value{}, nil
+	}
+	return finite(xy / math.Sqrt(xx*yy))
+}

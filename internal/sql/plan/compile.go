@@ -1,0 +1,300 @@
+package plan
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+	"github.com/millrace-io/millrace/internal/work"
+)
+
+// Eval computes an expression of a row. The evals of a plan have buffers, so one goroutine uses them at a time.
+type Eval func(row []Value) (Value, error)
+
+// Holds reports whether a condition is true of a row; null is not. A nil condition holds.
+func (e Eval) Holds(row []Value) (bool, error) {
+	if e == nil {
+		return true, nil
+	}
+	v, err := e(row)
+	return v.n != 0 && err == nil, err
+}
+
+// uses says what an expression reads. One that reads nothing is a constant.
+type uses uint32
+
+const (
+	usesRecords  uses = 1 << iota // more than the number of the partition
+	usesElements                  // of an unnest
+	usesOuter                     // a column of the select around a subquery
+	usesSource                    // the first source; each further one has the next bit
+)
+
+// node is a compiled expression.
+type node struct {
+	eval     Eval
+	uses     uses
+	number   numberType
+	constant Value // if uses is 0
+}
+
+func constant(v Value) node {
+	return node{eval: func([]Value) (Value, error) { return v, nil }, constant: v}
+}
+
+// varying is an operand that keeps an expression from being computed as a constant.
+var varying = node{eval: constant(integer(0)).eval, uses: usesRecords}
+
+func slot(i int, u uses, number numberType) node {
+	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u, number: number}
+}
+
+// scope compiles the expressions of one clause.
+type scope struct {
+	*resolver
+	clause  string        // for errors
+	grouped bool          // rows are groups: their keys, then their aggregates
+	aliases []syntax.Item // that a name may stand for
+	opened  *syntax.Expr  // the expression to which a subscript applies
+
+	takesWindows bool // window functions are allowed
+}
+
+func (s scope) compile(e *syntax.Expr) node {
+	s.charge(e, nodeBytes)
+	if s.grouped {
+		if n, is := s.ofGroup(e); is {
+			return n
+		}
+	} else if ref, is := s.reference(e); is {
+		c, u := s.column(ref), ref.source.uses
+		if !strings.HasSuffix(s.text(e), "*") {
+			c.markWritten(e != s.opened || ref.part != partValue) // value->>'value' means the whole value
+		}
+		if ref.part != partPartition {
+			u |= usesRecords
+		}
+		return slot(c.slot, u, c.numberType())
+	}
+	if s.isOuter(e) {
+		return s.parameter(e)
+	}
+	if e.Kind == syntax.Name { // of using, in a full join
+		e = s.merged(e, len(s.Sources))
+	}
+	return typeAs(e, s.computed(e))
+}
+
+// computed compiles an expression that is not a column.
+func (s scope) computed(e *syntax.Expr) node {
+	switch e.Kind {
+	case syntax.Number:
+		v, _ := numberOf(e.Text)
+		if v.Kind == Decimal && !strings.Contains(e.Text, ".") {
+			v.Kind = Int
+			return constant(v)
+		}
+		n := constant(v)
+		n.number = typeNumeric
+		return n
+	case syntax.String:
+		return constant(Value{Kind: Text, untyped: true, origin: fromQuotes, s: e.Text})
+	case syntax.Constant:
+		if e.Text == "null" {
+			return constant(Value{})
+		}
+		return constant(boolean(e.Text == "true"))
+	case syntax.Member:
+		return s.member(e)
+	case syntax.Operator:
+		return s.operator(e)
+	case syntax.Call:
+		return s.call(e)
+	case syntax.Cast:
+		return s.cast(e)
+	case syntax.Case:
+		return s.cases(e)
+	case syntax.Subquery:
+		return s.nested(e)
+	case syntax.List:
+		s.fail(e, "a list in parentheses stands only in count(distinct (a, b)); compare its columns one by one, in a subquery with exists")
+	}
+	s.fail(e, "* stands only in select and in count(*)")
+	return node{}
+}
+
+func (s scope) all(list []*syntax.Expr) []node {
+	nodes := make([]node, len(list))
+	for i, e := range list {
+		nodes[i] = s.compile(e)
+	}
+	return nodes
+}
+
+// condition compiles an expression that must be true, false or null.
+func (s scope) condition(e *syntax.Expr) node {
+	n := s.compile(e)
+	if Condition(e) {
+		return n
+	}
+	return s.strict(e, []node{n}, func(v []Value) (Value, error) { return asBool(v[0]) })
+}
+
+// Condition reports whether an expression is an operator that gives true, false or null.
+func Condition(e *syntax.Expr) bool {
+	switch e.Text {
+	case "+", "-", "*", "/", "%", "^", "||", "[]", "->>":
+		return false
+	}
+	return e.Kind == syntax.Operator || e.Kind == syntax.Subquery && e.Text != ""
+}
+
+// combine makes the node of an expression that is computed from others. Of constants it makes a constant.
+func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
+	n := node{eval: eval}
+	for _, a := range args {
+		n.uses, n.number = n.uses|a.uses, max(n.number, a.number)
+	}
+	if n.uses != 0 {
+		return n
+	}
+	v, err := eval(nil)
+	err = cause(err)
+	if s.constants += len(v.s); err != nil {
+		s.fail(e, "%v", err)
+	} else if s.constants > maxText {
+		s.fail(e, "%v", errTextLength)
+	}
+	n.eval, n.constant = constant(v).eval, v
+	return n
+}
+
+// evalError is the error of an expression.
+type evalError struct {
+	expr  string
+	cause error
+}
+
+func (e *evalError) Error() string { return fmt.Sprintf("%.80s: %v", e.expr, e.cause) }
+
+// cause returns an error without the expression that placed has added.
+func cause(err error) error {
+	if at, placed := err.(*evalError); placed {
+		return at.cause
+	}
+	return err
+}
+
+// placed names the expression in the error of a computation.
+func (s scope) placed(e *syntax.Expr, err error) error {
+	if err == nil || err == s.Account.Err() {
+		return err
+	}
+	return &evalError{s.text(e), err}
+}
+
+// strict makes the node of a function that is null if one of its arguments is.
+func (s scope) strict(e *syntax.Expr, args []node, f func([]Value) (Value, error)) node {
+	return s.apply(e, args, true, f)
+}
+
+// smallText is the length up to which texts are not charged. The length of the statement bounds their sum, and the work on them.
+const smallText = 256
+
+func (s scope) apply(e *syntax.Expr, args []node, strict bool, f func([]Value) (Value, error)) node {
+	values, account := make([]Value, len(args)), s.Account
+	return s.combine(e, args, func(row []Value) (v Value, err error) {
+		size := 0
+		for i := range args {
+			if values[i], err = args[i].eval(row); err != nil || strict && values[i].Kind == Null {
+				clear(values[:i])
+				return Value{}, err
+			}
+			size += len(values[i].s)
+		}
+		if size > smallText {
+			v, err = callLarge(account, f, values, size)
+		} else if v, err = f(values); len(v.s) > smallText && !account.Take(len(v.s)) {
+			err = account.Err()
+		}
+		if err != nil {
+			return Value{}, s.placed(e, err)
+		}
+		return v, nil
+	})
+}
+
+// callLarge calls a function whose arguments have size bytes of text. It reserves as much for the result, and then charges what was made.
+func callLarge(account *work.Account, f body, values []Value, size int) (Value, error) {
+	defer clear(values) // or each function of a statement would keep the texts of another row alive
+	first, reserved := values[0].s, min(size, maxText)
+	if !account.Step(size) || !account.Take(reserved) {
+		return Value{}, account.Err()
+	}
+	v, err := f(values)
+	if account.Give(reserved); !isPartOf(v.s, first) && !account.Take(len(v.s)) {
+		return Value{}, account.Err()
+	}
+	return v, err
+}
+
+func (s scope) cast(e *syntax.Expr) node {
+	to := caster(e.Text)
+	switch {
+	case to == nil:
+		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, double precision, boolean, "+
+			"timestamp, date, time, interval and json", e.Text)
+	case len(e.Args) == 1 && (e.Text == "date" || strings.HasPrefix(e.Text, "time")):
+		f := s.takingTime(e, 0, func(v []Value) (Value, error) { return to(v[0]) })
+		if e.Text != "timestamptz" {
+			f = s.watching(e, sawOffset, func(v []Value) bool { return quotedWithOffset(&v[0]) }, f)
+		}
+		return s.strict(e, s.all(e.Args), f)
+	case len(e.Args) == 1:
+		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return to(v[0]) })
+	case e.Text != "numeric" && e.Text != "decimal" || len(e.Args) > 3:
+		s.fail(e, "only numeric takes a precision and a scale")
+	}
+	args := append(s.all(e.Args), constant(integer(0)))
+	if args[1].constant.Kind != Int || args[2].constant.Kind != Int {
+		s.fail(e, "the precision and the scale are whole numbers")
+	}
+	return s.strict(e, args, func(v []Value) (Value, error) { return castFixed(v[0], v[1].n, v[2].n) })
+}
+
+func (s scope) cases(e *syntax.Expr) node {
+	var args []node // when, then, when, then, …, else
+	list, subject := e.Args, node{}
+	if e.Text != "" {
+		list, subject = list[1:], s.compile(list[0])
+	}
+	value := subject.constant // the subject is computed once: nested cases would take exponential time
+	held := subject
+	held.eval = func([]Value) (Value, error) { return value, nil }
+	for ; len(list) > 1; list = list[2:] {
+		if subject.eval != nil {
+			args = append(args, s.comparison(e, "=", held, s.compile(list[0])), s.compile(list[1]))
+		} else {
+			args = append(args, s.condition(list[0]), s.compile(list[1]))
+		}
+		args[len(args)-2].number = typeInt // only the results decide the type
+	}
+	args = append(args, s.compile(list[0]))
+	return s.combine(e, args, func(row []Value) (_ Value, err error) {
+		if subject.uses != 0 {
+			if value, err = subject.eval(row); err != nil {
+				return Value{}, err
+			}
+			defer func() { value = Value{} }()
+		}
+		rest := args
+		for ; len(rest) > 1; rest = rest[2:] {
+			if holds, err := rest[0].eval.Holds(row); err != nil {
+				return Value{}, err
+			} else if holds {
+				return rest[1].eval(row)
+			}
+		}
+		return rest[0].eval(row)
+	})
+}

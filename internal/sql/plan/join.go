@@ -1,0 +1,171 @@
+package plan
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// This file decides where each condition of on and where applies: to a source, to a join, or to the rows after them.
+
+// Join pairs the rows of two sides. The second is a source, and the first has all sources before it.
+type Join struct {
+	Keys      [2][]Eval // of each side; they are equal in a pair. Without keys, each row meets all rows of the other side.
+	Condition Eval      // all of on
+	Outer     [2]bool   // the rows of this side count without a partner, too
+}
+
+// Joins returns the join of each source but the first.
+func (p *Plan) Joins() []*Join {
+	if p.Join == nil {
+		return nil
+	}
+	return append([]*Join{p.Join}, p.Further...)
+}
+
+// joining is a join while it is compiled.
+type joining struct {
+	*Join
+	tree       syntax.Joining
+	sides      [2]uses
+	conditions []node
+	// open is set for an inner join whose on has no key, such as a comma. It takes the conditions of where.
+	open bool
+}
+
+// shares reports whether using has a name. The two sides then have one column of that name.
+func (j *joining) shares(n name) bool {
+	return slices.ContainsFunc(j.tree.Using, func(e *syntax.Expr) bool {
+		return name{e.Text, e.Quoted && n.quoted}.fits(n.text) != fitsNot
+	})
+}
+
+// addJoin joins the last source to those before it.
+func (r *resolver) addJoin(tree syntax.Joining) {
+	in, last := scope{resolver: r, clause: "on"}, r.Sources[len(r.Sources)-1]
+	j := &joining{Join: new(Join), tree: tree, sides: [2]uses{last.uses - usesSource, last.uses}}
+	j.Outer = [2]bool{tree.Kind == syntax.Left || tree.Kind == syntax.Full, tree.Kind == syntax.Right || tree.Kind == syntax.Full}
+	r.joins = append(r.joins, j)
+	if r.Join == nil {
+		r.Join = j.Join
+	} else {
+		r.Further = append(r.Further, j.Join)
+	}
+	conditions, inner := conjuncts(tree.On), j.Outer == [2]bool{}
+	for _, e := range tree.Using {
+		args := []*syntax.Expr{r.merged(e, last.side), qualified(last, e, nameOf(e))}
+		conditions = append(conditions, &syntax.Expr{Kind: syntax.Operator, Text: "=", Args: args, At: e.At, End: e.End})
+	}
+	for _, e := range conditions {
+		n := in.condition(e)
+		if n.uses&usesOuter != 0 {
+			r.fail(e, "on cannot name a column of the outer select; put this condition into where")
+		}
+		if !inner || !in.toSource(e, n) {
+			in.toJoin(j, e, n)
+		}
+	}
+	j.open = inner && len(j.Keys[0]) == 0
+}
+
+// conjuncts returns the conditions that and combines.
+func conjuncts(e *syntax.Expr) (all []*syntax.Expr) {
+	switch {
+	case e == nil:
+		return nil
+	case e.Kind != syntax.Operator || e.Text != "and":
+		return []*syntax.Expr{e}
+	}
+	for _, a := range e.Args {
+		all = append(all, conjuncts(a)...)
+	}
+	return all
+}
+
+// filters compiles unnest and where.
+func (r *resolver) filters(s *syntax.Select) {
+	for _, u := range s.Unnests {
+		r.addUnnest(u)
+	}
+	in := scope{resolver: r, clause: "where; having filters groups"}
+	lookup := &joining{Join: new(Join), sides: [2]uses{usesOuter, ^usesOuter}}
+	var rest []node
+	for _, e := range conjuncts(s.Where) {
+		n := in.condition(e)
+		switch j := r.openJoin(n); {
+		case n.uses&usesOuter != 0 && len(r.Sources) > 0:
+			in.toJoin(lookup, e, n)
+		case in.toSource(e, n):
+		case j != nil:
+			in.toJoin(j, e, n)
+		default:
+			rest = append(rest, n)
+		}
+	}
+	for _, source := range r.Sources {
+		source.Filter = in.allOf(source.filters)
+	}
+	for _, j := range append(r.joins, lookup) {
+		j.Condition = in.allOf(j.conditions)
+	}
+	if r.subquery != nil {
+		r.subquery.Lookup = lookup.Join
+	}
+	r.Where = in.allOf(rest)
+}
+
+// toSource gives a condition on one source to that source, unless a join adds rows of nulls for it. It reports whether it has.
+func (s scope) toSource(e *syntax.Expr, n node) bool {
+	for side, source := range s.Sources {
+		if n.uses&^usesRecords&^source.uses == 0 && (side == 0 || !s.joins[side-1].Outer[0]) && !s.paddedLater(side) {
+			s.bound(source, e, n)
+			source.filters = append(source.filters, n)
+			return true
+		}
+	}
+	return false
+}
+
+// paddedLater reports whether a right or full join adds rows of nulls for all sources up to one.
+func (r *resolver) paddedLater(side int) bool {
+	return slices.ContainsFunc(r.joins[side:], func(j *joining) bool { return j.Outer[1] })
+}
+
+// openJoin returns the join that can take a condition of where, nil for none. It is that of the last source which the condition reads.
+func (r *resolver) openJoin(n node) *joining {
+	side := bits.Len32(uint32(n.uses/usesSource)) - 1
+	if side < 1 || n.uses&usesElements != 0 || !r.joins[side-1].open || r.paddedLater(side) {
+		return nil
+	}
+	return r.joins[side-1]
+}
+
+// toJoin gives a condition to a join. An equation between the two sides becomes a key, too.
+func (s scope) toJoin(j *joining, e *syntax.Expr, n node) {
+	j.conditions = append(j.conditions, n)
+	if e.Kind != syntax.Operator || e.Text != "=" {
+		return
+	}
+	of := func(n node, side int) bool {
+		read := n.uses &^ usesRecords
+		return read != 0 && read&^j.sides[side] == 0
+	}
+	a, b := s.compile(e.Args[0]), s.compile(e.Args[1])
+	if of(a, 1) {
+		a, b = b, a
+	}
+	if of(a, 0) && of(b, 1) {
+		j.Keys[0], j.Keys[1] = append(j.Keys[0], a.eval), append(j.Keys[1], b.eval)
+	}
+}
+
+func (s scope) allOf(conditions []node) Eval {
+	switch len(conditions) {
+	case 0:
+		return nil
+	case 1:
+		return conditions[0].eval
+	}
+	return s.logic(&syntax.Expr{}, conditions, false).eval
+}

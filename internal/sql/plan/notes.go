@@ -1,0 +1,248 @@
+package plan
+
+import (
+	"fmt"
+	"hash/maphash"
+	"math"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// watcher looks at the values at one place of a statement, for signs that the answer is not what the user meant.
+type watcher interface {
+	// note returns a sentence for the user, or "" if nothing was unusual.
+	note() string
+}
+
+// Notes returns what the user should know of the statement and of the records that were read.
+func (p *Plan) Notes() []string {
+	notes := slices.Clone(p.notes)
+	for _, s := range p.Sources {
+		notes = append(notes, s.notes()...)
+	}
+	for _, s := range p.Subqueries {
+		notes = append(notes, s.Plan.Notes()...)
+	}
+	for _, w := range p.watchers {
+		notes = append(notes, w.note())
+	}
+	if p.mergedTimes {
+		notes = append(notes, "In group by and distinct, "+sameTimeNote)
+	}
+	seen := map[string]bool{"": true}
+	return slices.DeleteFunc(notes, func(note string) bool {
+		again := seen[note]
+		seen[note] = true
+		return again
+	})
+}
+
+func (s *Source) notes() (notes []string) {
+	if s.Inner != nil {
+		for _, p := range s.Selects() {
+			notes = append(notes, p.Notes()...)
+		}
+		return notes
+	}
+	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	for _, c := range s.columns {
+		switch {
+		case !s.lacks(c):
+		case c.part == partKey:
+			add("No record that was read of %s has a key.", s.Topic)
+		case c.part == partHeader:
+			add("No record that was read of %s has a header %.40q.", s.Topic, c.name.text)
+		case c.name.quoted:
+			add("No record that was read of %s has a field %.40q. Write a string in single quotes.", s.Topic, c.name.text)
+		default:
+			add("No record that was read of %s has a field %.40q.", s.Topic, c.name.text)
+		}
+	}
+	for _, h := range s.hiding {
+		if h.seen && !slices.ContainsFunc(s.fields, func(c *column) bool { return c.written && c.name.fits(h.name.text) != fitsNot }) {
+			add("%s stands for the %[1]s of the record. The values of %s also have a field of that name; write it as value.%[1]s.",
+				h.name.text, s.Topic)
+		}
+	}
+	if s.texts > 0 {
+		add("Values of %s that are not JSON objects (%d) have no fields; the column value has their text.", s.Topic, s.texts)
+	}
+	if s.extra != "" {
+		add("* stands for the fields of the newest records. Others of %s have more, such as %.40q.", s.Topic, s.extra)
+	}
+	return notes
+}
+
+// lacks reports whether the statement names a field, a header or the key, and no record had it.
+func (s *Source) lacks(c *column) bool {
+	if c.seen || !c.written {
+		return false
+	}
+	if c.part == partField {
+		return s.records > s.texts && !(s.star && s.shape.has(c.name))
+	}
+	return s.records > 0 && (c.part == partHeader || c.part == partKey)
+}
+
+// path watches a step into JSON: a.b, a[0] or a->>'b'.
+type path struct {
+	expr string
+	// explained reports whether what the step starts from has a note of its own.
+	explained func() bool
+
+	tried, found bool
+	inArray      bool // a name was looked up in an array
+	inJSONText   bool // the step started from a string that holds JSON
+}
+
+// path returns the watcher of a step. Equal steps share one, since each may be computed for other rows.
+func (r *resolver) path(e *syntax.Expr) *path {
+	text := r.canonical(e)
+	if p := r.paths[text]; p != nil {
+		return p
+	}
+	p := &path{expr: r.text(e), explained: func() bool { return false }}
+	if outer := r.paths[r.canonical(e.Args[0])]; outer != nil {
+		p.explained = func() bool { return !outer.found }
+	} else if ref, is := r.reference(e.Args[0]); is && r.columns[ref] != nil {
+		c := r.columns[ref]
+		p.explained = func() bool { return c.source.lacks(c) }
+	}
+	r.paths[text], r.watchers = p, append(r.watchers, p)
+	return p
+}
+
+// step records the JSON that was found in a value, "" for none.
+func (p *path) step(from *Value, byName bool, found string) {
+	if p.tried = true; found != "" {
+		p.found = true
+		return
+	}
+	p.inArray = p.inArray || byName && from.Kind == JSON && from.s[0] == '['
+	p.inJSONText = p.inJSONText || from.Kind == Text && structured(from.s)
+}
+
+func (p *path) note() string {
+	switch {
+	case p.inArray:
+		return fmt.Sprintf("%.80s: an array has no fields. Name an element with [0], or make a row of each with unnest.", p.expr)
+	case p.inJSONText:
+		return fmt.Sprintf("%.80s: a string has no fields or elements. ::json reads the JSON in it.", p.expr)
+	case p.tried && !p.found && !p.explained():
+		return fmt.Sprintf("%.80s: none of the rows for which this path was computed has it.", p.expr)
+	}
+	return ""
+}
+
+// grouping watches the values of which equal ones form a group. The number 7 and the string "7" form two.
+type grouping struct {
+	expr                                     string
+	numbers, digitStrings, times, otherDates bool
+	// The first string that looks like a time decides whether all are grouped by their bytes. Otherwise coalesce(a, b::text) would put
+	// equal strings into two groups.
+	decided, byBytes bool
+}
+
+// grouped returns an eval whose values are watched as the keys of groups.
+func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
+	g := &grouping{expr: r.text(e)}
+	r.watchers = append(r.watchers, g)
+	return func(row []Value) (Value, error) {
+		v, err := eval(row)
+		switch {
+		case v.Kind.Numeric():
+			g.numbers = true
+		case v.Kind.instant():
+			g.times = true
+		case v.Kind != Text:
+		case timeShaped(v.s):
+			g.times, v.origin = true, g.originOfTime(v.origin)
+		case otherDate(v.s):
+			g.otherDates = true
+		case !g.digitStrings:
+			_, g.digitStrings = numberIn(v.s)
+		}
+		return v, err
+	}
+}
+
+func (g *grouping) originOfTime(o origin) origin {
+	if !g.decided {
+		g.decided, g.byBytes = true, o == fromCast
+	}
+	switch {
+	case g.byBytes:
+		return fromCast
+	case o == fromCast:
+		return 0
+	}
+	return o
+}
+
+func (g *grouping) note() string {
+	if !(g.numbers && g.digitStrings || g.times && (g.numbers || g.otherDates)) {
+		return ""
+	}
+	return fmt.Sprintf("%.80s: numbers, strings and times count as different values, even if they mean the same. "+
+		"::numeric or ::timestamp gives them one type.", g.expr)
+}
+
+const sameTimeNote = "different strings that are the same time of ISO 8601 count as one value. ::text keeps them apart."
+
+var spellingSeed = maphash.MakeSeed()
+
+// Spelling returns a hash of the strings among some values that look like times.
+func Spelling(values ...Value) (hash uint64) {
+	for i := range values {
+		if hash *= 31; timeShaped(values[i].s) {
+			hash += maphash.String(spellingSeed, values[i].s)
+		}
+	}
+	return hash
+}
+
+// Merged takes the spellings of two rows that have the same key. If they differ, the plan gets a note.
+func (p *Plan) Merged(first, next uint64) { p.mergedTimes = p.mergedTimes || first != next }
+
+const smallEpochNote = "a number counts as milliseconds since 1970, and here it means a time before 1974. " +
+	"to_timestamp(n) reads seconds, and a date needs quotes: '2026-12-24'."
+
+// smallEpoch reports whether a value is a number that is too small to be meant as milliseconds since 1970. Zero is meant so.
+func smallEpoch(v *Value) bool {
+	n := *v
+	if v.Kind == Text {
+		n, _ = numberIn(v.s)
+	}
+	return n.Kind.Numeric() && n.float() != 0 && math.Abs(n.float()) < 1e11
+}
+
+// watchTime returns a function that looks at a value which an expression takes as a time.
+func (r *resolver) watchTime(e *syntax.Expr) func(*Value) {
+	c := r.comparer(e, forRange)
+	return func(v *Value) {
+		if smallEpoch(v) {
+			c.seen |= sawSmallEpoch
+		}
+	}
+}
+
+// takingTime returns f, which takes its argument at an index as a time, with a watcher on that argument.
+func (r *resolver) takingTime(e *syntax.Expr, index int, f body) body {
+	watch := r.watchTime(e)
+	return func(v []Value) (Value, error) {
+		watch(&v[index])
+		return f(v)
+	}
+}
+
+// watching returns f with a watcher that records a sighting if the arguments pass a test.
+func (r *resolver) watching(e *syntax.Expr, s sightings, test func([]Value) bool, f body) body {
+	c := r.comparer(e, forRange)
+	return func(v []Value) (Value, error) {
+		if test(v) {
+			c.seen |= s
+		}
+		return f(v)
+	}
+}

@@ -1,0 +1,229 @@
+// Package plan says what a statement means: its names, types and functions.
+//
+// Resolve turns a tree into closures over rows. A row has one place for each column that the statement reads, and Source.Fill takes only
+// these out of a record. The package reads no topic; package query does, in the order of the fields of Plan.
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+	"github.com/millrace-io/millrace/internal/work"
+)
+
+// Plan is a statement that can run once.
+type Plan struct {
+	Subqueries []*Subquery // of all expressions below
+
+	Sources []*Source
+	Width   int     // of the rows that the sources fill
+	Join    *Join   // of the first two sources; nil for none
+	Further []*Join // of the third source, and of each after it
+	Unnests []*Unnest
+	Where   Eval // what the filters of the sources leave of where
+
+	// If Grouped is set, what follows Aggregates computes on rows that have the keys and then the aggregates of a group.
+	Grouped    bool
+	Keys       []Eval
+	Rollup     *Rollup // nil for none
+	Aggregates []*Aggregate
+	Having     Eval
+
+	// If there are windows, the rows grow to WindowWidth. The further places have the keys of the windows and their results.
+	Windows     []*Window
+	WindowWidth int
+
+	Columns    []string
+	Outputs    []Eval // the columns, then the keys of the order and of distinct on that are none of them
+	Distinct   bool
+	DistinctOn []int // indexes of Outputs
+	Order      []Order
+	Offset     int64
+	Limit      int64 // -1: none
+
+	// Account is charged with the texts that the evals make, and with their steps. An eval returns its error when it is exhausted.
+	// It has no limits until the caller sets them; that caller resets it after each row.
+	// The plans of inner selects charge the account of the outermost plan.
+	Account work.Account
+
+	headings    []string     // Columns before those that repeat were numbered
+	numbers     []numberType // of Columns
+	sampled     bool         // a star over a topic has decided the order of Columns
+	notes       []string
+	watchers    []watcher
+	mergedTimes bool
+}
+
+// Sample returns the shape of the newest records of a topic. Resolve calls it only for a star, for ts, and for names that may mean two things.
+type Sample func(topic string) (*Shape, error)
+
+// resolver makes a plan. Its methods panic with a failure, which Resolve returns.
+type resolver struct {
+	*Plan
+	Account     *work.Account // of the outermost plan
+	statement   *syntax.Select
+	sample      Sample
+	now         time.Time
+	columns     map[reference]*column
+	groupSlots  map[string]node    // by canonical text
+	paths       map[string]*path   // likewise
+	joins       []*joining         // as far as they are compiled
+	windows     map[string]*Window // by the canonical text of their keys
+	windowCalls map[string]node    // by canonical text
+
+	subqueries  map[subqueryKey]*Subquery
+	selectTexts map[*syntax.Select]string
+	outer       *resolver // of the select in whose expression this one stands, directly or in a from; nil for none
+	subquery    *Subquery // that this select is; nil for the statement, and for a select in from
+
+	constants int // bytes of the texts that were computed
+}
+
+const (
+	// maxCompiled is the memory for the expressions, constants and patterns of a statement.
+	maxCompiled = 4 * maxText
+	// compiledSteps bounds the work on them, which comes before the clock of the query starts.
+	compiledSteps = 1 << 28
+	// What a node of an expression costs at each use. An alias or the number of a column repeats all nodes of that column.
+	nodeBytes, nodeSteps = 256, 64
+)
+
+// charge counts one visit of a node, and the memory that it keeps.
+func (r *resolver) charge(e *syntax.Expr, bytes int) {
+	if !r.Account.Take(bytes) || !r.Account.Step(nodeSteps+len(e.Text)) {
+		r.fail(e, "the statement is too large: %v", r.Account.Err())
+	}
+}
+
+type failure struct{ error }
+
+func (r *resolver) fail(e *syntax.Expr, format string, args ...any) {
+	panic(failure{syntax.Errorf(r.statement.Source, e.At, format, args...)})
+}
+
+func (r *resolver) text(e *syntax.Expr) string { return r.statement.Source[e.At:e.End] }
+
+// Resolve makes the plan of a statement. The error is a *syntax.Error, or that of sample.
+func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error) {
+	defer func() {
+		switch f := recover().(type) {
+		case nil:
+		case failure:
+			p, err = nil, f.error
+		default:
+			panic(f)
+		}
+	}()
+	p = new(Plan)
+	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
+	(&resolver{Plan: p, Account: &p.Account, statement: s, sample: sample, now: now}).build()
+	p.Account = work.Account{}
+	return p, nil
+}
+
+// resolve makes the plan of a select in from.
+func (r *resolver) resolve(s *syntax.Select) *Plan {
+	return r.resolveBelow(s, r.outer, nil)
+}
+
+func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Subquery) *Plan {
+	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery}
+	inner.build()
+	return inner.Plan
+}
+
+func (r *resolver) build() {
+	s := r.statement
+	r.Distinct, r.Limit, r.Offset = s.Distinct, s.Limit, s.Offset
+	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]node), make(map[string]*path)
+	r.windows, r.windowCalls = make(map[string]*Window), make(map[string]node)
+	r.subqueries, r.selectTexts = make(map[subqueryKey]*Subquery), make(map[*syntax.Select]string)
+	r.from(s)
+	items := r.expand(s.Items)
+	r.filters(s)
+	r.groups(s, items)
+	r.outputs(s, items)
+	r.placeWindows()
+}
+
+// aliased returns the expression of the item whose alias is a name, nil for none.
+func aliased(items []syntax.Item, e *syntax.Expr) *syntax.Expr {
+	for _, item := range items {
+		if e.Kind == syntax.Name && item.Alias != "" && nameOf(e).fits(item.Alias) != fitsNot {
+			return item.Expr
+		}
+	}
+	return nil
+}
+
+// isField reports whether a name is a column of a source. Such a name goes before an alias, except in order by.
+func (r *resolver) isField(e *syntax.Expr) bool {
+	return r.element("", nameOf(e)) != nil || slices.ContainsFunc(r.Sources, func(s *Source) bool { return r.has(s, nameOf(e)) })
+}
+
+// position returns the index of the item that a number stands for, -1 if the expression is no number.
+func (r *resolver) position(e *syntax.Expr, items []syntax.Item) int {
+	if e.Kind == syntax.String {
+		r.fail(e, `a string in single quotes is the same for all rows; write a name as "name"`)
+	}
+	if e.Kind != syntax.Number {
+		return -1
+	}
+	n, err := strconv.Atoi(e.Text)
+	if err != nil || n < 1 || n > len(items) {
+		r.fail(e, "the answer has no column %s", e.Text)
+	}
+	return n - 1
+}
+
+func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
+	in, names := scope{resolver: r, grouped: r.Grouped, takesWindows: true}, make([]string, len(items))
+	for i, item := range items {
+		n := in.compile(item.Expr)
+		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
+		r.Outputs, r.numbers = append(r.Outputs, n.eval), append(r.numbers, n.number)
+		if s.Distinct {
+			r.Outputs[i] = r.grouped(item.Expr, r.Outputs[i])
+		}
+	}
+	r.Columns, r.headings, in.aliases = unique(names), names, items
+	for _, o := range s.OrderBy {
+		at := r.output(o.Expr, items, names)
+		if at < 0 {
+			if s.Distinct {
+				r.fail(o.Expr, "with distinct, order by takes only columns of the answer")
+			}
+			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(o.Expr).eval)
+		}
+		r.Order = append(r.Order, r.order(o, at))
+	}
+	for _, e := range s.DistinctOn {
+		at := r.output(e, items, names)
+		if at < 0 {
+			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(e).eval)
+		}
+		r.Outputs[at], r.DistinctOn = r.grouped(e, r.Outputs[at]), append(r.DistinctOn, at)
+	}
+}
+
+// output returns the index of the column that a key of the order is, -1 for none.
+func (r *resolver) output(e *syntax.Expr, items []syntax.Item, names []string) int {
+	at := r.position(e, items)
+	for i, name := range names {
+		if e.Kind != syntax.Name || nameOf(e).fits(name) == fitsNot {
+			continue
+		}
+		if at >= 0 && r.canonical(items[at].Expr) != r.canonical(items[i].Expr) {
+			r.fail(e, "two columns of the answer are called %s; order by the number of one", e.Text)
+		}
+		at = i
+	}
+	if at >= 0 || !r.Distinct && r.statement.DistinctOn == nil {
+		return at
+	}
+	text := r.canonical(e)
+	return slices.IndexFunc(items, func(item syntax.Item) bool { return r.canonical(item.Expr) == text })
+}

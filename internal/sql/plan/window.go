@@ -1,0 +1,178 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// Window is a partition by and an order by, with all calls over them. It computes on rows of Plan.WindowWidth:
+//
+//	the row of the sources, or of a group | for each window: its partition, the keys of its order, the result of each call
+type Window struct {
+	keys   []Eval // the partition as bytes, then the keys of the order
+	sorter Sorter // by these
+	calls  []*windowCall
+}
+
+// windowCall is a window function or an aggregate over a window.
+type windowCall struct {
+	frame     frame
+	args      []node
+	compute   func(*cursor) (Value, error)
+	aggregate *Aggregate // nil for a window function
+	placed    func(error) error
+	slot      int // of the result
+}
+
+// Budget is what the work on a window is charged to.
+type Budget struct {
+	Keep func(bytes int) error // takes memory that lasts beyond a row; a negative number gives it back
+	Tick func() error          // ends the work on a row, and fails when the query must stop
+}
+
+// windowCall compiles a call with over.
+func (s scope) windowCall(e *syntax.Expr) node {
+	f, kind := windowFunctions[e.Text], aggregates()[e.Text]
+	_, plain := functions()[e.Text]
+	switch {
+	case !s.takesWindows:
+		s.fail(e, "a window function is not allowed here; compute it in a select in from, and name its column")
+	case plain:
+		s.fail(e, "%s takes no over; it follows an aggregate or a window function, as in round(avg(amount) over (), 2)", e.Text)
+	case f.compute == nil && kind == nil:
+		s.failUnknown(e)
+	case kind != nil && (e.Distinct || e.Order != nil):
+		s.fail(e, "an aggregate over a window takes neither distinct nor order by")
+	}
+	text := s.canonical(e)
+	if n, known := s.windowCalls[text]; known {
+		return n
+	}
+	s.takesWindows, s.clause = false, "a window"
+	w := s.window(e)
+	c := &windowCall{frame: s.frame(e), compute: f.compute, placed: func(err error) error { return s.placed(e, err) }}
+	n := node{eval: func(row []Value) (Value, error) { return row[c.slot], nil }, uses: usesRecords}
+	if kind != nil {
+		c.aggregate, c.compute = s.aggregate(e, kind), (*cursor).aggregated
+		n.number = c.aggregate.number
+	} else {
+		s.refuseAggregateWords(e)
+		s.count(e, f.minArgs, f.maxArgs)
+		c.args = s.all(e.Args)
+		for i, a := range c.args {
+			if i != 1 { // the second argument counts rows
+				n.number = max(n.number, a.number)
+			}
+		}
+	}
+	w.calls, s.windowCalls[text] = append(w.calls, c), n
+	return n
+}
+
+// window returns the window of a call. Calls with the same keys share one, and so one sort.
+func (s scope) window(call *syntax.Expr) *Window {
+	text := call.Over.FormatKeys(s.canonical)
+	if w := s.windows[text]; w != nil {
+		return w
+	}
+	w := &Window{keys: []Eval{s.key(call, call.Over.PartitionBy).eval}}
+	w.sorter = Sorter{Order: []Order{{comparer: new(comparer)}}, Account: s.Account}
+	for _, o := range call.Over.OrderBy {
+		w.keys, w.sorter.Order = append(w.keys, s.compile(o.Expr).eval), append(w.sorter.Order, s.order(o, 0))
+	}
+	s.windows[text], s.Windows = w, append(s.Windows, w)
+	return w
+}
+
+// placeWindows gives the windows their places. Only now is the width of the rows before them known.
+func (r *resolver) placeWindows() {
+	r.WindowWidth = r.Width
+	if r.Grouped {
+		r.WindowWidth = len(r.Keys) + len(r.Aggregates)
+	}
+	for _, w := range r.Windows {
+		for i := range w.keys {
+			w.sorter.Order[i].Output = r.WindowWidth
+			r.WindowWidth++
+		}
+		for _, c := range w.calls {
+			c.slot = r.WindowWidth
+			r.WindowWidth++
+		}
+	}
+}
+
+// Fill writes the keys of the window into a row.
+func (w *Window) Fill(row []Value) (err error) {
+	for i, key := range w.keys {
+		if row[w.sorter.Order[i].Output], err = key(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Compute sorts rows that have their keys, and writes the results of the calls into them. What the results point to stays charged.
+func (w *Window) Compute(rows [][]Value, budget Budget) error {
+	if err := w.sorter.sortStable(rows); err != nil {
+		return err
+	}
+	for partition := w.sorter.Order[0].Output; len(rows) > 0; {
+		size := slices.IndexFunc(rows, func(row []Value) bool { return row[partition].s != rows[0][partition].s })
+		if size < 0 {
+			size = len(rows)
+		}
+		for _, call := range w.calls {
+			c := cursor{windowCall: call, Budget: budget, sorter: &w.sorter, rows: rows[:size]}
+			if err := c.run(); err != nil {
+				return err
+			}
+		}
+		rows = rows[size:]
+	}
+	return w.sorter.Err()
+}
+
+// cursor computes one call for the rows of one partition.
+type cursor struct {
+	*windowCall
+	Budget
+	sorter *Sorter
+	rows   [][]Value
+
+	at     int    // the present row
+	peers  extent // the rows that have its keys
+	ranks  int    // how many different keys there are up to it
+	framed extent // its frame. Both ends only move forward.
+	slide  slide
+}
+
+// extent is the rows from an index up to another, which is not included.
+type extent struct{ from, to int }
+
+func (c *cursor) run() error {
+	defer c.forget()
+	for c.at = range c.rows {
+		row := c.rows[c.at]
+		if c.at == c.peers.to {
+			c.peers, c.ranks = extent{c.at, c.at + 1}, c.ranks+1
+			for c.peers.to < len(c.rows) && c.sorter.Compare(row, c.rows[c.peers.to]) == 0 {
+				c.peers.to++
+			}
+		}
+		if err := c.moveFrame(); err != nil {
+			return c.placed(err)
+		}
+		v, err := c.compute(c)
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(c.Keep(v.Size()), c.Tick()); err != nil {
+			return err
+		}
+		row[c.slot] = v.Clone()
+	}
+	return nil
+}

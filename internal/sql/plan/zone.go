@@ -1,0 +1,114 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// zones has the time zones that were loaded, by name.
+var zones sync.Map
+
+func zoneOf(name string) (*time.Location, error) {
+	if zone, loaded := zones.Load(name); loaded {
+		return zone.(*time.Location), nil
+	}
+	kept := strings.Clone(name)
+	if strings.EqualFold(name, "utc") {
+		return time.UTC, nil
+	}
+	zone, err := time.LoadLocation(kept)
+	if err != nil || kept == "" || kept == "Local" || strings.ContainsAny(kept, ".") || strings.Contains(kept, "//") {
+		return nil, fmt.Errorf("this machine knows no time zone %.40q; they have names such as Europe/Berlin", kept)
+	}
+	zones.Store(kept, zone)
+	return zone, nil
+}
+
+// ambiguousZone reports whether a name is both a zone with summer time and the abbreviation of its winter time.
+func ambiguousZone(name string) bool {
+	return name == "CET" || name == "EET" || name == "MET" || name == "WET"
+}
+
+var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")
+
+// atTimeZone returns what the clocks of a zone show at a time. Of such a reading it returns the time, as PostgreSQL does.
+func atTimeZone(v []Value) (Value, error) {
+	zone, err := zoneOf(v[0].s)
+	if err != nil {
+		return Value{}, err
+	}
+	offset := func(us int64) int64 {
+		_, seconds := time.UnixMicro(us).In(zone).Zone()
+		return int64(seconds) * second
+	}
+	at := v[1].n
+	if v[1].origin == fromTimestamp {
+		return Value{}, errZoneOperand
+	}
+	if v[1].origin != fromZone && v[1].origin != fromDate {
+		reading, err := checkedTime(float64(at+offset(at)), at+offset(at))
+		reading.origin = fromZone
+		return reading, err
+	}
+	// A reading that occurs twice has the offset after the change of the clocks. One that is skipped has the offset before it.
+	by := offset(at + day)
+	if offset(at-by) != by {
+		by = offset(at - day)
+	}
+	return checkedTime(float64(at-by), at-by)
+}
+
+// zoneOperand checks the time before at time zone. Elsewhere timestamp and timestamptz are one type, but here PostgreSQL converts them in
+// opposite directions. A constant of the type timestamp is a reading of clocks; any other use of that type is refused.
+// atTimeZone refuses it in the column of an inner select.
+func (s scope) zoneOperand(e *syntax.Expr, n node) node {
+	if e.Kind == syntax.Cast && e.Text == "timestamp" && e.Args[0].Kind == syntax.String {
+		n.constant.origin = fromZone
+		return constant(n.constant)
+	}
+	if e.Kind == syntax.Call && e.Text == "timezone" { // its own operand is checked
+		return n
+	}
+	e.Walk(func(e *syntax.Expr) bool {
+		if e.Kind == syntax.Cast && e.Text == "timestamp" {
+			s.fail(e, "%v", errZoneOperand)
+		}
+		return true
+	})
+	return n
+}
+
+// noteTimeWithoutZone says how a comparison reads a time without a zone. It decides when the statement is compiled, because a range
+// that is off by some hours may select no record at all. A date alone gets the note only beside the timestamp of the record.
+func (s scope) noteTimeWithoutZone(e *syntax.Expr) {
+	var constant string
+	var hasRowtime, hasZone bool
+	for _, operand := range e.Args {
+		if operand.Text == "date" && (operand.Kind == syntax.Cast || operand.Kind == syntax.Call) && len(operand.Args) == 1 &&
+			operand.Args[0].Kind != syntax.String {
+			return // the comparer has a note for a date that meets a time of day
+		}
+		for operand.Kind == syntax.Cast {
+			operand = operand.Args[0]
+		}
+		switch operand.Kind {
+		case syntax.String:
+			if _, isTime := TimeOf(operand.Text); isTime && constant == "" && !zoned(&Value{Kind: Text, s: operand.Text}) {
+				constant = operand.Text
+			}
+		case syntax.Name, syntax.Member:
+			hasRowtime = hasRowtime || partOf(nameOf(operand)) == partTime || operand.Text == "ts"
+		case syntax.Call:
+			hasZone = hasZone || operand.Text == "timezone"
+		}
+	}
+	if constant != "" && !hasZone && (hasRowtime || len(constant) > len(time.DateOnly)) {
+		s.note(fmt.Sprintf("'%s' %s. For another zone, add its offset: '2026-12-24 18:00+01'.", constant, amount.ReadAsUTC))
+	}
+}

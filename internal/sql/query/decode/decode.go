@@ -1,0 +1,219 @@
+// Package decode finds out what the bytes of a key or a value are, and makes JSON of those that have a schema. It serves SQL, the console
+// and the commands. The first of these that fits decides:
+//
+//  1. the schema that the reader has named with Use
+//  2. the schema that the header __key_schema_id or __value_schema_id names
+//  3. Connect's JSON with a schema
+//  4. text
+//  5. the schema whose id stands in front
+//  6. an integer, for 4 or 8 bytes
+package decode
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+// Style is the JSON that a decoder writes.
+type Style int
+
+const (
+	// ForConditions has numbers as numbers, times as texts of ISO 8601 with one width, and the fields of Protobuf that are zero.
+	ForConditions Style = iota
+	// ForPeople is that of serde's DecodePlain, from which the record can be written again.
+	ForPeople
+	// AvroJSON is ForPeople with Avro's own JSON.
+	AvroJSON
+)
+
+// Part is the key or the value of a record.
+type Part int
+
+// The parts.
+const (
+	KeyPart Part = iota
+	ValuePart
+)
+
+// Header returns the name of the header in which Confluent's serializers can write the schema of a part.
+func (p Part) Header() string { return [...]string{"__key_schema_id", "__value_schema_id"}[p] }
+
+// Connect is the language of Connect's JSON with a schema.
+const Connect format.Type = "CONNECT"
+
+// Opened is a decoded key or value.
+type Opened struct {
+	plan.Datum
+	Language format.Type // of the schema, in the form plan.Schema
+	ID       int         // of that schema; 0 if the record has named none
+	Name     string      // the full name of the record, message or struct, or the title of a JSON Schema; it may be empty
+	// Doubt says why bytes that may have a schema were not decoded. Unlike Err, it is also set if they can be text or a number.
+	Doubt error
+}
+
+func decoded(json []byte, language format.Type, id int, name string) Opened {
+	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id, Name: name}
+}
+
+// NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.
+func NewAccount(ctx context.Context, bytes int64) work.Account {
+	return work.Account{Bytes: bytes, Pool: work.Process().Records, Free: footprint.FreeBytes, Context: ctx}
+}
+
+// Decoder decodes the keys and values of one reader. One goroutine uses it at a time. Set its fields before the first call.
+type Decoder struct {
+	// Account bounds the memory for one key or value: the decoded form, and its JSON.
+	Account   work.Account
+	Style     Style
+	Envelopes Envelopes
+	ByGUID    Finder        // the ParseGUID of a serde.Registry; nil for none
+	Timeout   time.Duration // of a request to the registry; 0 for a few seconds
+
+	written int // bytes of the JSON that are charged
+	ctx     context.Context
+	lookup  Lookup
+	named   [2]*schema // by Part
+	schemas map[reference]*schema
+	recent  []recentSchema
+	unknown map[reference]error // the registry does not have them
+	away    error
+	awayAt  time.Time
+	unsure  bool // an integer was guessed because the registry was away
+}
+
+// New returns a decoder. Without a lookup, records with schemas are binary.
+func New(ctx context.Context, lookup Lookup) *Decoder {
+	return &Decoder{Account: NewAccount(ctx, footprint.RecordBytes), ctx: ctx, lookup: lookup,
+		schemas: make(map[reference]*schema), unknown: make(map[reference]error)}
+}
+
+// Open is Read for the value of a record without headers.
+func (d *Decoder) Open(b []byte) plan.Datum { return d.Read(ValuePart, b, nil).Datum }
+
+// Read decodes the key or the value of a record with these headers. Text is not copied.
+func (d *Decoder) Read(part Part, b []byte, headers []record.RecordHeader) Opened {
+	if b == nil {
+		return Opened{}
+	}
+	opened, err := d.byDeclared(part, b, headers)
+	if opened.Form == plan.Schema {
+		return opened
+	}
+	opened = d.guess(b)
+	if err == nil || opened.Form == plan.Schema {
+		return opened
+	}
+	if opened.Form != plan.Plain || !braced(b) {
+		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
+	}
+	opened.Doubt = err
+	return opened
+}
+
+// Notes returns sentences about guesses that may be wrong, and that no Err has reported.
+func (d *Decoder) Notes() []string {
+	if !d.unsure {
+		return nil
+	}
+	return []string{"The schema registry cannot be asked, so keys or values of 8 bytes were read as integers. " +
+		"If they have a schema, the result is wrong."}
+}
+
+func braced(b []byte) bool { return len(b) > 0 && b[0] == '{' && b[len(b)-1] == '}' }
+
+// guess decodes bytes that say by themselves what they are.
+func (d *Decoder) guess(b []byte) Opened {
+	if len(b) == 0 || d.Style == ForConditions && braced(b) && len(b) != 4 && len(b) != 8 || Textual(b) {
+		return d.text(b)
+	}
+	opened, err := d.byPrefix(b)
+	switch {
+	case opened.Form == plan.Schema:
+	case len(b) == 4:
+		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Form: plan.Guessed}
+	case len(b) == 8:
+		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(binary.BigEndian.Uint64(b)), 10), Form: plan.Guessed}
+		d.unsure = d.unsure || errors.Is(err, errAway)
+	case errors.Is(err, errUnknown):
+		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary}
+	default:
+		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
+	}
+	opened.Doubt = err
+	return opened
+}
+
+func (d *Decoder) text(b []byte) Opened {
+	if d.Envelopes == Wrapped {
+		return Opened{Datum: plan.Datum{Bytes: b}}
+	}
+	payload, err := d.unwrap(b)
+	if payload.Bytes != nil {
+		return payload
+	}
+	if err != nil {
+		err = fmt.Errorf("decoding it by the schema that it has: %w", err)
+	}
+	return Opened{Datum: plan.Datum{Bytes: b, Err: err}, Doubt: err}
+}
+
+// Textual reports whether bytes are text: they have no control characters but tabs and line ends, and most of them are UTF-8.
+//
+// Valid UTF-8 may also contain ESC, which begins the colour codes of a log line. That does not hold for 4 or 8 bytes, which are more
+// likely to be an integer.
+func Textual(b []byte) bool {
+	const escape = 0x1b
+	hasEscape := false
+	for _, c := range b {
+		if c < ' ' && c != '\t' && c != '\n' && c != '\r' || c == 0x7f {
+			if c != escape {
+				return false
+			}
+			hasEscape = true
+		}
+	}
+	if hasEscape {
+		return len(b) != 4 && len(b) != 8 && utf8.Valid(b)
+	}
+	if utf8.Valid(b) {
+		return true
+	}
+	broken := 0
+	for rest := b; len(rest) > 0; {
+		c, size := utf8.DecodeRune(rest)
+		if rest = rest[size:]; c == utf8.RuneError && size == 1 {
+			broken++
+		}
+	}
+	return 5*broken <= 2*len(b) // Grüße in Latin-1 has two of five
+}
+
+// affords charges what the JSON has grown by, with as much room for the slice, and reports whether it may grow further.
+func (d *Decoder) affords(json []byte) bool {
+	grown := len(json) - d.written
+	d.written = len(json)
+	return d.Account.Take(2 * grown)
+}
+
+func appendBytes(b, bytes []byte) []byte { return fmt.Appendf(b, `"\\x%x"`, bytes) }
+
+// comma begins the next member or element.
+func comma(b []byte) []byte {
+	if last := b[len(b)-1]; last == '{' || last == '[' {
+		return b
+	}
+	return append(b, ',')
+}
+
+func appendName(b []byte, name string) []byte { return append(plan.AppendQuoted(comma(b), name), ':') }

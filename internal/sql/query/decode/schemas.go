@@ -1,0 +1,259 @@
+package decode
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/record"
+	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/registry/jsonschema"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/registry/format"
+	"github.com/millrace-io/millrace/registry/serde"
+)
+
+// Lookup returns the schema of an id. It is the ParseID of a serde.Registry.
+type Lookup func(ctx context.Context, id int) (format.Parsed, error)
+
+// Finder returns the schema of a GUID, or of a name.
+type Finder func(ctx context.Context, name string) (format.Parsed, error)
+
+const (
+	lookupTimeout = 4 * time.Second
+	// maxUnknown is how many ids the registry may not know before it is asked no more: binary data only seems to have them.
+	maxUnknown = 20
+	// maxId is the greatest id that is taken for one without the word of the registry.
+	maxId = 1<<24 - 1
+	// awayPause is how long a registry that has failed is not asked again.
+	awayPause = 10 * time.Second
+)
+
+// codec appends the JSON of a record without its prefix. The index leads to a message of Protobuf.
+type codec func(dst []byte, index []int, payload []byte) ([]byte, error)
+
+// schema is a schema that is ready for records.
+type schema struct {
+	name     string // for messages
+	id       int    // 0 if it was not found by its id
+	language format.Type
+	codec    codec
+	index    []int // of the message that Use has named
+
+	typeName string                      // see Opened.Name
+	file     protoreflect.FileDescriptor // of Protobuf, whose records each name their message
+}
+
+func (s *schema) typeNameAt(index []int) string {
+	if s.file != nil {
+		if message := messageAt(s.file, index); message != nil {
+			return string(message.FullName())
+		}
+	}
+	return s.typeName
+}
+
+// reference is how a record names its schema: by an id, or by a GUID.
+type reference struct {
+	id   int
+	guid string
+}
+
+func (r reference) String() string { return cmp.Or(r.guid, fmt.Sprint(r.id)) }
+
+var (
+	errUnknown = errors.New("the registry has no schema")
+	errAway    = errors.New("the schema registry cannot be asked")
+	errZero    = fmt.Errorf("%w 0", errUnknown)
+	wireFormat sr.ConfluentHeader
+)
+
+// Use has the decoder read a part of each record by a schema, without a prefix. Behind the name may stand # and a message of Protobuf;
+// find gets the name without it.
+func (d *Decoder) Use(part Part, name string, find Finder) error {
+	source, message := subjects.CutMessage(name)
+	parsed, err := find(d.ctx, source)
+	if err != nil {
+		return err
+	}
+	s := d.schemaOf(parsed, name)
+	if file, is := parsed.(*protobuf.Schema); is {
+		s.index, err = file.MessageIndex(message)
+	} else if message != "" {
+		err = errors.New("only a schema of Protobuf has messages")
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	d.named[part] = s
+	return nil
+}
+
+// byDeclared decodes bytes by the schema that Use or a header names. If there is none, it returns neither JSON nor an error.
+func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader) (Opened, error) {
+	if s := d.named[part]; s != nil {
+		return d.decodeBare(s, s.index, b)
+	}
+	var named []byte
+	for _, h := range headers {
+		if string(h.Key) == part.Header() {
+			named = h.Value
+		}
+	}
+	if named == nil {
+		return Opened{}, nil
+	}
+	id, guid, rest, err := wireFormat.DecodeIDOrGUID(named)
+	if err != nil {
+		return Opened{}, nil
+	}
+	s, err := d.find(reference{id, guid})
+	if s == nil {
+		return Opened{}, err
+	}
+	index := []int{0}
+	if s.language == format.Protobuf && len(rest) > 0 {
+		if index, _, err = wireFormat.DecodeIndex(rest, format.MaxDepth); err != nil {
+			return Opened{}, fmt.Errorf("its header %s names no message: %w", part.Header(), err)
+		}
+	}
+	return d.decodeBare(s, index, b)
+}
+
+// decodeBare is decode for bytes that should have no id in front. JSON with an id gets neither a result nor an error; the other languages
+// refuse an id themselves.
+func (d *Decoder) decodeBare(s *schema, index []int, b []byte) (Opened, error) {
+	if s.language == format.JSON && len(b) > 0 && b[0] == 0 {
+		return Opened{}, nil
+	}
+	return d.decode(s, index, b)
+}
+
+// byPrefix decodes bytes that begin with a zero and the id of a schema. Of other bytes it returns neither JSON nor an error.
+func (d *Decoder) byPrefix(b []byte) (Opened, error) {
+	id, payload, err := wireFormat.DecodeID(b)
+	switch {
+	case err != nil || id < 0 || id > math.MaxInt32:
+		return Opened{}, nil
+	case id == 0:
+		return Opened{}, errZero
+	}
+	s, err := d.find(reference{id: id})
+	if s == nil {
+		if id > maxId {
+			err = nil
+		}
+		return Opened{}, err
+	}
+	var index []int
+	switch {
+	case s.language == format.Protobuf:
+		index, payload, err = wireFormat.DecodeIndex(payload, format.MaxDepth)
+	case s.language == format.JSON && len(payload) == 3 && !json.Valid(payload): // a number of 8 bytes can begin like the id of a schema
+		err = errors.New("it is not valid JSON")
+	}
+	if err != nil {
+		return Opened{}, fmt.Errorf("it does not fit its schema %d: %w", id, err)
+	}
+	return d.decode(s, index, payload)
+}
+
+func (d *Decoder) decode(s *schema, index []int, payload []byte) (Opened, error) {
+	defer d.Account.Reset()
+	d.written = 0
+	var room []byte
+	if d.Style == ForConditions {
+		room = make([]byte, 0, 2*len(payload)+64)
+	}
+	json, err := s.codec(room, index, payload)
+	if d.Account.Err() != nil {
+		return Opened{}, fmt.Errorf("decoding it by its schema %s: %w", s.name, d.Account.Err())
+	}
+	if err != nil {
+		return Opened{}, fmt.Errorf("it does not fit its schema %s: %w", s.name, err)
+	}
+	return decoded(json, s.language, s.id, s.typeNameAt(index)), nil
+}
+
+// find returns a schema of the registry. Without a registry it returns neither a schema nor an error.
+func (d *Decoder) find(r reference) (*schema, error) {
+	s := d.schemas[r]
+	switch {
+	case s != nil, r.guid == "" && d.lookup == nil, r.guid != "" && d.ByGUID == nil:
+		return s, nil
+	case d.unknown[r] != nil:
+		return nil, d.unknown[r]
+	case d.away != nil && (len(d.unknown) >= maxUnknown || time.Since(d.awayAt) < awayPause):
+		return nil, d.away
+	}
+	parsed, err := d.ask(r)
+	if refusal, answered := errors.AsType[*sr.ResponseError](err); answered && refusal.StatusCode == http.StatusNotFound {
+		d.unknown[r] = fmt.Errorf("%w %v", errUnknown, r)
+		if len(d.unknown) >= maxUnknown {
+			d.away = fmt.Errorf("its schema was not looked up, since the registry did not know %d others", maxUnknown)
+		}
+		return nil, d.unknown[r]
+	}
+	if err != nil {
+		d.away, d.awayAt = fmt.Errorf("%w: %w", errAway, err), time.Now()
+		return nil, d.away
+	}
+	s = d.schemaOf(parsed, r.String())
+	s.id, d.schemas[r] = r.id, s
+	return s, nil
+}
+
+func (d *Decoder) ask(r reference) (format.Parsed, error) {
+	ctx, cancel := context.WithTimeout(d.ctx, cmp.Or(d.Timeout, lookupTimeout))
+	defer cancel()
+	if r.guid != "" {
+		return d.ByGUID(ctx, r.guid)
+	}
+	return d.lookup(ctx, r.id)
+}
+
+func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
+	s := &schema{name: name, language: format.JSON}
+	switch parsed := parsed.(type) {
+	case *avroformat.Schema:
+		s.language, s.typeName = format.Avro, parsed.Name()
+	case *protobuf.Schema:
+		s.language, s.file = format.Protobuf, parsed.File()
+	case *jsonschema.Schema:
+		s.typeName = parsed.Title()
+	}
+	switch {
+	case d.Style != ForConditions:
+		s.codec = d.textCodec(parsed)
+	case s.language == format.Avro:
+		s.codec = d.avroCodec(parsed.(*avroformat.Schema))
+	case s.language == format.Protobuf:
+		s.codec = d.protobufCodec(parsed.(*protobuf.Schema))
+	default:
+		s.codec = func(dst []byte, _ []int, payload []byte) ([]byte, error) { return append(dst, payload...), nil }
+	}
+	return s
+}
+
+// textCodec writes the JSON that registry/serde reads back.
+func (d *Decoder) textCodec(parsed format.Parsed) codec {
+	bare, err := serde.NewBare(parsed)
+	return func(_ []byte, index []int, payload []byte) ([]byte, error) {
+		switch {
+		case err != nil:
+			return nil, err
+		case d.Style == AvroJSON:
+			return bare.DecodeJSON(d.ctx, index, payload)
+		}
+		return bare.DecodePlain(d.ctx, index, payload)
+	}
+}

@@ -1,0 +1,79 @@
+package query
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// Filter is a condition on the records of a topic, for a caller that reads them itself. One goroutine uses it at a time.
+type Filter struct {
+	in        *input
+	plan      *plan.Plan
+	condition *syntax.Expr
+	row       Row
+	failed    tally
+	slow      *scan.Meter // from when the present record turned out to take long; nil: it has not
+}
+
+// NewFilter prepares what stands behind where. Its errors are those of Prepare. The time and the memory of the budget are for each record.
+func NewFilter(ctx context.Context, cfg Config, topic, text string) (*Filter, error) {
+	return NewTableFilter(ctx, cfg, syntax.Table{Topic: topic}, text)
+}
+
+// NewTableFilter is NewFilter for a topic with options, such as the schema of its values.
+func NewTableFilter(ctx context.Context, cfg Config, table syntax.Table, text string) (*Filter, error) {
+	condition, err := syntax.ParseCondition(text)
+	if err != nil {
+		return nil, err
+	}
+	q, err := prepare(ctx, cfg, &syntax.Select{Source: text, From: []syntax.Table{table}, Where: condition, Limit: -1})
+	if err != nil {
+		return nil, err
+	}
+	f := &Filter{in: q.inputs[0], plan: q.plan, condition: condition, row: make(Row, q.plan.Width)}
+	q.limitRows(ctx, func() error {
+		if f.slow == nil {
+			f.slow = cfg.Budget.Start()
+		}
+		return f.slow.Late()
+	})
+	return f, nil
+}
+
+// Bounds returns the limits that all matching records keep.
+func (f *Filter) Bounds() *plan.Bounds { return &f.in.Bounds }
+
+// Match reports whether the condition is true of a record, which the caller has masked. If the condition cannot be computed, the record
+// does not match, and Problems says so.
+func (f *Filter) Match(partition int32, r *record.Record) bool {
+	in, holds := f.in, false
+	err := in.Fill(f.row, in.decode(partition, r, in.Key, in.WantsValue()))
+	if err == nil {
+		holds, err = in.Filter.Holds(f.row)
+	}
+	f.plan.Account.Reset()
+	if f.slow = nil; err != nil {
+		f.failed.add(place{in, partition, r.Offset}, err)
+	}
+	return holds
+}
+
+// Places returns where the fields of the condition stand in the JSON of a value.
+func (f *Filter) Places(json []byte) [][2]int { return plan.Places(f.condition, json) }
+
+// Problems returns a sentence about the first record that could not be judged since the last call, if there was one.
+func (f *Filter) Problems() []string {
+	first := f.failed
+	if f.failed = (tally{}); first.count == 0 {
+		return nil
+	}
+	return []string{sentence(fmt.Errorf("records for which the condition cannot be computed are left out, such as that at %s: %w", first.at, first.why))}
+}
+
+// Notes returns hints, such as a field that no record had.
+func (f *Filter) Notes() []string { return append(f.in.decoder.Notes(), f.plan.Notes()...) }

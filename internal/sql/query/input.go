@@ -1,0 +1,276 @@
+package query
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
+
+// The bounds of the look at the newest records of a topic.
+const (
+	sampleRecords = 100
+	sampleBytes   = 32 << 20
+	sampleTime    = 10 * time.Second
+)
+
+// input reads the topic or the select of a source.
+type input struct {
+	*plan.Source
+	inner []*Query // a select, or those of a union; the other fields are of a topic
+
+	name    string
+	topic   *scan.Topic
+	mask    func(*record.Record)
+	decoder *decode.Decoder
+	keys    keyReader
+	flush   func() error
+
+	total   int64        // offsets of the topic
+	ranges  []scan.Range // that are read
+	masked  record.Record
+	decoded plan.Record
+
+	skipped tally    // records that cannot be decoded
+	lost    []string // batches and offsets that cannot be read
+	notes   []string
+}
+
+// place names a record.
+type place struct {
+	in        *input
+	partition int32
+	offset    int64
+}
+
+func (p place) String() string {
+	return fmt.Sprintf("offset %d of partition %d of %s", p.offset, p.partition, p.in.topic.Detail.Topic)
+}
+
+// tally counts the records that have an error, and keeps the first.
+type tally struct {
+	count int64
+	at    place
+	why   error
+}
+
+func (t *tally) add(at place, why error) {
+	if t.count++; t.count == 1 {
+		t.at, t.why = at, why
+	}
+}
+
+// problems returns sentences about the records that the answer lacks.
+func (in *input) problems() []string {
+	switch t := in.skipped; t.count {
+	case 0:
+		return in.lost
+	case 1:
+		return append(in.lost, sentence(fmt.Errorf("the record at %s could not be decoded: %w", t.at, t.why)))
+	default:
+		return append(in.lost, sentence(fmt.Errorf("%s records could not be decoded; the first is at %s: %w", amount.Grouped(t.count), t.at, t.why)))
+	}
+}
+
+func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
+	in = &input{name: t.Topic, keys: keyReader{format: t.KeyFormat},
+		topic: &scan.Topic{Client: cfg.Client, Committed: true, Timeout: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
+	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
+	if cfg.Admit != nil {
+		if in.mask, err = cfg.Admit(t.Topic); err != nil {
+			return nil, err
+		}
+	}
+	if in.topic.Detail, err = scan.Describe(ctx, cfg.Client, t.Topic); err != nil {
+		return nil, err
+	}
+	for part, name := range []string{decode.KeyPart: t.KeySchema, decode.ValuePart: t.ValueSchema} {
+		if name == "" {
+			continue
+		}
+		if cfg.SchemaByName == nil {
+			return nil, failure(fmt.Errorf("the schema %s cannot be found without a schema registry", name))
+		}
+		if err := in.decoder.Use(decode.Part(part), name, cfg.SchemaByName); err != nil {
+			return nil, failure(err)
+		}
+	}
+	return in, nil
+}
+
+func (in *input) partitions() []int32 {
+	return slices.Sorted(slices.Values(in.topic.Detail.Partitions.Numbers()))
+}
+
+// visible returns a record as the user may see it.
+func (in *input) visible(r *scan.Record) *record.Record {
+	if in.mask == nil {
+		return &r.Record
+	}
+	in.masked = r.Record
+	in.mask(&in.masked)
+	in.keys.masked = !bytes.Equal(in.masked.Key, r.Key)
+	return &in.masked
+}
+
+// decode returns a record with its key and its value decoded, as far as they are needed.
+func (in *input) decode(partition int32, r *record.Record, key, value bool) *plan.Record {
+	d := &in.decoded
+	d.Partition, d.Offset, d.Timestamp, d.Headers = partition, r.Offset, r.Timestamp, r.Headers
+	if key {
+		d.Key = in.keys.open(in.decoder, r)
+	}
+	if value {
+		d.Value = in.decoder.Read(decode.ValuePart, r.Value, r.Headers).Datum
+	}
+	return d
+}
+
+// sample hands out the newest records.
+func (in *input) sample(ctx context.Context, each func(*plan.Record)) error {
+	ranges, err := in.topic.Ranges(ctx, in.partitions())
+	if err != nil {
+		return err
+	}
+	ranges = slices.DeleteFunc(ranges, func(r scan.Range) bool { return r.From == r.To })
+	for i, r := range ranges {
+		ranges[i].From = max(r.From, r.To-int64(sampleRecords/len(ranges)+2)) // the last offset may be the marker of a transaction
+	}
+	err = in.topic.Scan(ranges, scan.Budget{Time: sampleTime, Bytes: sampleBytes}.Start()).Run(ctx, func(r *scan.Record) error {
+		each(in.decode(r.Partition, in.visible(r), true, true))
+		return nil
+	})
+	if exhausted, is := errors.AsType[*scan.Exhausted](err); is && exhausted.What == "bytes" {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading the newest records of %s: %w", in.topic.Detail.Topic, err)
+	}
+	return nil
+}
+
+// locate finds the offsets to read of all inputs, before any is read: the answer is about one state of the logs.
+func (q *Query) locate(ctx context.Context) error {
+	within, cancel := q.meter.Within(ctx)
+	defer cancel()
+	for _, in := range q.topics() {
+		if err := in.locate(within, q.cfg.Follow); errors.Is(err, context.DeadlineExceeded) {
+			return cmp.Or(q.meter.Late(), err)
+		} else if err != nil {
+			return err
+		}
+		q.answer.Total += in.total
+	}
+	return nil
+}
+
+func (in *input) locate(ctx context.Context, follow bool) (err error) {
+	partitions := slices.DeleteFunc(in.partitions(), func(p int32) bool { return !in.Bounds.Partition(p) })
+	if in.ranges, err = in.topic.Ranges(ctx, partitions); err != nil {
+		return err
+	}
+	in.total = scan.Size(in.ranges)
+	if err := Narrow(ctx, in.topic, in.ranges, &in.Bounds); err != nil {
+		return err
+	}
+	for i := range in.ranges {
+		if follow {
+			in.ranges[i].To = in.endless(in.ranges[i].Partition).To
+		}
+	}
+	return nil
+}
+
+// endless returns the range of a partition that is followed from its beginning.
+func (in *input) endless(partition int32) scan.Range {
+	if !in.Bounds.Partition(partition) {
+		return scan.Range{Partition: partition}
+	}
+	return scan.Range{Partition: partition, To: in.Bounds.Offset.Last + 1} // scan.Endless if there is no bound
+}
+
+// Narrow shortens ranges to the offsets whose records can keep the bounds.
+func Narrow(ctx context.Context, topic *scan.Topic, ranges []scan.Range, bounds *plan.Bounds) error {
+	var firsts map[int32]int64
+	if bounds.Time.First > 0 {
+		partitions := make([]int32, len(ranges))
+		for i, r := range ranges {
+			partitions[i] = r.Partition
+		}
+		var err error
+		if firsts, err = topic.Offsets(ctx, partitions, bounds.Time.First); err != nil {
+			return err
+		}
+	}
+	for i, r := range ranges {
+		first := firsts[r.Partition]
+		if first < 0 { // all records are older
+			first = r.To
+		}
+		from := min(max(r.From, first, bounds.Offset.First), r.To)
+		ranges[i].From, ranges[i].To = from, max(from, min(r.To, bounds.Offset.Last+1))
+	}
+	return nil
+}
+
+// read hands out the rows of an input that pass its filter.
+func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) error) error {
+	next = q.filter(in.Filter, next)
+	if in.inner != nil {
+		return q.readSelects(ctx, in, row, next)
+	}
+	if in.Latest {
+		return q.readLatest(ctx, in, row, next)
+	}
+	return q.scan(ctx, in, func(r *scan.Record) error {
+		if r.Appended && r.Timestamp > in.Bounds.Time.Last { // the broker's times only rise
+			return scan.ErrSkipPartition
+		}
+		if !q.fill(in, r, row) {
+			return nil
+		}
+		err := next(row)
+		q.account.Reset()
+		return err
+	})
+}
+
+func (q *Query) scan(ctx context.Context, in *input, each func(*scan.Record) error) error {
+	s := in.topic.Scan(in.ranges, q.meter)
+	if q.cfg.Follow {
+		s.Added = in.endless
+	}
+	if in.flush != nil {
+		s.Fetched = func() error { return failure(in.flush()) }
+	}
+	err := s.Run(ctx, each)
+	in.lost = s.Problems
+	return err
+}
+
+func failure(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Failure{err}
+}
+
+// fill writes the columns of a record into a row, and reports whether the record could be decoded.
+func (q *Query) fill(in *input, r *scan.Record, row Row) bool {
+	q.at = place{in, r.Partition, r.Offset}
+	err := in.Fill(row, in.decode(r.Partition, in.visible(r), in.Key, in.WantsValue()))
+	if err != nil {
+		in.skipped.add(q.at, err)
+	}
+	return err == nil
+}

@@ -1,0 +1,125 @@
+package query
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
+)
+
+// tableChanges follows what DDL does to a topic of change events, for table().
+type tableChanges struct {
+	truncated place  // the last truncate event
+	source    string // its table
+	obstacle  string // why it does not remove the earlier records, or ""
+
+	spread [2]place // the first two records, not both tombstones, with one key in different partitions
+
+	key, fields []byte // reused
+	firstFields string // see appendFields
+	mixedKeys   bool   // a key has had other fields than the first
+	firstName   string // of the schema of the first key
+	mixedNames  bool   // a key has had a schema with another name
+}
+
+// identity returns the bytes by which records are the same row, until the next call. A key that is a struct counts by its content,
+// because its own bytes change with its schema, as from int to bigint. The name of the schema tells apart tables that share a topic.
+func (c *tableChanges) identity(in *input, r *scan.Record) []byte {
+	const raw, decoded = 0, 1
+	c.key = append(append(c.key[:0], raw), r.Key...)
+	if in.keys.format != "" {
+		return c.key
+	}
+	key := in.decoder.Read(decode.KeyPart, r.Key, r.Headers)
+	if key.Form != plan.Schema || !bytes.HasPrefix(key.Bytes, []byte("{")) {
+		return c.key
+	}
+	c.fields = appendFields(c.fields[:0], key.Bytes)
+	if c.firstFields == "" {
+		c.firstFields, c.firstName = string(c.fields), key.Name
+	}
+	c.mixedKeys = c.mixedKeys || c.firstFields != string(c.fields)
+	c.key = append(append(c.key[:0], decoded), key.Bytes...)
+	if key.Name != c.firstName {
+		c.mixedNames = true
+		c.key = append(c.key, key.Name...)
+	}
+	return c.key
+}
+
+// appendFields appends the names in a JSON text, and a quote for each value that is a string.
+func appendFields(dst, text []byte) []byte {
+	for i := 0; i < len(text); i++ {
+		if text[i] != '"' {
+			continue
+		}
+		start := i
+		for i++; i < len(text) && text[i] != '"'; i++ {
+			if text[i] == '\\' {
+				i++
+			}
+		}
+		if i+1 < len(text) && text[i+1] == ':' {
+			dst = append(dst, text[start:i]...)
+		}
+		dst = append(dst, '"')
+	}
+	return dst
+}
+
+// isTruncation reports whether a record without a key is one of Debezium's truncate events, and notes it.
+func (c *tableChanges) isTruncation(in *input, r *scan.Record) bool {
+	var event struct {
+		Op     string
+		Source struct{ Connector, DB, Schema, Table string }
+	}
+	text := in.decode(r.Partition, in.visible(r), false, true).Value.Bytes
+	if !bytes.Contains(text, []byte(`"t"`)) || json.Unmarshal(text, &event) != nil || event.Op != "t" || event.Source.Connector == "" {
+		return false
+	}
+	c.truncated, c.source = place{in, r.Partition, r.Offset}, event.Source.Table
+	table := cmp.Or(event.Source.Schema, event.Source.DB) + "." + event.Source.Table
+	owner := cmp.Or(strings.TrimSuffix(c.firstName, ".Key"), in.Topic)
+	switch {
+	case len(in.partitions()) > 1:
+		c.obstacle = "the event has no order with other partitions"
+	case c.mixedNames || !strings.HasSuffix(adjusted("."+owner), adjusted("."+table)):
+		c.obstacle = "the topic may also have the rows of other tables"
+	default:
+		c.obstacle = ""
+	}
+	return true
+}
+
+// adjusted replaces each character that the name of a topic or of an Avro schema may have lost.
+func adjusted(name string) string {
+	return strings.Map(func(c rune) rune {
+		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' {
+			return c
+		}
+		return '_'
+	}, name)
+}
+
+func (c *tableChanges) notes(in *input) (notes []string) {
+	if c.truncated.in != nil {
+		effect := "leaves out all earlier records"
+		if c.obstacle != "" {
+			effect = "may still have the removed rows, because " + c.obstacle
+		}
+		notes = append(notes, fmt.Sprintf("The table %q was truncated at %s. table(%s) %s.", c.source, c.truncated, in.Topic, effect))
+	}
+	if c.spread[0].in != nil {
+		notes = append(notes, fmt.Sprintf("A key is in several partitions (%s; %s). table() takes its newest record, but a tombstone "+
+			"or compaction removes values only from its own partition.", c.spread[0], c.spread[1]))
+	}
+	if c.mixedKeys || c.mixedNames {
+		notes = append(notes, fmt.Sprintf("The keys of %s have different fields or types, so table() may have a row under each.", in.Topic))
+	}
+	return notes
+}
