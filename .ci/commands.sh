@@ -6,6 +6,10 @@ APIDIFF=golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 UNPREPARED=75 # the exit code of a job that lacks a prerequisite, and may therefore run again on the same tree
 
+# The packages that users may import. internal/lint checks that the module has no other library outside internal.
+PUBLIC_PACKAGES='client config connect connect/connecttest connect/worker kafkatest mirror mirror/handler registry/format registry/serde
+  server server/offline streams streams/codec streams/registrycodec streams/streamstest'
+
 # fail MESSAGE ends a job as failed, and unprepared MESSAGE as lacking a prerequisite.
 fail() {
   printf '%s\n' "$1"
@@ -96,7 +100,7 @@ changed_packages() {
     dir in known { print dir }' "$scratch/packages" "$scratch/changed" | sort -u
 }
 
-# check_api fails if a program that compiles with the last release would not compile with this commit.
+# check_api fails if a program that imports public packages compiles with the last release, but would not compile with this commit.
 check_api() {
   local changes released module=github.com/millrace-io/millrace
   need_tool "$APIDIFF"
@@ -107,8 +111,25 @@ check_api() {
     mv "$released.$$" "$released"
   fi
   quiet_apidiff -m -w "$scratch/api" "$module"
-  changes=$(quiet_apidiff -m -incompatible "$released" "$scratch/api")
+  changes=$(quiet_apidiff -m -incompatible "$released" "$scratch/api" | public_changes "$module")
   [ -z "$changes" ] || fail "These changes break programs that compile with $LAST_RELEASE:"$'\n'"$changes"
+}
+
+# public_changes MODULE drops from apidiff's report the other packages, and the types of which only the import path has changed.
+public_changes() {
+  awk -v module="$1/" -v packages="${PUBLIC_PACKAGES//$'\n'/ }" '
+    BEGIN {
+      for (i = split(packages, list, " "); i > 0; i--) public[list[i]]
+    }
+    $2 == "package" && !(substr($3, length(module) + 1, length($3) - length(module) - 1) in public) { next }
+    match($2, /^[.]\/[^.]*/) && !(substr($2, 3, RLENGTH - 2) in public) { next }
+    match($0, /: changed from /) {
+      types = substr($0, RSTART + RLENGTH)
+      gsub(module "([a-z0-9]+/)*", "", types)
+      before = substr(types, 1, int((length(types) - length(" to ")) / 2))
+      if (types == before " to " before) next
+    }
+    { print }'
 }
 
 quiet_apidiff() {

@@ -174,3 +174,18 @@ func TestUpgradeBuildsTheReleaseOnceAndComparesItsAPI(t *testing.T) {
 		t.Errorf("the second run has built the release again:\n%s", calls)
 	}
 }
+
+func TestUpgradeComparesOnlyThePublicPackages(t *testing.T) {
+	const module = "github.com/millrace-io/millrace/"
+	c := newCheckout(t)
+	for change, accepted := range map[string]bool{
+		"package " + module + "sql/plan: removed":  true,
+		"package " + module + "kafkatest: removed": false,
+		"./server/simulate.Run: removed":           true,
+		"./server.Start: removed":                  false,
+		"./server/offline.ID: changed from func(" + module + "kafka.UUID) to func(" + module + "internal/kafka.UUID)": true,
+		"./server/offline.ID: changed from func(" + module + "kafka.UUID) to func(" + module + "internal/kafka.Node)": false,
+	} {
+		c.run("INCOMPATIBLE='- "+change+"' CI=true bash .ci/run upgrade", accepted)
+	}
+}
