@@ -24,7 +24,8 @@ type mysqlScript struct {
 var sampleScripts = []string{"ddl.sql", "defaults.sql", "keys.sql", "rows.sql", "times.sql", "transactions.sql"}
 
 // nullsKept shows a null as such, also in a column with a default.
-var nullsKept = format{converter: append([]string{"converter.replace.null.with.default=false"}, withSchemas.converter...)}
+var nullsKept = format{converter: []string{"converter=" + jsonConverter, "converter.schemas.enable=true",
+	"converter.replace.null.with.default=false"}}
 
 // Topics, keys, values, schemas and headers must be equal, except for the fields that transcript omits.
 func TestMySQLRecordsEqualDebeziums(t *testing.T) {

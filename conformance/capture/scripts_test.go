@@ -75,8 +75,9 @@ type format struct {
 }
 
 var (
-	withSchemas = format{name: "schemas", converter: []string{"converter=" + jsonConverter, "converter.schemas.enable=true"}}
-	plainJSON   = format{name: "plain", converter: []string{"converter=" + jsonConverter, "converter.schemas.enable=false",
+	withSchemas = format{name: "schemas", converter: []string{"converter=" + jsonConverter, "converter.schemas.enable=true",
+		"converter.replace.null.with.default=true"}} // Debezium's default
+	plainJSON = format{name: "plain", converter: []string{"converter=" + jsonConverter, "converter.schemas.enable=false",
 		"converter.replace.null.with.default=false"}}
 )
 

@@ -105,7 +105,7 @@ func ofKafka() (all []sdk.ConverterClass) {
 func convertHere(t *testing.T, test converted) (a converted) {
 	t.Helper()
 	fail := func(err error) converted { return converted{Error: err.Error()} }
-	settings, err := convert.JSON.Config.Parse(map[string]string{"schemas.enable": "true"})
+	settings, err := convert.JSON.Config.Parse(kafkasNulls(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func convertHere(t *testing.T, test converted) (a converted) {
 		if class.Class != test.Class {
 			continue
 		}
-		c, err := class.Config.Parse(nil)
+		c, err := class.Config.Parse(kafkasNulls(nil))
 		if err != nil {
 			t.Fatal(err)
 		}

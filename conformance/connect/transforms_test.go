@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os/exec"
 	"reflect"
@@ -202,6 +203,13 @@ func agree(test transformed, ours, theirs answered) bool {
 	return reflect.DeepEqual(ours, theirs)
 }
 
+// kafkasNulls returns a configuration in which a null becomes the default of its field, as in Kafka, unless it says otherwise.
+func kafkasNulls(config map[string]string) map[string]string {
+	all := map[string]string{"replace.null.with.default": "true"}
+	maps.Copy(all, config)
+	return all
+}
+
 func apply(t *testing.T, test transformed) (a answered) {
 	fail := func(err error) answered { return answered{Error: err.Error()} }
 	c, err := convert.JSON.Config.Parse(map[string]string{"schemas.enable": fmt.Sprint(test.Typed), "replace.null.with.default": "false"})
@@ -217,7 +225,7 @@ func apply(t *testing.T, test transformed) (a answered) {
 		if class.Class != test.Class {
 			continue
 		}
-		c, err := class.Config.Parse(test.Config)
+		c, err := class.Config.Parse(kafkasNulls(test.Config))
 		if err != nil {
 			return fail(err)
 		}

@@ -23,7 +23,6 @@ spec:
     transforms.row.type: io.debezium.transforms.ExtractNewRecordState
     # With "tombstone", the JSON converter would write a deletion as the text null, which is not a tombstone.
     transforms.row.delete.tombstone.handling.mode: delete-to-tombstone
-    transforms.row.replace.null.with.default: false
     producer.override.sasl.jaas.config: ${file:secrets/shop.properties:jaas}
     admin.override.sasl.jaas.config: ${file:secrets/shop.properties:jaas}
 ---
@@ -53,7 +52,6 @@ spec:
     topics: shop.db.public.items
     connection.url: ${file:secrets/systems.properties:search}
     schema.ignore: true
-    replace.null.with.default: false
     behavior.on.null.values: delete
     transforms: id
     transforms.id.type: org.apache.kafka.connect.transforms.ExtractField$Key

@@ -21,7 +21,7 @@ var Avro = connect.ConverterClass{
 	New: func(c connect.Config, use connect.Use) (connect.Converter, error) {
 		fullNames := avroFullNames.Get(c)
 		r, err := newRegistered(c, use, func(p format.Parsed) (*avroNode, error) { return parseAvro(p, fullNames) })
-		return avroConverter{r, avroStyle{metaData: avroMetaData.Get(c), scrub: avroScrub.Get(c)}, keepNull.Get(c)}, err
+		return avroConverter{r, avroStyle{metaData: avroMetaData.Get(c), scrub: avroScrub.Get(c)}, keepsNull(c, use)}, err
 	},
 }
 

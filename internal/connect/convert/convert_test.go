@@ -91,7 +91,7 @@ func TestJSONDecimalsAndNulls(t *testing.T) {
 	if err != nil || back.StructFields()[0].Unscaled().String() != "-12345678901234567" || back.Schema != s {
 		t.Errorf("%v %s", err, back)
 	}
-	if got, err = j.Encode([]byte{}, "t", nil, connect.Struct(s)); err != nil || !strings.HasSuffix(string(got), `"payload":{"d":null}}`) {
+	if got, err = j.Encode([]byte{}, "t", nil, connect.Struct(s)); err != nil || !strings.HasSuffix(string(got), `"payload":{"d":1.50}}`) {
 		t.Errorf("%v %s", err, got)
 	}
 }

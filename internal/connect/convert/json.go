@@ -25,8 +25,9 @@ var JSON = connect.ConverterClass{
 	New: func(c connect.Config, use connect.Use) (connect.Converter, error) {
 		j := &jsonConverter{
 			use:     use,
-			schemas: schemasEnable.Get(c), cacheSize: schemasCacheSize.Get(c), replaceNull: replaceNull.Get(c),
-			numeric: strings.EqualFold(decimalFormat.Get(c), "NUMERIC"),
+			schemas: schemasEnable.Get(c), cacheSize: schemasCacheSize.Get(c),
+			replaceNull: replaceNull.Get(c) || use == connect.ForKey && !replaceNull.IsSet(c),
+			numeric:     strings.EqualFold(decimalFormat.Get(c), "NUMERIC"),
 		}
 		if text := schemaContent.Get(c); text != "" {
 			m := newMeter(len(text))
@@ -53,8 +54,8 @@ var (
 			}
 			return nil
 		}))
-	replaceNull = connect.Optional("replace.null.with.default", true, "Whether a null field takes the default of its schema, if it has "+
-		"one.",
+	replaceNull = connect.Optional("replace.null.with.default", false, "Whether a null in an optional field becomes the default of "+
+		"the field. For keys the default is true.",
 		connect.Importance("LOW"), connect.InGroup("Serialization", 1, "MEDIUM", "Replace null with default"))
 	schemaContent = connect.Optional("schema.content", "", "A fixed schema for reading records that have no envelope. It does not "+
 		"affect writing.",
@@ -179,7 +180,7 @@ func (c *jsonConverter) typed(m *meter, s *connect.Schema, text []byte) (connect
 	return connect.Datum{Schema: s, Value: v}, err
 }
 
-// fit turns schema-free JSON into a value of the schema.
+// fit turns schema-free JSON into a value of the schema. A field that is absent or required gets its default whatever replaceNull says.
 func (m *meter) fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (connect.Value, error) {
 	if err := m.step(valueSteps + len(where)); err != nil {
 		return v, err
@@ -187,7 +188,7 @@ func (m *meter) fit(where string, s *connect.Schema, v connect.Value, replaceNul
 	where = brief(where)
 	if v.IsNull() {
 		if def, has := s.Default(); has {
-			if replaceNull {
+			if replaceNull || !s.IsOptional() {
 				v = def
 			}
 			return v, m.take(weight.Of(def)) // a sink may write the default for a null, too
@@ -272,15 +273,15 @@ func (m *meter) fit(where string, s *connect.Schema, v connect.Value, replaceNul
 		if err := m.take(weight.OfFields(s)); err != nil {
 			return v, err
 		}
-		fields := make([]connect.Value, len(s.Fields()))
+		fields, present := make([]connect.Value, len(s.Fields())), make([]bool, len(s.Fields()))
 		for _, e := range v.Entries() {
 			if at := s.FieldIndex(e.Key.Str()); at >= 0 { // others are left out, as in Java
-				fields[at] = e.Value
+				fields[at], present[at] = e.Value, true
 			}
 		}
 		for i, f := range s.Fields() {
 			var err error
-			if fields[i], err = m.fit(where+"."+f.Name, f.Schema, fields[i], replaceNull); err != nil {
+			if fields[i], err = m.fit(where+"."+f.Name, f.Schema, fields[i], replaceNull || !present[i]); err != nil {
 				return v, err
 			}
 		}
@@ -389,7 +390,7 @@ func (c *jsonConverter) payload(dst []byte, where string, s *connect.Schema, v c
 	}
 	if v.IsNull() {
 		def, has := s.Default()
-		if has && c.replaceNull {
+		if has && !def.IsNull() && (c.replaceNull || !s.IsOptional()) {
 			return c.payload(dst, where, s, def)
 		}
 		if s.IsOptional() || has {

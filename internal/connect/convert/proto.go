@@ -31,7 +31,8 @@ var Protobuf = connect.ConverterClass{
 			return &protoFile{FileDescriptor: s.File(), ambiguous: s.AmbiguousIndex}, nil
 		})
 		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
-			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c), keepNull.Get(c)}}, err
+			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c),
+			keepsNull(c, use), keepNull.IsSet(c) && keepNull.Get(c)}}, err
 	},
 }
 
@@ -67,7 +68,8 @@ const protoSpace = "io.confluent.connect.protobuf."
 type protoOptions struct {
 	fullNames, scrub, optional, wrap, raw bool
 	intEnums, sums, empty, index, flat    bool
-	keepNull                              bool
+	keepNull                              bool // in a field that can hold a null
+	omitNull                              bool // a null in any other field is left out, and so is read as zero
 }
 
 type protoConverter struct {

@@ -39,10 +39,7 @@ func newProtoWriter(s *connect.Schema, options protoOptions) *protoWriter {
 }
 
 // protoStruct writes structs as messages, with the fields in the order of their numbers.
-type protoStruct struct {
-	fields   []*protoField
-	keepNull bool // an optional field that is null does not get its default
-}
+type protoStruct struct{ fields []*protoField }
 
 type protoField struct {
 	protoreflect.FieldDescriptor
@@ -50,11 +47,12 @@ type protoField struct {
 	at, branch int // its place in the struct, and in the union there, or -1
 	key, value *protoField
 	message    *protoStruct // nil: of a plain or logical type
+	keepNull   bool         // a null does not become the default
 	entry      bool         // a key or value of a map, which is written whatever it is
 }
 
 func newProtoStruct(s *connect.Schema, m protoreflect.MessageDescriptor, options protoOptions) (*protoStruct, error) {
-	w := &protoStruct{keepNull: options.keepNull}
+	w := &protoStruct{}
 	add := func(name string, s *connect.Schema, at, branch int) error {
 		if options.scrub {
 			name = scrub(name)
@@ -68,6 +66,7 @@ func newProtoStruct(s *connect.Schema, m protoreflect.MessageDescriptor, options
 			return err
 		}
 		f.at, f.branch = at, branch
+		f.keepNull = f.schema.IsOptional() && (options.keepNull && d.HasPresence() || options.omitNull)
 		w.fields = append(w.fields, f)
 		return nil
 	}
@@ -122,7 +121,7 @@ func (w *protoStruct) append(dst []byte, v connect.Value) (_ []byte, err error) 
 			}
 			x = branches[f.branch]
 		}
-		if def, has := f.schema.Default(); has && x.IsNull() && !f.IsList() && !(w.keepNull && f.schema.IsOptional()) {
+		if def, has := f.schema.Default(); has && x.IsNull() && !f.IsList() && !f.keepNull {
 			x = def
 		}
 		if dst, err = f.append(dst, x); err != nil {

@@ -81,7 +81,13 @@ var registryKeys = connect.ConfigDef{
 
 const ownSchema = "Records are written with their own schema; auto.register.schemas=false makes sure that it is a registered one."
 
-var keepNull = connect.Optional("ignore.default.for.nullables", false, "Whether a null in an optional field stays null. Otherwise it becomes the default of the field.", connect.Lenient())
+var keepNull = connect.Optional("ignore.default.for.nullables", true, "Whether a null in an optional field stays null. Otherwise it becomes "+
+	"the default of the field. For keys, and for Protobuf fields that cannot hold a null, the default is false.", connect.Lenient())
+
+// keepsNull reports whether a null in an optional field stays null. Keys follow Confluent's default, because their bytes select a partition.
+func keepsNull(c connect.Config, use connect.Use) bool {
+	return keepNull.Get(c) && (use != connect.ForKey || keepNull.IsSet(c))
+}
 
 func strategy(side string) *connect.Key[string] {
 	const class = "io.confluent.kafka.serializers.subject."

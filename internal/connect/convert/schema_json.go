@@ -25,7 +25,7 @@ var JSONSchema = connect.ConverterClass{
 		} else if notRequired.IsSet(c) {
 			optional = never
 		}
-		made := &schemaConverter{json: &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}}
+		made := &schemaConverter{json: &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepsNull(c, use)}}
 		var err error
 		made.schemas, err = newRegistered(c, use, func(p format.Parsed) (jsonSchema, error) {
 			return parseJSONSchema(p, optional, made.noMaps)

@@ -49,6 +49,7 @@ type rowMapper struct {
 	stringColumn         string
 	keys, fields, epochs []string // pk.fields, fields.whitelist, timestamp.fields.list
 	remove, defaults     bool     // delete.enabled, replace.null.with.default
+	keyDefaults          bool     // a null in the primary key becomes the default, because replace.null.with.default is not set
 	plain                bool     // logical.type.handling.mode=plain
 	unavailable          unavailable.Placeholder
 	events               *eventRules // nil: the records are not read as change events
@@ -179,6 +180,9 @@ func (w *rowMapper) key(from []field) (out []field, err error) {
 		}
 		c := from[at]
 		c.key = true
+		if c.value.IsNull() && c.schema != nil && w.keyDefaults {
+			c.value, _ = c.schema.Default()
+		}
 		out = append(out, c)
 	}
 	return out, nil
@@ -189,7 +193,7 @@ func (w *rowMapper) fieldsOf(d connect.Datum) (out []field, err error) {
 	case connect.TypeStruct:
 		for i, f := range d.StructSchema().Fields() {
 			v := d.StructFields()[i]
-			if v.IsNull() && w.defaults {
+			if v.IsNull() && (w.defaults || !f.Schema.IsOptional()) {
 				v, _ = f.Schema.Default()
 			}
 			out = append(out, field{name: f.Name, schema: f.Schema, value: v})

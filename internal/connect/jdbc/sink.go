@@ -81,6 +81,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.evolves = autoEvolve.Get(c)
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
+	s.mapper.keyDefaults = !nullDefaults.IsSet(c)
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
 	s.encoder.binaryStrings = binaryStrings.Get(c)

@@ -48,8 +48,8 @@ var (
 		connect.NullDefault(), checkTypes("TABLE", "PARTITIONED TABLE", "VIEW", "FOREIGN TABLE"), connect.Lenient())
 	stringColumn = connect.Optional("string.output.value.column.name", "record_value",
 		"The column for a value whose schema is a string, as from StringConverter.", connect.NotEmpty(), connect.Lenient())
-	nullDefaults = connect.Optional("replace.null.with.default", true, "Whether a field that is null is written as the default of its schema.",
-		connect.Lenient())
+	nullDefaults = connect.Optional("replace.null.with.default", false,
+		"Whether a null in an optional field is written as the default of the field. For the primary key the default is true.", connect.Lenient())
 	dateZone = connect.Optional("date.timezone", "UTC",
 		"UTC writes a Date as it is. DB_TIMEZONE writes the day that db.timezone has at midnight UTC, which is the day before in zones west of UTC.",
 		connect.AnyCase("UTC", "DB_TIMEZONE"), connect.Lenient())

@@ -118,7 +118,7 @@ func (g *withholder) report(topic string, omit []string) {
 
 func withheldAdvice(name string) string {
 	return fmt.Sprintf("If that column was renamed, add %q to the setting that hides it. Otherwise confirm the new column with a "+
-		"ReplaceField$Value transform that renames it to itself (renames=%[1]s:%[1]s, replace.null.with.default=false). "+
+		"ReplaceField$Value transform that renames it to itself (renames=%[1]s:%[1]s). "+
 		"Keep the former name hidden, because older records still have it", name)
 }
 

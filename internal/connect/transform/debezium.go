@@ -43,7 +43,7 @@ func columnOf(key *connect.Key[string], c connect.Config, kind connect.Type) col
 	return column{strings.TrimSpace(key.Get(c)), key.Info().Name, kind}
 }
 
-// in returns the column's value, or its default instead of null.
+// in returns the column's value.
 func (c column) in(row connect.Datum) (connect.Datum, error) {
 	d := member(row, c.name)
 	if d.Schema == nil {
@@ -52,8 +52,18 @@ func (c column) in(row connect.Datum) (connect.Datum, error) {
 	if c.kind != connect.TypeNull && d.Schema.Type() != c.kind {
 		return d, fmt.Errorf("%s needs a column of type %s, but %s is of type %s", c.setting, c.kind, c.name, d.Schema.Type())
 	}
-	d.Value = field(connect.Field{Schema: d.Schema}, d.Value, true)
+	d.Value = field(connect.Field{Schema: d.Schema}, d.Value, false)
 	return d, nil
+}
+
+// orDefault returns the column's value, or its default instead of null. It is for the columns that select a key, a topic, a partition or a
+// schema, which follow Debezium.
+func (c column) orDefault(row connect.Datum) (connect.Datum, error) {
+	d, err := c.in(row)
+	if err == nil {
+		d.Value = field(connect.Field{Schema: d.Schema}, d.Value, true)
+	}
+	return d, err
 }
 
 // tally counts the events of a step whose failure does not stop a record. `millrace connect explain` reports the failures.

@@ -72,7 +72,7 @@ var orderRow = connect.Struct(connect.StructOf("shop.t1.Value", named("id", conn
 	named("region", connect.StringSchema.Optional().WithDefault(connect.StringValue("eu")))), connect.Int32Value(7))
 
 func TestWhatADeletionAndItsTombstoneBecome(t *testing.T) {
-	const mode, old = "delete.tombstone.handling.mode=", `{"id":7,"region":"eu","__deleted":"true"}`
+	const mode, old = "delete.tombstone.handling.mode=", `{"id":7,"region":null,"__deleted":"true"}`
 	for settings, want := range map[string]string{
 		"": "null -", mode + "drop": "- -", mode + "delete-to-tombstone": "null -", mode + "rewrite": old + " -",
 		mode + "rewrite-with-tombstone": old + " null", mode + "drop; drop.tombstones=false": "- -",
@@ -108,7 +108,7 @@ func TestExtractNewRecordState(t *testing.T) {
 	for _, test := range []struct{ op, settings, want string }{
 		{"c", "", `shop.t1 {"id":7} {"id":7,"region":null}`},
 		{"t", "", "-"},
-		{"u", "delete.handling.mode=rewrite; replace.null.with.default=false", `"region":null,"__deleted":"false"}`},
+		{"u", "delete.handling.mode=rewrite; replace.null.with.default=true", `"region":"eu","__deleted":"false"}`},
 		{"c", "add.fields=op,table:t,ts_ms,source.ts_ms,id,absent", `"__op":"c","__t":"t1","__ts_ms":2,"__source_ts_ms":1,"__id":null}`},
 		{"c", "add.fields=id; add.fields.prefix=", "duplication id"},
 		{"c", "add.fields=a:b:c", "a:b:c is not FIELD or FIELD:NAME"},

@@ -83,7 +83,8 @@ var (
 
 var (
 	flattenDelimiter = connect.Optional("delimiter", ".", "The separator between the parts of a flattened field's name.")
-	flatten          = sided("Flatten", "Flattens nested fields, and joins their names with a delimiter.", connect.ConfigDef{flattenDelimiter}, newFlatten)
+	flatten          = sided("Flatten",
+		"Flattens nested fields, and joins their names with a delimiter.", connect.ConfigDef{flattenDelimiter, replaceNull}, newFlatten)
 )
 
 // maxJoined bounds the bytes of the names that Flatten makes for a record. Each inner name repeats all outer ones.
@@ -92,7 +93,7 @@ const maxJoined = 16 << 20
 var errJoined = fmt.Errorf("the joined names of the fields take more than %d MiB", maxJoined>>20)
 
 func newFlatten(c connect.Config) (change, error) {
-	delimiter := flattenDelimiter.Get(c)
+	delimiter, replace := flattenDelimiter.Get(c), replaceNull.Get(c)
 	var schemas memo[*connect.Schema]
 	return func(_ *connect.Record, d *connect.Datum) error {
 		if d.IsNull() {
@@ -138,7 +139,7 @@ func newFlatten(c connect.Config) (change, error) {
 		if err != nil {
 			return err
 		}
-		*d = connect.Struct(s, flatValues(make([]connect.Value, 0, len(s.Fields())), d.Schema, d.Value)...)
+		*d = connect.Struct(s, flatValues(make([]connect.Value, 0, len(s.Fields())), d.Schema, d.Value, replace)...)
 		return nil
 	}, nil
 }
@@ -190,14 +191,14 @@ func flatSchema(out []connect.Field, prefix string, join func(prefix, name strin
 }
 
 // flatValues appends the values of a struct, and as many nulls for one that is null.
-func flatValues(out []connect.Value, s *connect.Schema, v connect.Value) []connect.Value {
+func flatValues(out []connect.Value, s *connect.Schema, v connect.Value, replace bool) []connect.Value {
 	for i, f := range s.Fields() {
 		var inner connect.Value
 		if !v.IsNull() {
-			inner = field(f, v.StructFields()[i], true)
+			inner = field(f, v.StructFields()[i], replace)
 		}
 		if f.Schema.Type() == connect.TypeStruct {
-			out = flatValues(out, f.Schema, inner)
+			out = flatValues(out, f.Schema, inner, replace)
 			continue
 		}
 		out = append(out, inner)
@@ -309,7 +310,7 @@ var (
 		Class: javaPackage + "ValueToKey", Version: version, Doc: "Fields of the value become the key.",
 		Config: connect.ConfigDef{keyFields, replaceNull},
 		New: func(c connect.Config) (connect.Transform, error) {
-			names, replace := keyFields.Get(c), replaceNull.Get(c)
+			names, replace := keyFields.Get(c), replaceNull.Get(forKey(c))
 			var schemas memo[picked]
 			return whole(func(r *connect.Record) (bool, error) {
 				const purpose = "copying fields from value to key"

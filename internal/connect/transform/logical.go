@@ -84,17 +84,17 @@ func (l *logicalRouter) Apply(r *connect.Record) (bool, error) {
 	} else if err := isStruct(&r.Key, "Updating schema"); err != nil {
 		return false, err
 	} else {
-		r.Key = refill(to.key, r.Key.Value)
+		r.Key = refill(to.key, r.Key.Value, true)
 		if l.unique {
 			r.Key.StructFields()[len(from.key.Fields())] = connect.StringValue(to.table)
 		}
 	}
 	if to.event != nil {
-		r.Value = refill(to.event, r.Value.Value)
+		r.Value = refill(to.event, r.Value.Value, false)
 		values := r.Value.StructFields()
 		for i, f := range to.event.Fields() {
 			if isRow(f) && !values[i].IsNull() {
-				values[i] = refill(f.Schema, values[i]).Value
+				values[i] = refill(f.Schema, values[i], false).Value
 			}
 		}
 	}
@@ -106,11 +106,11 @@ func isRow(f connect.Field) bool {
 	return (f.Name == "before" || f.Name == "after") && f.Schema.Type() == connect.TypeStruct
 }
 
-// refill copies a struct into a new one whose schema begins with the same fields. Null becomes the default, as in Debezium.
-func refill(s *connect.Schema, old connect.Value) connect.Datum {
+// refill copies a struct into a new one whose schema begins with the same fields. In a key, a null becomes the default.
+func refill(s *connect.Schema, old connect.Value, isKey bool) connect.Datum {
 	values := make([]connect.Value, len(s.Fields()))
 	for i, v := range old.StructFields() {
-		values[i] = field(s.Fields()[i], v, true)
+		values[i] = field(s.Fields()[i], v, isKey)
 	}
 	return connect.Struct(s, values...)
 }

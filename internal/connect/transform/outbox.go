@@ -136,8 +136,8 @@ func (o *outbox) record(event *connect.Record) (r connect.Record, err error) {
 		return r, err
 	}
 	id, noID := o.id.in(row)
-	key, noKey := o.key.in(row)
-	route, noRoute := o.route.in(row)
+	key, noKey := o.key.orDefault(row)
+	route, noRoute := o.route.orDefault(row)
 	payload, noPayload := o.payloadOf(row)
 	at, noTime := o.timeOf(row, event.Value)
 	if err := errors.Join(noID, noKey, noRoute, noPayload, noTime); err != nil {
@@ -201,7 +201,11 @@ func (o *outbox) timeOf(row, event connect.Datum) (at time.Time, err error) {
 // place puts the additional columns into the headers and the partition, and returns those for the envelope.
 func (o *outbox) place(r *connect.Record, row connect.Datum) (envelope []connect.Header, err error) {
 	for _, p := range o.more {
-		switch d, err := p.in(row); {
+		read := p.in
+		if p.place == "partition" {
+			read = p.orDefault
+		}
+		switch d, err := read(row); {
 		case d.Schema == nil && o.skipMissing:
 		case err != nil:
 			return nil, err
@@ -230,7 +234,7 @@ func (o *outbox) wrap(row connect.Datum, route string, members []connect.Header)
 	last := strings.LastIndexByte(name, '.') + 1
 	s = s.Named(strings.TrimSuffix(name[:last]+route+"."+name[last:], "."))
 	if o.version.name != "" {
-		version, err := o.version.in(row)
+		version, err := o.version.orDefault(row)
 		if err != nil {
 			return row, err
 		}

@@ -43,6 +43,9 @@ func sided(name, doc string, config connect.ConfigDef, make func(c connect.Confi
 		return connect.TransformClass{
 			Class: javaPackage + name + "$" + side, Version: version, Doc: doc, Config: config,
 			New: func(c connect.Config) (connect.Transform, error) {
+				if side == "Key" {
+					c = forKey(c)
+				}
 				f, err := make(c)
 				if err != nil {
 					return nil, err
@@ -62,11 +65,21 @@ type whole func(r *connect.Record) (keep bool, err error)
 
 func (f whole) Apply(r *connect.Record) (bool, error) { return f(r) }
 
-var replaceNull = connect.Optional("replace.null.with.default", true, "Whether a field that is null gets the default value of its schema.")
+var replaceNull = connect.Optional("replace.null.with.default", false,
+	"Whether a null in an optional field becomes the default of the field. For keys the default is true.")
 
-// field returns the value of a field of a struct, and its default instead of null if this is wanted.
+// forKey returns the configuration of a transform that makes a key. Keys follow Kafka's default, because they select a partition, a row
+// and a document.
+func forKey(c connect.Config) connect.Config {
+	if replaceNull.IsSet(c) {
+		return c
+	}
+	return c.With(replaceNull.Info().Name, "true")
+}
+
+// field returns the value of a field of a struct. A null becomes the default if the field is required, or if replace is set.
 func field(f connect.Field, v connect.Value, replace bool) connect.Value {
-	if v.IsNull() && replace {
+	if v.IsNull() && (replace || !f.Schema.IsOptional()) {
 		v, _ = f.Schema.Default()
 	}
 	return v

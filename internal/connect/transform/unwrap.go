@@ -107,7 +107,8 @@ func nullable(s *connect.Schema) *connect.Schema {
 type unwrap struct {
 	deletes         string // drop, tombstone, delete-to-tombstone or rewrite
 	keepTombstones  bool
-	replace         bool
+	replace         bool // in the value
+	replaceInKey    bool
 	route           column
 	fields, headers []eventField
 
@@ -133,7 +134,7 @@ func (u *unwrap) checkSkipped(r *connect.Record) {
 
 func newUnwrap(c connect.Config) (connect.Transform, error) {
 	u := &unwrap{
-		replace: replaceNull.Get(c), route: columnOf(unwrapRoute, c, connect.TypeString),
+		replace: replaceNull.Get(c), replaceInKey: replaceNull.Get(forKey(c)), route: columnOf(unwrapRoute, c, connect.TypeString),
 		fields:     eventFields(unwrapFields.Get(c), unwrapFieldPrefix.Get(c)),
 		headers:    eventFields(unwrapHeaders.Get(c), unwrapHeaderPrefix.Get(c)),
 		dropHeader: unwrapDropHeader.Get(c), dropFromKey: unwrapDropFromKey.Get(c), dropOptional: unwrapDropOptional.Get(c),
@@ -210,7 +211,7 @@ func (u *unwrap) reroute(r *connect.Record, row connect.Datum) error {
 	if u.route.name == "" {
 		return nil
 	}
-	topic, err := u.route.in(row)
+	topic, err := u.route.orDefault(row)
 	if err == nil && strings.TrimSpace(topic.Str()) != "" {
 		r.Topic = topic.Str()
 	}
@@ -281,7 +282,7 @@ func (u *unwrap) dropFields(r *connect.Record) error {
 			return err
 		}
 		if len(p.from) < len(d.Schema.Fields()) {
-			*d = p.of(d, u.replace)
+			*d = p.of(d, u.replace || d == &r.Key && u.replaceInKey)
 		}
 	}
 	return nil

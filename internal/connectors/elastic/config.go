@@ -71,7 +71,7 @@ var (
 		connect.AnyCase("typed", "plain"))
 	compactMaps = connect.Optional("compact.map.entries", true,
 		"Whether a map with string keys becomes an object, instead of an array of objects with key and value.")
-	replaceNull = connect.Optional("replace.null.with.default", true, "Whether a null in an optional field becomes the field's default.", connect.Lenient())
+	replaceNull = connect.Optional("replace.null.with.default", false, "Whether a null in an optional field becomes the field's default.", connect.Lenient())
 	dropInvalid = connect.Optional("drop.invalid.message", false,
 		"Whether a record that cannot become a document is skipped even with errors.tolerance=none.")
 	writeMethod = connect.Optional("write.method", insert, "INSERT replaces a document, UPSERT merges the fields of the record into it.",

@@ -11,8 +11,8 @@ func TestANullInAFieldWithADefault(t *testing.T) {
 	region := connect.StringSchema.WithDefault(connect.StringValue("eu"))
 	row := connect.StructOf("", connect.Field{Name: "from", Schema: region}, connect.Field{Name: "to", Schema: region.Optional()})
 	for want, settings := range map[string][]string{
-		`{"from":"eu","to":"eu"}`: nil,
-		`{"from":"eu","to":null}`: {"replace.null.with.default", "false"},
+		`{"from":"eu","to":"eu"}`: {"replace.null.with.default", "true"},
+		`{"from":"eu","to":null}`: nil,
 	} {
 		f := elasticmock.New(t, 1)
 		s := newSink(t, f, settings...)

@@ -79,6 +79,9 @@ func (p *partitioner) time(r *connect.SinkRecord) (time.Time, error) {
 	if !found {
 		return time.Time{}, fmt.Errorf("the record has no field %s, which timestamp.field names", p.timeField)
 	}
+	if d.IsNull() && d.Schema != nil { // the record needs a directory, and the null itself is written unchanged
+		d.Value, _ = d.Schema.Default()
+	}
 	switch d.Type() {
 	case connect.TypeInt32, connect.TypeInt64:
 		return p.timeOfInteger(d), nil

@@ -18,3 +18,14 @@ func TestTheSchemaGivesTheUnitOfATimeField(t *testing.T) {
 		}
 	}
 }
+
+func TestANullTimeFieldSelectsTheDirectoryOfItsDefault(t *testing.T) {
+	p, err := newPartitioner(connect.Config{}.With("timezone", "UTC", "timestamp.extractor", "RecordField", "timestamp.field", "at"), dailyPartitioner)
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := connect.StructOf("", connect.Field{Name: "at", Schema: connect.TimestampSchema.Optional().WithDefault(connect.Int64Value(5))})
+	if at, err := p.time(&connect.SinkRecord{Record: connect.Record{Value: connect.Struct(row)}}); err != nil || at.UnixMilli() != 5 {
+		t.Errorf("%v, %v", at, err)
+	}
+}
