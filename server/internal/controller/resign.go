@@ -16,6 +16,10 @@ import (
 //
 // That a broker is unfenced does not show that it runs: a new controller gives every broker a fresh session, and a session may be longer
 // than the leader assumes. So a resignation needs a recent heartbeat from each remaining member.
+//
+// A missing heartbeat does not show that a broker is down either: it may still be looking for this controller, or this controller may
+// have been paused. That case gets the retriable error REPLICA_NOT_AVAILABLE. After INELIGIBLE_REPLICA, the leader would shrink the ISR
+// to itself, and could never resign again.
 
 // maxHeartbeatAge is how long a heartbeat counts as evidence that its broker is running. It covers the longest interval between two
 // heartbeats plus a slow round trip, and is shorter than the silence of the followers after which a leader resigns.
@@ -30,7 +34,7 @@ func (v *view) resign(at kafka.TopicIDPartition, p *metadata.Partition, successo
 		return nil, kafka.IneligibleReplica
 	}
 	if slices.ContainsFunc(c.isr, func(id int32) bool { return !v.isRunning(id) }) {
-		return nil, kafka.IneligibleReplica
+		return nil, kafka.ReplicaNotAvailable
 	}
 	changed, _ := c.record()
 	return []record{changed}, kafka.NewLeaderElected

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
@@ -17,6 +18,22 @@ func (k *cluster) runWith(d time.Duration, brokers ...int32) {
 			k.beat(id, false, false)
 		}
 	}
+}
+
+// resign has broker 1 offer the first partition to brokers 2 and 3, and returns the controller's result.
+func (k *cluster) resign(entry wire.AlterPartitionRequestPartitions) kafka.ErrorCode {
+	k.t.Helper()
+	p := k.first()
+	entry.LeaderEpoch, entry.PartitionEpoch = p.LeaderEpoch, p.PartitionEpoch
+	entry.NewIsrWithEpochs = []wire.AlterPartitionRequestNewIsrWithEpochs{{BrokerID: 2, BrokerEpoch: -1}, {BrokerID: 3, BrokerEpoch: -1}}
+	topic := wire.AlterPartitionRequestTopics{TopicID: k.log.committed.Topic("t").ID, Partitions: []wire.AlterPartitionRequestPartitions{entry}}
+	response, err := k.ask(&wire.AlterPartitionRequest{
+		BrokerID: 1, BrokerEpoch: k.log.committed.Broker(1).Epoch, Topics: []wire.AlterPartitionRequestTopics{topic},
+	})
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	return response.(*wire.AlterPartitionResponse).Topics[0].Partitions[0].ErrorCode
 }
 
 func TestAResignationNeedsARecentHeartbeatOfEachRemainingMember(t *testing.T) {
@@ -56,8 +73,17 @@ func TestAResignationNeedsARecentHeartbeatOfEachRemainingMember(t *testing.T) {
 				f.c.sessionTimeout = 18 * time.Second
 				f.runWith(time.Second, 1, 2, 3)
 				row.history(f)
-				f.propose(request, 2, 3)
+				code := f.resign(request)
 				f.wantFirst("after the resignation", row.leader, 1, 2, 3)
+				if row.leader == 2 {
+					return
+				}
+				if code != kafka.ReplicaNotAvailable {
+					t.Errorf("the refusal is %v, after which the leader does not ask again", code)
+				}
+				f.runWith(time.Second, 1, 2, 3)
+				f.resign(request)
+				f.wantFirst("after all brokers were heard", 2, 1, 2, 3)
 			})
 		}
 	}

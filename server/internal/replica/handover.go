@@ -45,6 +45,10 @@ type handover struct {
 	refusedAsStale bool
 	// isResignation is true if the leader resigns because no follower reaches it (resign.go).
 	isResignation bool
+	// retryUntil is when the leader stops repeating a resignation that the controller answers with REPLICA_NOT_AVAILABLE. It is 0
+	// before the first such response. Without it: 1. a follower's heartbeats stay too rare for the controller, but keep its session
+	// alive, 2. the leader keeps its ISR and asks forever, 3. writes with acks=1 wait forever.
+	retryUntil time.Duration
 	// deadline is the time of the leader's next action. While the followers are catching up, that action is to abort the handover.
 	// After the request to the controller, it is to repeat the request. After an abort, no new handover begins before this time.
 	deadline time.Duration
@@ -182,6 +186,11 @@ func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	case kafka.None:
 		h.mayBeAccepted.Store(false)
 		p.abortHandover(h, now)
+	case kafka.ReplicaNotAvailable:
+		if h.isResignation && p.retriesResignation(h, now) {
+			return
+		}
+		fallthrough
 	case kafka.IneligibleReplica, kafka.InvalidRequest:
 		h.mayBeAccepted.Store(false)
 		// The resignation was refused, so the ISR shrinks instead. If that fails at first, the next attempt must not have to wait

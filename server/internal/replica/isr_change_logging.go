@@ -40,11 +40,12 @@ func (p *Partition) isrMemberChanges(isr []replication.ISRMember, now time.Durat
 	return moves
 }
 
-// logISRChanges logs the changes of one AlterPartition request that the controller has accepted. Partitions with the same follower
-// and the same reason share one line.
+// logISRChanges logs the changes of one AlterPartition request that the controller has accepted, and the resignations that it has
+// finally refused. Partitions with the same follower and the same reason share one line.
 func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 	var moves streak.Summary[isrMemberChange]
 	var resignations streak.Summary[int32]
+	var refusals streak.Summary[kafka.ErrorCode]
 	for i, c := range changes {
 		switch h := c.handover; {
 		case errs[i] == nil:
@@ -53,6 +54,8 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 			}
 		case h != nil && h.isResignation && kafka.CodeOf(errs[i]) == kafka.NewLeaderElected:
 			resignations.Add(h.successor, c.partition.tp())
+		case h != nil && h.isResignation && !h.delaysAcks.Load():
+			refusals.Add(kafka.CodeOf(errs[i]), c.partition.tp())
 		}
 	}
 	for move, partitions := range moves.All() {
@@ -70,5 +73,9 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 	for successor, partitions := range resignations.All() {
 		m.log.Warn("resigned as the leader of partitions, because no follower reaches this broker although they are running; check "+
 			"its inter-broker listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
+	}
+	for code, partitions := range refusals.All() {
+		m.log.Warn("no follower reaches this broker, but the controller has refused its resignation, so the ISR will shrink; check "+
+			"that the followers are running, and this broker's inter-broker listener and firewall", "broker", m.nodeID, "err", code, partitions)
 	}
 }

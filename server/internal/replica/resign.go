@@ -8,8 +8,8 @@ import (
 
 // If no follower can reach a leader although the controller still can, the fault is probably the leader's, so it resigns instead of
 // shrinking the ISR. replication/resign.go decides when. A resignation is a handover (handover.go) that does not wait for the
-// followers to catch up, and in which the leader also leaves the ISR. The controller refuses it unless it gets heartbeats from the
-// followers itself (controller/resign.go), and the ISR then shrinks as usual.
+// followers to catch up, and in which the leader also leaves the ISR. The controller accepts it only if it gets heartbeats from the
+// followers itself (controller/resign.go). The leader waits one session timeout for that, and then shrinks the ISR as usual.
 //
 // After a resignation, the broker's heartbeats say that it is unreachable. The controller then gives it no leadership back, and asks
 // the other brokers to probe it. That state ends when their probes arrive.
@@ -53,6 +53,16 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 		}
 	}
 	return true
+}
+
+// retriesResignation reports whether the leader keeps its ISR and asks again, after the controller has answered that it lacks a recent
+// heartbeat of a follower. Within one session timeout, the controller either receives that heartbeat or fences the follower. The
+// controller's timeout may differ from this node's, and the lease shows it. The caller holds mu.
+func (p *Partition) retriesResignation(h *handover, now time.Duration) bool {
+	if m := p.dir.manager; h.retryUntil == 0 {
+		h.retryUntil = now + max(m.broker.BrokerSession, m.leaseTerm())
+	}
+	return now < h.retryUntil
 }
 
 // isrHasAckedRecords reports whether the in-sync followers have all records that producers consider written, and so will not send

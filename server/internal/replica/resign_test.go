@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -26,7 +27,7 @@ type cutLeader struct {
 func newCutLeader(t *testing.T, minISR string) *cutLeader {
 	c := new(cutLeader)
 	c.clique = cliqueOf(t, 3, func(o *Options) {
-		o.Broker.SyncStallTimeout = 5 * time.Second
+		o.Broker.SyncStallTimeout, o.Broker.BrokerSession = 5*time.Second, 2*time.Second
 		if o.NodeID == 1 {
 			c.lease.Cluster, o.Cluster = o.Cluster, &c.lease
 			o.Log = slog.New(slog.NewTextHandler(&c.log, nil))
@@ -145,6 +146,43 @@ func TestALeaderThatNoFollowerReaches(t *testing.T) {
 				if !strings.Contains(c.log.String(), row.want) {
 					t.Errorf("the log lacks %q:\n%s", row.want, &c.log)
 				}
+			})
+		})
+	}
+}
+
+func TestAResignationWaitsOneSessionForTheControllerToHearTheFollowers(t *testing.T) {
+	const refused = "the controller has refused its resignation"
+	for _, row := range []struct {
+		name string
+		// electionTakes begins with the leader's first request, and heardAfter with the end of the election.
+		electionTakes, heardAfter time.Duration
+		isr                       []int32
+		refusalsLogged            int
+	}{
+		{"a follower is heard late", 0, 1500 * time.Millisecond, []int32{2, 3}, 0},
+		{"the election is longer than a session", 10 * time.Second, 1500 * time.Millisecond, []int32{2, 3}, 0},
+		{"a follower is never heard", 0, time.Hour, []int32{1}, 1},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCutLeader(t, "2")
+				firstRequest := sync.OnceValue(time.Now)
+				c.refuse(func(r wire.AlterPartitionRequestPartitions) error {
+					switch since := time.Since(firstRequest()); {
+					case since < row.electionTakes:
+						return kafka.NetworkException
+					case r.Unreachable && since < row.electionTakes+row.heardAfter:
+						return kafka.ReplicaNotAvailable
+					}
+					return nil
+				})
+				c.setCut(true, 2, 3)
+				time.Sleep(14*time.Second + row.electionTakes)
+				isr := c.isr("t", 0)
+				c.close()
+				check(t, "the ISR", isr, row.isr)
+				check(t, "refusals in the log", strings.Count(c.log.String(), refused), row.refusalsLogged)
 			})
 		})
 	}
