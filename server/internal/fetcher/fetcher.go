@@ -34,6 +34,8 @@ type fetcher struct {
 	due     []*following // to be checked for the next request
 	gone    []kafka.TopicIDPartition
 	running bool
+	// openings counts the logs that are being opened, and keptBytes the records that wait for them (open.go).
+	openings, keptBytes int
 	// leaving are the partitions that belong to another fetcher since the pool was resized (resize.go).
 	leaving []*following
 	// releases are the times at which throttled replicas come back.
@@ -47,7 +49,7 @@ type fetcher struct {
 	refused  *following
 	refusals streak.Streak
 
-	// wake holds a token when a log was flushed, joined one when there is a partition that the request under way lacks.
+	// wake holds a token when a log was flushed or opened, joined one when there is a partition that the request under way lacks.
 	wake, joined chan struct{}
 
 	// Only the goroutine touches what follows.
@@ -80,9 +82,9 @@ type following struct {
 	lateFor time.Duration
 	// stuck is true while its directory has not stored the last answer (store.go), or its log is being opened (open.go).
 	stuck bool
-	// opened is true from the opening of its log until the next answer. Without it: 1. the opening fails, 2. the next answer starts
-	// another one, 3. no Store ever reports the error.
-	opened bool
+	// dropped is true from an answer that was dropped for the opening of its log until the next answer. Without it: 1. the opening
+	// fails, 2. the next answer starts another one and is dropped too, 3. no Store ever reports the error.
+	dropped bool
 	// sentIn is the first request that had the partition since it was last left out, or 0.
 	sentIn uint64
 	// waitsSince is fetcher.answers when it last got records, fell behind, or joined the session.
@@ -200,6 +202,8 @@ func (f *fetcher) run() {
 			select {
 			case <-f.joined:
 				continue
+			case <-f.wake:
+				continue
 			case <-ctx.Done():
 				return
 			}
@@ -271,6 +275,9 @@ func (f *fetcher) request() *wire.FetchRequest {
 	}
 	f.sent++
 	r.MaxWaitMs = f.untilRelease(r.MaxWaitMs)
+	if f.openings > 0 {
+		r.MaxWaitMs = min(r.MaxWaitMs, openingWaitMs)
+	}
 	if f.sessionEpoch == 0 { // a new session: all of them
 		if !f.sessionless {
 			r.MaxWaitMs = 0 // the response creates the session, so ask for it at once
@@ -405,7 +412,7 @@ func (f *fetcher) take(r fetchResult) {
 		f.failures.End(f.pool.o.Log, "fetching from a leader works again", "leader", f.leader)
 	}
 	var came deliveries
-	var opening []Answer
+	var openings []logOpening
 	f.mu.Lock()
 	for i := range r.response.Responses {
 		t := &r.response.Responses[i]
@@ -413,8 +420,8 @@ func (f *fetcher) take(r fetchResult) {
 			a := &t.Partitions[j]
 			if x := f.parts[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: a.PartitionIndex}]; x != nil {
 				f.markDue(x) // whatever becomes of the answer, the next request says where the log is
-				if f.beginOpening(x, a) {
-					opening = append(opening, Answer{Response: a, of: x})
+				if f.mustOpen(x, a) {
+					openings = append(openings, f.beginOpening(x, a))
 				} else {
 					came.add(x, a)
 				}
@@ -427,9 +434,8 @@ func (f *fetcher) take(r fetchResult) {
 		}
 	}
 	f.mu.Unlock()
-	for _, a := range opening {
-		f.throttle(a.of, a.Response) // the bytes have crossed the network
-		f.pool.running.Go(func() { f.open(a.of) })
+	for _, o := range openings {
+		f.startOpening(o)
 	}
 	if !f.pool.o.Consumer {
 		f.storeAll(came, r.release)

@@ -1,37 +1,105 @@
 package fetcher
 
-import "github.com/millrace-io/millrace/internal/wire"
+import (
+	"bytes"
+
+	"github.com/millrace-io/millrace/internal/wire"
+)
 
 // A log that was idle, or has not been used since the broker started, is read from the disk before it can store an answer. That can take
-// seconds, and the fetcher's other partitions must not wait for it. So the fetcher drops such an answer, leaves the partition out while
-// another goroutine opens the log, and then asks again. This costs the partition one round trip, and holds no response in memory.
+// seconds, and the fetcher's other partitions must not wait for it. So the fetcher leaves the partition out, while another goroutine opens
+// the log and stores a copy of the answer.
+//
+// After a restart every log is cold, so an opening must not cost a second transfer of any record:
+//
+//   - The copies of one fetcher may take replica.fetch.response.max.bytes. Only beyond that, when the disk is slower than the network, is
+//     an answer dropped and fetched again.
+//   - An opened replica does not overtake the request under way, whose response may be large and half transferred. It waits for the next
+//     request, and the leader may park requests only briefly while logs are being opened.
 
-// maxOpenings is how many logs of one directory are opened at a time. Each takes a thread and a few file descriptors.
-const maxOpenings = 8
+const (
+	// maxOpenings is how many logs of one directory are opened at a time. Each takes a thread and a few file descriptors.
+	maxOpenings = 8
+	// openingWaitMs is the longest wait that a request asks for while a log is being opened.
+	openingWaitMs = 10
+)
 
-// beginOpening reports whether a replica's log must be opened instead of storing the response, and takes it out of the requests if so.
-// The caller holds mu.
-func (f *fetcher) beginOpening(x *following, response *wire.FetchResponsePartitions) bool {
-	x.opened = !x.opened && !f.pool.manual && x.Replica.MustOpen(response) // the simulator allows no goroutine, so Store opens the log
-	if x.opened {
-		f.stick(x)
-	}
-	return x.opened
+// logOpening is the opening of one log, for an answer.
+type logOpening struct {
+	Answer
+	// kept is true if the answer is a copy. Otherwise it is valid only until the fetcher releases the response.
+	kept bool
 }
 
-// open opens the log of a replica, and puts it back into the requests.
-func (f *fetcher) open(x *following) {
-	turns := f.pool.openingsOf(x.Directory)
-	select {
-	case turns <- struct{}{}:
-	case <-f.pool.ctx.Done():
-		return
+// mustOpen reports whether a replica's log must be opened before the response is stored. The caller holds mu.
+func (f *fetcher) mustOpen(x *following, response *wire.FetchResponsePartitions) bool {
+	if x.dropped {
+		x.dropped = false
+		return false
 	}
+	return !f.pool.manual && x.Replica.MustOpen(response) // the simulator allows no goroutine, so Store opens the log
+}
+
+// beginOpening takes a replica out of the requests, and reserves the memory for a copy of its answer if it can. The caller holds mu.
+func (f *fetcher) beginOpening(x *following, response *wire.FetchResponsePartitions) logOpening {
+	f.stick(x)
+	f.openings++
+	x.dropped = f.keptBytes > int(f.pool.o.Config.ResponseMaxBytes)
+	if !x.dropped {
+		f.keptBytes += len(response.Records)
+	}
+	return logOpening{Answer: x.answer(response), kept: !x.dropped}
+}
+
+// startOpening copies or drops the answer, and has the log opened in the background. The response is not released yet.
+func (f *fetcher) startOpening(o logOpening) {
+	if o.kept {
+		response := *o.Response
+		response.Records = bytes.Clone(response.Records)
+		o.Response = &response
+	} else {
+		f.throttle(o.of, o.Response) // the bytes have crossed the network
+		o.Response = nil
+	}
+	f.pool.running.Go(func() {
+		turns := f.pool.openingsOf(o.of.Directory)
+		select {
+		case turns <- struct{}{}:
+			f.open(o)
+			<-turns
+		case <-f.pool.ctx.Done():
+		}
+	})
+}
+
+// open opens the log of a replica, stores the answer if it was kept, and puts the replica back into the requests.
+func (f *fetcher) open(o logOpening) {
+	x, keptBytes := o.of, 0
 	x.Replica.Open()
-	<-turns
+	if o.kept {
+		keptBytes = len(o.Response.Records)
+		f.storeKept(o.Answer)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.openings--
+	f.keptBytes -= keptBytes
 	f.unstick(x)
+	signal(f.wake)
+}
+
+// storeKept stores an answer that has waited for its log, unless the replica has left this fetcher or has a new leader epoch. Another
+// fetcher may have waited for the same log, and would store at the same moment.
+func (f *fetcher) storeKept(a Answer) {
+	x := a.of
+	f.mu.Lock()
+	stale := x.over || x.epoch != a.Epoch
+	f.mu.Unlock()
+	if stale {
+		f.throttle(x, a.Response)
+		return
+	}
+	f.store(&delivery{dir: x.Directory, answers: []Answer{a}})
 }
 
 func (p *Pool) openingsOf(dir Directory) chan struct{} {

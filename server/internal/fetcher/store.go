@@ -23,12 +23,18 @@ type delivery struct {
 // deliveries are those of one response.
 type deliveries []*delivery
 
-// add adds the answer for a replica. The caller holds fetcher.mu.
-func (all *deliveries) add(x *following, response *wire.FetchResponsePartitions) {
+// answer pairs the leader's response for a replica with the position that was asked for. The caller holds fetcher.mu.
+func (x *following) answer(response *wire.FetchResponsePartitions) Answer {
 	a := Answer{Replica: x.Replica, Response: response, Epoch: x.epoch, FetchOffset: x.asked.End, of: x}
 	if x.epoch != x.askedEpoch {
 		a.FetchOffset = -1
 	}
+	return a
+}
+
+// add adds the answer for a replica. The caller holds fetcher.mu.
+func (all *deliveries) add(x *following, response *wire.FetchResponsePartitions) {
+	a := x.answer(response)
 	for _, d := range *all {
 		if d.dir == x.Directory {
 			d.answers = append(d.answers, a)
@@ -100,6 +106,7 @@ func (f *fetcher) storeBeside(d *delivery) {
 	for _, a := range d.answers {
 		f.unstick(a.of)
 	}
+	signal(f.joined)
 }
 
 // leave takes the replicas of a delivery out of the requests until it is stored.
@@ -124,7 +131,6 @@ func (f *fetcher) stick(x *following) {
 func (f *fetcher) unstick(x *following) {
 	x.stuck = false
 	f.markDue(x)
-	signal(f.joined)
 }
 
 // throttleRecheck is how often a throttled replica checks whether the throttle has changed.
