@@ -54,9 +54,6 @@ func degradeNode(r *rehearsal) {
 }
 
 func killAllNodes(r *rehearsal) {
-	// With unclean.shutdown.trust.enable=false, the controller cannot know that nothing is lost.
-	r.expectFinding("partition.unclean_election", everySubject)
-	r.expectFinding("node.warning_logged", "warning/elected-the-longest-logs")
 	for _, m := range r.nodes {
 		m.Kill()
 	}

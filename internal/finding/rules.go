@@ -59,6 +59,8 @@ type PartitionView struct {
 	Moving            []int32 // the replicas that a reassignment adds or removes
 	Adding            int     // how many of those it adds
 	MinInSync         int
+	// Uncompared are the running eligible replicas of a partition that has no leader until their logs are compared with others.
+	Uncompared []int32
 }
 
 // BalancerView is what keeps the balancer from its work.
@@ -144,6 +146,12 @@ func (j *judgement) partition(p PartitionView) {
 		j.add(code, Subject("topic", p.Topic, "partition", number), p.Topic+"-"+number+" "+fmt.Sprintf(format, args...), expected)
 	}
 	switch {
+	case p.Leader < 0 && len(p.Uncompared) > 0:
+		report(PartitionNoLeader, false, "is without a leader: the log on %[1]s may be restored, after a crash with "+
+			"unclean.shutdown.trust.enable=false, and no other replica has confirmed it. Start all of %[2]s. If that is impossible or "+
+			"does not help, `millrace kafka-leader-election --election-type unclean --topic %[3]s --partition %[4]d` accepts that log; "+
+			"if its disk was restored, stop %[1]s first, so that the longest other log is elected",
+			brokers(p.Uncompared), brokers(p.Replicas), p.Topic, p.Partition)
 	case p.Leader < 0:
 		report(PartitionNoLeader, false, "is without a leader; its replicas are on %s", brokers(p.Replicas))
 	case len(p.InSync) < min(p.MinInSync, factor):

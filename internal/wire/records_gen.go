@@ -804,6 +804,7 @@ type BrokerRegistrationChangeRecord struct {
 	LogDirs              []kafka.UUID
 	CordonedLogDirs      []kafka.UUID
 	Stamps               []BrokerRegistrationChangeRecordStamps
+	Trusted              bool
 }
 
 func NewBrokerRegistrationChangeRecord() *BrokerRegistrationChangeRecord {
@@ -835,6 +836,8 @@ func (m *BrokerRegistrationChangeRecord) Decode(r *Reader, version int16) {
 			m.CordonedLogDirs = r.uuids(true, allowed)
 		case tag == 20000:
 			m.Stamps = decodeArray[BrokerRegistrationChangeRecordStamps](r, version, true, never, 25)
+		case tag == 20001:
+			m.Trusted = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -864,6 +867,10 @@ func (m *BrokerRegistrationChangeRecord) AppendTo(dst []byte, version int16) []b
 	}
 	hasStamps := len(m.Stamps) > 0
 	if hasStamps {
+		tags++
+	}
+	hasTrusted := m.Trusted
+	if hasTrusted {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -898,6 +905,12 @@ func (m *BrokerRegistrationChangeRecord) AppendTo(dst []byte, version int16) []b
 		for i := range m.Stamps {
 			dst = m.Stamps[i].appendTo(dst, version)
 		}
+		dst = closeTag(dst, at)
+	}
+	if hasTrusted {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendBool(dst, m.Trusted)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -1577,6 +1590,7 @@ type RegisterBrokerRecord struct {
 	LogDirs              []kafka.UUID
 	CordonedLogDirs      []kafka.UUID
 	Stamps               []RegisterBrokerRecordStamps
+	Distrusted           bool
 }
 
 func NewRegisterBrokerRecord() *RegisterBrokerRecord {
@@ -1615,6 +1629,8 @@ func (m *RegisterBrokerRecord) Decode(r *Reader, version int16) {
 			m.CordonedLogDirs = r.uuids(true, allowed)
 		case tag == 20000:
 			m.Stamps = decodeArray[RegisterBrokerRecordStamps](r, version, true, never, 25)
+		case tag == 20001:
+			m.Distrusted = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -1655,6 +1671,10 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasStamps {
 		tags++
 	}
+	hasDistrusted := m.Distrusted
+	if hasDistrusted {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLogDirs {
 		dst = openTag(dst, 0)
@@ -1675,6 +1695,12 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 		for i := range m.Stamps {
 			dst = m.Stamps[i].appendTo(dst, version)
 		}
+		dst = closeTag(dst, at)
+	}
+	if hasDistrusted {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendBool(dst, m.Distrusted)
 		dst = closeTag(dst, at)
 	}
 	return dst

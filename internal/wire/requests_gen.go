@@ -5971,6 +5971,7 @@ type BrokerRegistrationRequest struct {
 	PreviousBrokerEpoch int64
 	Tailless            []BrokerRegistrationRequestTailless
 	Stamps              []BrokerRegistrationRequestStamps
+	Distrusted          bool
 }
 
 func NewBrokerRegistrationRequest() *BrokerRegistrationRequest {
@@ -6011,6 +6012,8 @@ func (m *BrokerRegistrationRequest) Decode(r *Reader, version int16) {
 			m.Tailless = decodeArray[BrokerRegistrationRequestTailless](r, version, true, never, 18)
 		case tag == 20001:
 			m.Stamps = decodeArray[BrokerRegistrationRequestStamps](r, version, true, never, 25)
+		case tag == 20002:
+			m.Distrusted = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -6049,6 +6052,10 @@ func (m *BrokerRegistrationRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasStamps {
 		tags++
 	}
+	hasDistrusted := m.Distrusted
+	if hasDistrusted {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasTailless {
 		dst = openTag(dst, 20000)
@@ -6066,6 +6073,12 @@ func (m *BrokerRegistrationRequest) AppendTo(dst []byte, version int16) []byte {
 		for i := range m.Stamps {
 			dst = m.Stamps[i].appendTo(dst, version)
 		}
+		dst = closeTag(dst, at)
+	}
+	if hasDistrusted {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendBool(dst, m.Distrusted)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -64,6 +64,8 @@ func (b *Broker) begin() {
 type Logs interface {
 	// Tailless returns the replicas that may lack acknowledged records, sorted.
 	Tailless() []kafka.TopicIDPartition
+	// RegistersDistrusted reports whether the broker has crashed with unclean.shutdown.trust.enable=false.
+	RegistersDistrusted() bool
 	// Stamps returns the stamps of the log directories.
 	Stamps() []metadata.DirectoryStamp
 	// FillHeartbeat adds what a heartbeat says of the logs.
@@ -109,6 +111,7 @@ func (b *Broker) Loaded(r Recovered) {
 	b.life.registration.LogDirs, b.life.registration.PreviousBrokerEpoch = r.Online, r.PreviousEpoch
 	if logs, ok := r.Replicas.(Logs); ok {
 		b.life.registration.Tailless = tailless(logs.Tailless())
+		b.life.registration.Distrusted = logs.RegistersDistrusted()
 		b.life.registration.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](logs.Stamps())
 	}
 	b.mu.Unlock()

@@ -42,7 +42,7 @@ const (
 //     may lack its tail, as it may after a change of the topic's durability.
 //
 // A replica whose log directory is missing loses its membership. So does one whose directory was restored from an older copy
-// (restored_dirs.go), unless it is the only replica of its partition.
+// (restored_dirs.go), unless it is the only replica of its partition. distrusted.go describes unclean.shutdown.trust.enable=false.
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
 	fail := func(err error) (decision, error) {
 		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
@@ -91,8 +91,10 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		// and its state.
 		registration.BrokerEpoch, registration.Fenced, registration.InControlledShutdown = old.Epoch, old.Fenced, old.InControlledShutdown
 		registration.Stamps = metadata.ConvertStamps[wire.RegisterBrokerRecordStamps](old.Stamps)
+		registration.Distrusted = old.Distrusted
 		records = v.directoriesReturned(old, r.LogDirs)
 	default: // includes a broker that was unregistered: its replicas are still assigned, and it may return with other disks
+		r, registration.Distrusted = evaluateShutdown(old, *r)
 		records = v.endIncarnation(old, r)
 	}
 	if old == nil || old.Incarnation != r.IncarnationID {
@@ -184,6 +186,9 @@ func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRe
 			c.markLost(id, lostSinceBackup)
 		case !clean && (rules.acksBeforeFsync || mayLackTail[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
 			c.markLost(id, lostUnsyncedTail)
+			if r.Distrusted && len(c.Replicas) > 1 { // it must not even lead as the last known leader
+				c.markLost(id, lostSinceBackup)
+			}
 		}
 		c.mayLead = v.mayLeadAssuming(c.Partition, id, kafka.NoNode)
 		return c.Leader == id || c.loss != lostNothing && electable(c.Partition, id) || c.losesLastKnown(id) && slices.Contains(c.LastKnownELR, id)
@@ -231,7 +236,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 		}
 		fenced, leaving = true, false
 	case b.Fenced:
-		if !wantFence && caughtUp {
+		if !wantFence && caughtUp && !v.delaysUnfencing(b) {
 			fenced = false
 			records = append(records, v.unfence(b, r.OfflineLogDirs)...)
 		}
@@ -259,9 +264,14 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
 	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
-	// These three steps repair partitions after a disk was restored from an older copy (restored_dirs.go, restored_metadata.go).
+	// These steps repair partitions after a disk was, or may have been, restored from an older copy (restored_dirs.go,
+	// restored_metadata.go, distrusted.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image
-		records = slices.Concat(v.replaceIncompleteLeaders(r), v.raiseLeaderEpochs(r), v.electLongestLogs(r, response))
+		records = slices.Concat(v.replaceIncompleteLeaders(r), v.raiseLeaderEpochs(r), v.electLongestLogs(r, response),
+			v.electComparedLogs(r, response))
+	}
+	if len(records) == 0 {
+		records = v.endDistrust(b)
 	}
 	entered := leaving && !b.InControlledShutdown
 	return decision{
@@ -310,6 +320,7 @@ func (v *view) removeFromISRs(id int32) []record {
 		}
 		c.isr = notNil(without(slices.Clone(c.ISR), id))
 		c.mayLead = v.mayLeadAssuming(c.Partition, id, kafka.NoNode)
+		v.emptyStoppedISR(c)
 		return true
 	})
 }
@@ -324,7 +335,10 @@ func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record
 		}
 		c.mayLead = v.mayLeadAssuming(c.Partition, kafka.NoNode, b.ID)
 		c.bumpEpoch = c.Leader == b.ID
-		return c.Leader == kafka.NoNode || c.bumpEpoch
+		if c.needsComparison(b.ID) && slices.Contains(c.ISR, b.ID) {
+			c.isr = notNil(without(slices.Clone(c.ISR), b.ID))
+		}
+		return c.Leader == kafka.NoNode || c.bumpEpoch || c.isr != nil
 	})
 	// The UnfenceBrokerRecord comes last, so that the broker does not begin to serve before it has seen all its new leader epochs.
 	return append(records, record{&wire.UnfenceBrokerRecord{ID: b.ID, Epoch: b.Epoch}, 0})
@@ -343,7 +357,7 @@ func (v *view) changePartitionsOf(broker int32, prepare func(c *partitionChange,
 			rules = v.electionRules(topic.Name)
 		}
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
-			minISR: rules.minISR, elrEnabled: elr, version: version, recovery: -1, lastResort: v.lastResortRank}
+			minISR: rules.minISR, elrEnabled: elr, version: version, recovery: -1, lastResort: v.lastResortRank, distrusted: v.isDistrusted}
 		if rules.unclean {
 			// electsAddingReplicas is a deliberate bug that only builds with the tag "planted" have, to test that the simulator
 			// finds it.

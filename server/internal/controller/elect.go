@@ -82,11 +82,16 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.electionRules(name).minISR, elrEnabled: v.elrEnabled(),
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResortRank}
+		lastResort: v.lastResortRank, distrusted: v.isDistrusted}
 	if kind == electionUnclean {
 		c.election, c.mayElectAdding = electUnclean, true // the operator has given up on the replicas that are down
 		logs, unreported := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
-		if len(logs) > 0 && !slices.ContainsFunc(unreported, c.mayLead) { // a live replica that has not reported may have a longer log
+		switch {
+		case len(logs) == 0 || slices.ContainsFunc(unreported, c.mayLead): // a live replica that has not reported may have a longer log
+		case hasEligibleLog(p, logs):
+			winner, _ := compareLogs(p, logs, false)
+			c.longestLogReplica = []int32{winner.broker}
+		default:
 			c.longestLogReplica = []int32{longestLog(logs).broker}
 		}
 	}

@@ -47,7 +47,7 @@ const (
 //
 //  1. The current leader, if it is in the wanted ISR and may lead.
 //  2. The first replica in the ISR.
-//  3. The first replica in the ELR, which then becomes the only member of the ISR.
+//  3. The first replica in the ELR, which then becomes the only member of the ISR. A distrusted one waits (distrusted.go).
 //  4. The last known leader if the ISR and ELR are empty, or with electUnclean any live replica. Both begin an unclean recovery.
 //
 // A replica that a reassignment is adding may have copied almost nothing, and its election would delete the records of the others. So
@@ -68,6 +68,8 @@ type partitionChange struct {
 	mayLead func(broker int32) bool
 	// lastResort ranks the brokers that should lead only if no other can, such as demoted ones; see view.lastResortRank.
 	lastResort func(broker int32) resortRank
+	// distrusted reports whether a broker has crashed with unclean.shutdown.trust.enable=false; see view.isDistrusted.
+	distrusted func(broker int32) bool
 	minISR     int
 	elrEnabled bool
 	version    int16
@@ -112,6 +114,9 @@ func (c *partitionChange) record() (record, bool) {
 		isr = slices.Clone(c.isr)
 	}
 	isr = without(isr, c.lost...)
+	if c.Leader == kafka.NoNode { // no leader has checked these members, so they must not share the ISR with the next one
+		isr = slices.DeleteFunc(isr, c.needsComparison)
+	}
 	to := c.assignment
 	if to == nil {
 		to = assignmentOf(c.Partition)
@@ -232,7 +237,7 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	}
 	if c.elrEnabled {
 		for _, r := range replicas {
-			if slices.Contains(elr, r) && c.mayLead(r) {
+			if slices.Contains(elr, r) && c.mayLead(r) && !c.needsComparison(r) {
 				return r, false, false
 			}
 		}
@@ -241,7 +246,7 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 		}
 	}
 	if c.election == electUnclean && (c.mayElectAdding || !c.awaitsSoleReplica(to)) {
-		candidates := slices.Concat(c.longestLogReplica, to.original())
+		candidates := slices.Concat(c.longestLogReplica, elr, to.original()) // a live member of the ELR is distrusted here
 		if c.mayElectAdding {
 			candidates = append(candidates, to.adding...)
 		}

@@ -56,7 +56,7 @@ func (v *view) preferredLeaders(maxElections int) (records []record, requested i
 				continue
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.electionRules(t.Name).minISR, elrEnabled: elr, version: version,
-				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank}
+				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank, distrusted: v.isDistrusted}
 			if !c.mayLead(first) || v.lastResortRank(first) != notLastResort {
 				continue
 			}

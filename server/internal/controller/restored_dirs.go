@@ -39,7 +39,7 @@ type logEnd struct {
 	broker      int32
 	leaderEpoch int32
 	// lastEpoch is the last leader epoch in the log. It is compared first, because a log with a later epoch has everything that was
-	// committed before that epoch.
+	// committed before that epoch. It may lack older records that a still later leader has committed (distrusted.go).
 	lastEpoch int32
 	offset    int64
 	// start is the log start offset, which breaks ties: the log with the lower start has missed a deletion.
@@ -136,8 +136,9 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 		return nil
 	}
 	if r.PreviousBrokerEpoch == replication.UntrustedBrokerEpoch {
-		v.log.Warn("a broker may have lost records: it has started without its metadata log, or after an unclean shutdown with "+
-			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
+		v.log.Warn("a broker may have lost records: it has started without its metadata log, or with an earlier release after an "+
+			"unclean shutdown with unclean.shutdown.trust.enable=false. "+
+			"Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
 			"now has an empty ISR and ELR, start all brokers that host the partition, so that the replica with the longest log can be "+
 			"elected", "broker", r.BrokerID)
 		return r.LogDirs
@@ -210,6 +211,19 @@ func missedLogStartAdvance(longest logEnd, logs []logEnd) (highest logEnd, misse
 	return highest, longest.canAdvanceStart && highest.start > longest.start
 }
 
+// requestLogStart reports whether the winner of a comparison must advance its log start offset before it is elected. If the winner
+// is the sender of the heartbeat, the request is added to the response.
+func requestLogStart(at kafka.TopicIDPartition, winner logEnd, logs []logEnd, sender int32, response *wire.BrokerHeartbeatResponse) bool {
+	highest, missed := missedLogStartAdvance(winner, logs)
+	if missed && winner.broker == sender {
+		response.LogStarts = append(response.LogStarts, wire.BrokerHeartbeatResponseLogStarts{
+			TopicID: at.TopicID, PartitionIndex: at.Partition, LeaderEpoch: winner.leaderEpoch,
+			LastEpoch: highest.lastEpoch, StartOffset: highest.start,
+		})
+	}
+	return missed
+}
+
 // electLongestLogs elects the replica with the longest log for each leaderless partition in a heartbeat whose replicas
 // have now all reported. If this broker has the longest log but must first advance its log start offset, that offset
 // is added to the response instead.
@@ -225,13 +239,7 @@ func (v *view) electLongestLogs(r *wire.BrokerHeartbeatRequest, response *wire.B
 			continue
 		}
 		longest := longestLog(logs)
-		if highest, missed := missedLogStartAdvance(longest, logs); missed {
-			if longest.broker == r.BrokerID {
-				response.LogStarts = append(response.LogStarts, wire.BrokerHeartbeatResponseLogStarts{
-					TopicID: at.TopicID, PartitionIndex: at.Partition, LeaderEpoch: p.LeaderEpoch,
-					LastEpoch: highest.lastEpoch, StartOffset: highest.start,
-				})
-			}
+		if requestLogStart(at, longest, logs, r.BrokerID, response) {
 			continue
 		}
 		c := v.newPartitionChange(at, p)
@@ -260,6 +268,7 @@ func (v *view) replaceIncompleteLeaders(r *wire.BrokerHeartbeatRequest) (records
 		}
 		c := v.newPartitionChange(at, p)
 		c.markLost(p.Leader, lostSinceBackup)
+		c.trust(r.BrokerID)                                  // the objection is a comparison of two eligible logs
 		c.election, c.successor = electSuccessor, r.BrokerID // another ISR member may have replicated the leader's incomplete log
 		c.mayLead = v.mayLeadAssuming(p, p.Leader, kafka.NoNode)
 		changed, _ := c.record()
@@ -278,6 +287,6 @@ func (v *view) newPartitionChange(at kafka.TopicIDPartition, p *metadata.Partiti
 	return partitionChange{
 		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.electionRules(v.image.TopicByID(at.TopicID).Name).minISR,
 		elrEnabled: v.elrEnabled(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResortRank,
+		lastResort: v.lastResortRank, distrusted: v.isDistrusted,
 	}
 }

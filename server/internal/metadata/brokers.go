@@ -18,6 +18,19 @@ type DirectoryStamp struct {
 	Stamp     int64
 }
 
+// LogComparisonLevel is the level of MillraceFeature with which a broker registers if it reports its log ends for the partitions that
+// wait for a comparison (AwaitsComparison). The level is never finalized.
+const LogComparisonLevel = 8
+
+// AwaitsComparison reports whether a partition has no leader, and an eligible replica on a broker that is distrusted.
+func (i *Image) AwaitsComparison(p *Partition) bool {
+	distrusted := func(id int32) bool {
+		b := i.Broker(id)
+		return b != nil && b.Distrusted
+	}
+	return p.Leader == kafka.NoNode && len(p.Replicas) > 1 && (slices.ContainsFunc(p.ISR, distrusted) || slices.ContainsFunc(p.ELR, distrusted))
+}
+
 // stampType matches DirectoryStamp and the generated types that carry a stamp in requests and records.
 type stampType interface {
 	~struct {
@@ -53,7 +66,7 @@ func (d *Delta) replayRegisterBroker(m *wire.RegisterBrokerRecord) error {
 		ID: m.BrokerID, Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID, Rack: m.Rack, Fenced: m.Fenced,
 		InControlledShutdown: m.InControlledShutdown, LogDirs: slices.Clip(m.LogDirs), CordonedDirs: m.CordonedLogDirs,
 		Endpoints: make([]Endpoint, len(m.EndPoints)), Features: make(map[string]FeatureRange, len(m.Features)),
-		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[DirectoryStamp](m.Stamps),
+		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[DirectoryStamp](m.Stamps), Distrusted: m.Distrusted,
 	}
 	for i, e := range m.EndPoints {
 		b.Endpoints[i] = Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol}
@@ -101,6 +114,9 @@ func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error
 		}
 		if len(m.Stamps) > 0 {
 			b.Stamps = ConvertStamps[DirectoryStamp](m.Stamps)
+		}
+		if m.Trusted {
+			b.Distrusted = false
 		}
 	})
 }

@@ -307,6 +307,9 @@ type Broker struct {
 	// Stamps say until when each of the broker's log directories is known to have been in use, which reveals a restore from an older
 	// copy (DirectoryStamp). A snapshot that an earlier release wrote has none.
 	Stamps []DirectoryStamp
+	// Distrusted is true from a crash with unclean.shutdown.trust.enable=false until none of the broker's replicas is eligible on the
+	// strength of its earlier log. Without it, a new controller would elect a restored replica unchecked (controller/distrusted.go).
+	Distrusted bool
 
 	migratingZk bool // kept so that a snapshot loses nothing
 }

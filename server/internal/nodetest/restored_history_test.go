@@ -268,6 +268,7 @@ func TestABrokerThatDoesNotTrustAnUncleanStop(t *testing.T) {
 		c.StartNode(longer)
 		c.awaitISR()
 		readWhole(t, c.Cluster, "t", c.written)
+		time.Sleep(time.Second) // the next heartbeats end the distrust
 
 		c.StopNode(1)
 		c.StopNode(2)

@@ -107,7 +107,7 @@ type BrokerConfig struct {
 	ReplicaLagMax time.Duration
 	// BrokerSession is broker.session.timeout.ms on this node, or 0.
 	BrokerSession time.Duration
-	// DistrustsUncleanStop has the directories count as older copies after an unclean stop.
+	// DistrustsUncleanStop has the broker register as distrusted after an unclean stop (controller/distrusted.go).
 	DistrustsUncleanStop bool
 	// FromFollowers lets consumers read from a follower in their own rack.
 	FromFollowers bool
@@ -215,9 +215,9 @@ func BrokerKeys() []config.Key {
 		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.High, Update: config.ClusterWide,
 			Doc: "The default of the topic setting unclean.leader.election.enable."},
 		{Name: "unclean.shutdown.trust.enable", Extension: true, Type: config.Bool, Default: config.Value("true"), Importance: config.Medium,
-			Doc: "Whether the replicas of a broker stay eligible as leaders after an unclean shutdown. Set it to false where volumes are " +
-				"restored from snapshots. A partition whose in-sync replicas have all crashed then waits for all its brokers, and elects the " +
-				"longest log."},
+			Doc: "Whether a broker's replicas can be elected unchecked after an unclean shutdown. Set it to false where volumes are " +
+				"restored from snapshots. A partition whose in-sync replicas have all crashed then waits until a second eligible replica " +
+				"or all replicas are running, and compares their logs."},
 		{Name: "max.incremental.fetch.session.cache.slots", Type: config.Int, Default: config.Value("1000"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "How many incremental fetch sessions are kept (KIP-227)."},
 		{Name: "replica.lag.time.max.ms", Type: config.Long, Default: config.Value("30000"), Importance: config.High,

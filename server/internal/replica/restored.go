@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -14,19 +15,18 @@ import (
 // that:
 //
 //   - the stamp of each log directory, a rising timestamp by which the controller recognizes an older copy,
-//   - the log end offsets of partitions without an electable replica, so that the longest log can be elected,
+//   - the log end offsets of partitions without a trusted electable replica, so that the controller can compare the logs,
 //   - objections of followers to a leader that lacks records which may be committed.
 //
 // controller/restored_dirs.go has the controller's side.
 
-// Terms: A replica is electable if it is in the ISR or the ELR (KIP-966). A replica is leaderless if its partition has neither a
-// leader nor an electable replica.
+// Terms: A replica is electable if it is in the ISR or the ELR (KIP-966).
 
 // heartbeatReports has the replicas that the broker's heartbeats report on. mu guards the maps. It is never held during I/O, and no
 // other lock is taken under it.
 type heartbeatReports struct {
 	mu sync.Mutex
-	// leaderless are the replicas of partitions that have neither a leader nor an electable replica.
+	// leaderless are the replicas of partitions that have no leader.
 	leaderless map[kafka.TopicIDPartition]*Partition
 	// objections has the objections of this node's replicas to the current leader epochs of their partitions.
 	objections map[kafka.TopicIDPartition]objection
@@ -70,7 +70,7 @@ func (s *heartbeatReports) noteRole(p *Partition, r *role) {
 		delete(s.objections, key)
 	}
 	switch {
-	case !r.removed && r.leader == kafka.NoNode && len(r.isr)+len(r.elr) == 0:
+	case !r.removed && r.leader == kafka.NoNode:
 		s.leaderless[key] = p
 	case s.leaderless[key] == p:
 		delete(s.leaderless, key)
@@ -127,20 +127,30 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 			TopicID: key.TopicID, PartitionIndex: key.Partition, LeaderEpoch: o.epoch, LastEpoch: o.lastEpoch,
 		})
 	}
-	var leaderless []*Partition
-	for _, key := range sortedKeys(s.leaderless) {
-		leaderless = append(leaderless, s.leaderless[key])
-	}
+	leaderless := maps.Clone(s.leaderless)
 	s.mu.Unlock()
-	for _, p := range leaderless {
-		if p.isCorrupt() { // the end offset of a corrupt log says nothing about what it can serve
-			continue
-		}
+	image := m.image.Load()
+	maps.DeleteFunc(leaderless, func(_ kafka.TopicIDPartition, p *Partition) bool { return !p.reportsLogEnd(image) })
+	for _, key := range sortedKeys(leaderless) {
+		p := leaderless[key]
 		r.LogEnds = append(r.LogEnds, wire.BrokerHeartbeatRequestLogEnds{
 			TopicID: p.topic.id, PartitionIndex: p.index, LeaderEpoch: p.currentRole().epoch,
 			LastEpoch: p.log.LastEpoch(), StartOffset: p.log.SavedStart(), EndOffset: p.log.EndOffset(), TakesStart: s.acceptsStart(p),
 		})
 	}
+}
+
+// reportsLogEnd reports whether the controller needs the log end of this replica, whose partition has no leader, and can rely on it.
+func (p *Partition) reportsLogEnd(image *metadata.Image) bool {
+	if p.isCorrupt() { // the end offset of a corrupt log says nothing about what it can serve
+		return false
+	}
+	if r := p.currentRole(); len(r.isr)+len(r.elr) == 0 {
+		return true
+	}
+	// The election after a comparison is clean, so a crash must not shorten the log that has won it.
+	part := image.Partition(p.topic.id, p.index)
+	return part != nil && image.AwaitsComparison(part) && (!p.flushAwaited() || p.log.Flushed() >= p.log.EndOffset())
 }
 
 // raiseStamps begins to write a new stamp, the timestamp by which the controller recognizes an older copy, in each log directory, so

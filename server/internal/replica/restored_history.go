@@ -84,11 +84,16 @@ func (d *logDir) loadHistory() {
 // RegistrationEpoch returns the previous broker epoch to send in BrokerRegistration. It is replication.UntrustedBrokerEpoch if the
 // controller must not assume that this broker's logs are complete.
 func (m *Manager) RegistrationEpoch() int64 {
-	epoch := m.PreviousBrokerEpoch()
-	if m.history.mustRegisterUntrusted || epoch < 0 && m.broker.DistrustsUncleanStop {
+	if m.history.mustRegisterUntrusted || m.RegistersDistrusted() {
 		return replication.UntrustedBrokerEpoch
 	}
-	return epoch
+	return m.PreviousBrokerEpoch()
+}
+
+// RegistersDistrusted reports whether the only doubt about this broker's logs is an unclean shutdown with
+// unclean.shutdown.trust.enable=false. Its replicas then stay eligible (controller/distrusted.go).
+func (m *Manager) RegistersDistrusted() bool {
+	return !m.history.mustRegisterUntrusted && m.broker.DistrustsUncleanStop && m.PreviousBrokerEpoch() < 0
 }
 
 // watchHistory maintains the marker file of a broker that started without metadata. It renames unregisteredFile to uncomparedFile at

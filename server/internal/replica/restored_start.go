@@ -5,8 +5,8 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// When a partition has no electable replica left, the controller elects the one with the longest log (controller/restored_dirs.go).
-// That replica may have missed a DeleteRecords, and deleted records would then reappear. So the controller first asks it to adopt the
+// When a partition has no trusted electable replica left, the controller compares the logs (controller/restored_dirs.go, distrusted.go).
+// The winner may have missed a DeleteRecords, and deleted records would then reappear. So the controller first asks it to adopt the
 // highest log start offset of all replicas. This file handles that request.
 
 // Terms: A replica is electable if it is in the ISR or the ELR (KIP-966).
@@ -45,7 +45,7 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	p.highWatermark.Store(max(p.highWatermark.Load(), a.StartOffset)) // only committed records are ever deleted
 	p.mu.Unlock()
 	if p.advanceLogStart(a.StartOffset) {
-		p.dir.log.Info("the replica chosen by unclean recovery has applied a DeleteRecords that it had missed",
+		p.dir.log.Info("the replica chosen by a comparison of logs has adopted the higher log start offset of another replica",
 			"partition", p.tp(), "start", a.StartOffset)
 	}
 	p.dir.SaveLogStartOffsetsAsync(func(err error) {

@@ -152,7 +152,7 @@ func (w *Watch) View(status quorum.Status, minInSync func(*metadata.Image, strin
 			}
 			view.Partitions = append(view.Partitions, finding.PartitionView{
 				Topic: t.Name, Partition: int32(i), Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR,
-				Moving: slices.Concat(p.Adding, p.Removing), Adding: len(p.Adding), MinInSync: least,
+				Moving: slices.Concat(p.Adding, p.Removing), Adding: len(p.Adding), MinInSync: least, Uncompared: uncompared(image, p),
 			})
 			nodes.addUnregistered(p.Replicas)
 		}
@@ -221,4 +221,15 @@ func (nodes nodeSet) addQuorum(status quorum.Status, now time.Time) {
 			n.LastHeard = time.UnixMilli(r.LastFetchMs)
 		}
 	}
+}
+
+// uncompared returns the running eligible replicas of a partition that waits for a comparison of logs.
+func uncompared(image *metadata.Image, p *metadata.Partition) []int32 {
+	if !image.AwaitsComparison(p) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(id int32) bool {
+		b := image.Broker(id)
+		return b == nil || b.Fenced || !b.Distrusted
+	})
 }

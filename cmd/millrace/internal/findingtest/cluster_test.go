@@ -94,6 +94,18 @@ func init() {
 				s.follow("topic describe orders")
 				s.byHand("Start a broker that has a replica", func() { s.cluster.StartNode(node) })
 			}},
+		scenario{code: finding.PartitionNoLeader, name: "a crashed broker waits for a comparison", nodes: 2, controllers: 1,
+			properties: settings{"unclean.shutdown.trust.enable": "false"}, play: func(s *scene) {
+				s.cluster.CreateTopic("orders", 1, "min.insync.replicas", "2")
+				s.cluster.KillNode(1)
+				s.cluster.KillNode(2)
+				s.cluster.StartNode(1)
+				s.seeSaying("topic/orders/partition/0", "the log on broker 1 may be restored")
+				s.millrace("kafka-leader-election", "--bootstrap-server", s.bootstrap(),
+					"--election-type", "unclean", "--topic", "orders", "--partition", "0")
+				s.await("the election", func() bool { return s.leader("orders", 0) == 1 })
+				s.byHand("Start a broker that has a replica", func() { s.cluster.StartNode(2) })
+			}},
 		scenario{code: finding.PartitionBelowMinISR, nodes: 2, controllers: 1,
 			alerts: []string{"MillraceUnderMinISR", "MillraceUnderReplicated"}, play: func(s *scene) {
 				s.cluster.CreateTopic("orders", 1, "min.insync.replicas", "2")

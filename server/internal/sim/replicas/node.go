@@ -227,7 +227,8 @@ func (n *node) beat() {
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
 		r.Features = append(r.Features,
-			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.TieredCopiesLevel})
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.LogComparisonLevel})
+		r.Distrusted = n.m.RegistersDistrusted() && w.Bug != ElectsLatestEpoch
 		r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](n.m.Stamps())
 		response, err := w.head.ask(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {

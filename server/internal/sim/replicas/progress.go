@@ -130,10 +130,11 @@ func (w *world) waitsFor(third *node, p int32) bool {
 		return third.m != nil && !w.cut[[2]int32{third.id, controllerNode}] && w.cannotGiveWay(third, part, others)
 	}
 
-	// Brokers are not trusted after a crash, and each of the two has crashed or has left the ISR. A broker that has had no fault must
-	// not be among them, whatever the metadata says: that would be the work of a rule, and not of the failure.
-	mayLead := func(n *node) bool { return !n.harmed || electable(part.ISR, part.ELR, n.id) }
-	return w.mix.wary && part.Leader < 1 && !slices.ContainsFunc(others, mayLead)
+	// Brokers are not trusted after a crash. One of the two is not eligible, and the other has crashed or is not eligible either. A broker
+	// that has had no fault must not be among them, whatever the metadata says: that would be the work of a rule, and not of the failure.
+	eligible := func(n *node) bool { return electable(part.ISR, part.ELR, n.id) }
+	mayLead := func(n *node) bool { return !n.harmed || eligible(n) && !w.head.image.Broker(n.id).Distrusted }
+	return w.mix.wary && part.Leader < 1 && !slices.ContainsFunc(others, mayLead) && !(eligible(others[0]) && eligible(others[1]))
 }
 
 // cannotGiveWay reports whether a leader that the controller still hears can neither commit records nor hand its partition over.

@@ -57,6 +57,8 @@ const (
 	TrustsRestored
 	// TrustsUnfenced has the controller accept a resignation to any unfenced broker. It needs the build tag "planted".
 	TrustsUnfenced
+	// ElectsLatestEpoch has crashed brokers with unclean.shutdown.trust.enable=false leave the ELR, so that the longest log is elected.
+	ElectsLatestEpoch
 	// FindsAllEqual has the comparison of replicas find no difference.
 	FindsAllEqual
 )
