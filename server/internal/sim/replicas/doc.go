@@ -22,6 +22,7 @@
 //	outside_model.go  the weaker checks after an unclean election, or a copy so recent that the controller takes it for the disk
 //	lasting.go     faults that last for many seconds: power cuts that take the controller too, single links, thin lines
 //	progress.go    writes resume when only the controller and two replicas are healed
+//	failovers.go   the leaders of a quiet partition fail in a row, and then all brokers
 //	forget.go      tombstones and markers expire, and all replicas must still give the same table
 //	copies.go      no step of a follower destroys the last copy of a committed record
 //	verify.go      the product's comparison finds the replicas equal, and finds the differences that planted bugs cause
