@@ -129,6 +129,7 @@ func (w *world) drawnStory() {
 	}
 	w.endFaults()
 	w.correctFile()
+	w.after(comparisonTimeout, w.endUndecidedComparisons)
 	w.finishDrawn()
 }
 

@@ -93,6 +93,29 @@ func (w *world) correctFile() {
 	}
 }
 
+// comparisonTimeout is how long after the faults have ended the operator gives up on a comparison of logs.
+const comparisonTimeout = 15 * time.Second
+
+// endUndecidedComparisons runs an unclean election for each partition whose only eligible replica is distrusted, and shorter than another
+// replica. The controller may be unable to tell which of the two is complete. A run inside the fault model fails at such an election.
+func (w *world) endUndecidedComparisons() {
+	for p := range int32(partitions) {
+		part := w.head.partition(p)
+		eligible := slices.Concat(part.ISR, part.ELR)
+		if !w.head.image.AwaitsComparison(part) || len(eligible) > 1 {
+			continue
+		}
+		if end := w.nodes[eligible[0]-1].logEnd(p); slices.ContainsFunc(w.holders(p), func(n *node) bool { return n.logEnd(p) > end }) {
+			w.note("an operator ends the comparison of partition %d", p)
+			_, err := w.head.ask(&wire.ElectLeadersRequest{ElectionType: 1,
+				TopicPartitions: []wire.ElectLeadersRequestTopicPartitions{{Topic: topic, Partitions: []int32{p}}}})
+			if err != nil {
+				w.fail("the unclean election of partition %d fails: %v", p, err)
+			}
+		}
+	}
+}
+
 // drain has a broker drain, and the one that drained before be filled.
 func (w *world) drain(n *node) bool {
 	if w.draining != 0 {
