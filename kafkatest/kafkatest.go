@@ -55,7 +55,8 @@ type nodeProperty struct {
 	key, value string
 }
 
-// Brokers sets the number of nodes, one by default. Of several, each is a broker and a controller.
+// Brokers sets the number of nodes, one by default. Of several, each is a broker and a controller. Topics have one
+// replica, whatever the number of brokers, unless a Property sets default.replication.factor.
 func Brokers(n int) Option { return func(s *settings) { s.brokers = n } }
 
 // Controllers has the cluster run so many nodes that are controllers alone. The others are brokers alone then; their ids come first.
@@ -214,6 +215,7 @@ func (c *Cluster) startNode(ctx context.Context, n *node) error {
 		properties.Set("process.roles", strings.Join(roles, ","))
 		properties.Set("listeners", strings.Join(listeners, ","))
 		properties.Set("controller.listener.names", controllerListener)
+		properties.Set("default.replication.factor", "1")
 		properties.Set("controller.quorum.voters", strings.Join(voters, ","))
 	}
 	for _, p := range c.set.properties {

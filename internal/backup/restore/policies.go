@@ -72,7 +72,8 @@ func (r *Restore) alterWithinPolicies(ctx context.Context, name string, changes 
 	return nil
 }
 
-// readDefaultFactor asks a broker for what the trial of a topic would have shown.
+// readDefaultFactor asks a broker for what the trial of a topic would have shown. If the setting is not set, the broker
+// describes the factor that a new topic gets with the present number of brokers.
 func (r *Restore) readDefaultFactor(ctx context.Context, c *cluster) error {
 	entries, err := configs.Query{Kind: configs.Broker}.Of(ctx, r.o.Client, strconv.Itoa(int(c.broker)))
 	if value := entries.Value("default.replication.factor"); value != nil {

@@ -15,7 +15,7 @@ const pageHead = `# Production checklist
 
 <!-- 'go generate ./internal/client/checklist' writes this page. -->
 
-The defaults suit a single development node: one replica, and no authentication. Work through this list before a cluster holds data
+The defaults suit a single development node, and have no authentication. Work through this list before a cluster holds data
 that matters. Read the [limits](../start/limits.md) and the [known issues](../reference/known-issues.md) first.
 The [production example](production-example.md) has files that apply its settings.
 

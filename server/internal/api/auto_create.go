@@ -9,6 +9,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/controller"
 )
 
 // creations are the topics that clients asked for in Metadata requests and that the controller is creating. Clients repeat
@@ -68,7 +69,7 @@ func (c *call) autoCreate(topics []string) {
 	mine, ended := c.t.creating.begin(topics)
 	if len(mine) > 0 {
 		request := make([]wire.CreateTopicsRequestTopics, len(mine))
-		partitions, replicas := c.t.ownDefault("num.partitions"), c.t.ownDefault("default.replication.factor")
+		partitions, replicas := c.t.ownDefault("num.partitions"), c.t.ownDefault(controller.DefaultFactorKey)
 		for i, name := range mine {
 			request[i] = wire.CreateTopicsRequestTopics{Name: name, NumPartitions: partitions, ReplicationFactor: int16(replicas)}
 		}
@@ -110,6 +111,7 @@ func (c *call) askForTopics(topics []wire.CreateTopicsRequestTopics, refused fun
 		defer t.creating.end(names)
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
+		t.awaitBrokers(ctx, request, t.voters())
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
 			t.noise.Log(t.o.Log, slog.LevelWarn, "topics could not be created automatically for a client; check that the active "+

@@ -83,7 +83,7 @@ func (c *call) configsOf(kind kafka.ResourceType, name string) (resolve func() [
 		if int32(id) != o.NodeID {
 			return nil, kafka.InvalidRequest.Errorf("a request for the configs of broker %d was sent to broker %d", id, o.NodeID)
 		}
-		return func() []config.Entry { return c.ofBroker(c.brokerLayers()...) }, nil
+		return func() []config.Entry { return c.withEffectiveFactor(c.ofBroker(c.brokerLayers()...)) }, nil
 	case kafka.ResourceGroup:
 		if name == "" {
 			return nil, kafka.InvalidRequest.Errorf("the group has no name")

@@ -129,6 +129,7 @@ func createTopics(c *call, request *wire.CreateTopicsRequest) wire.Message {
 	}
 	all := c.allowed(OpCreate, ResCluster, clusterName)
 	good, denied := permitted(c, request.Topics, func(t *wire.CreateTopicsRequestTopics) string { return t.Name }, func(name string) bool {
+	c.t.awaitBrokers(c, request, c.t.voters())
 		return all || name == kafka.MetadataTopic || c.allowed(OpCreate, ResTopic, name)
 	})
 	response := wire.NewCreateTopicsResponse()

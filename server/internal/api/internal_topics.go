@@ -166,12 +166,7 @@ const brokersWait = 30 * time.Second
 // whose file leaves the setting at its default of 3 would otherwise never have it. A broker that is down counts: its replica follows when it is
 // back. more says that there will be more brokers, as far as is known: where this one is a voter, the other voters may be brokers, too.
 func internalReplicas(image *metadata.Image, wanted int64, voters []int32, self int32) (n int16, more bool) {
-	brokers := int64(0)
-	for b := range image.Brokers() {
-		if (len(b.CordonedDirs) == 0 || len(b.CordonedDirs) < len(b.LogDirs)) && !controller.IsDraining(image, b.ID) { // else it takes no replica
-			brokers++
-		}
-	}
+	brokers := int64(controller.ReplicaHosts(image))
 	if brokers == 0 {
 		return int16(wanted), false
 	}

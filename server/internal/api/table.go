@@ -112,6 +112,7 @@ type Options struct {
 type Table struct {
 	o        Options
 	ofBroker bool
+	opened   time.Time // when the table was made, and its listener began to serve
 	handlers [wire.KeyUnregisterController + 1]handler
 	versions []wire.ApiVersionsResponseApiKeys // what ApiVersions lists
 	reach    reach
@@ -291,6 +292,7 @@ func NewController(o Options) *Table {
 }
 
 func (t *Table) ready() *Table {
+	t.opened = time.Now()
 	t.wide = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	t.converting = make(chan struct{}, max(2, codecs.Limit()/2))
 	if t.o.Log == nil {

@@ -3,6 +3,7 @@ package controller
 import (
 	"math"
 	"regexp"
+	"strconv"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -29,8 +30,10 @@ func BrokerKeys() []config.Key {
 			Doc: "The interval in milliseconds between a broker's heartbeats to the controller."},
 		{Name: "broker.session.timeout.ms", Type: config.Int, Default: config.Value("2000"), Valid: config.AtLeast(1), Importance: config.Medium,
 			Doc: "For how many milliseconds a broker may miss heartbeats before the controller fences it and moves its leaderships."},
-		{Name: "default.replication.factor", Type: config.Int, Default: config.Value("1"), Valid: config.Between(1, math.MaxInt16), Importance: config.Medium,
-			Doc: "The replication factor of a topic that is created without one."},
+		{Name: DefaultFactorKey, Type: config.Int, Default: config.Value(strconv.Itoa(MaxDefaultFactor)), Valid: config.Between(1, math.MaxInt16),
+			Importance: config.Medium,
+			Doc: "The replication factor of a topic that is created without one. If it is not set, a cluster with fewer than three brokers " +
+				"gives the topic one replica on each broker."},
 		{Name: "delete.topic.enable", Type: config.Bool, Default: config.Value("true"), Importance: config.High,
 			Doc: "Whether topics can be deleted."},
 		{Name: "num.partitions", Type: config.Int, Default: config.Value("1"), Valid: config.AtLeast(1), Importance: config.Medium,

@@ -231,13 +231,13 @@ func (v *view) copyReplicationFactor(source *wire.CreateTopicsRequestTopics) int
 	if factor, err := config.ParseInt32(v.image.Link(source.Link.Name)[linkFactor]); err == nil {
 		return int16(factor)
 	}
-	least := v.staticInt("default.replication.factor", 1)
+	least := DefaultFactor(v.image, v.static)
 	for factor := min(int(source.ReplicationFactor), v.image.NumBrokers()); factor > int(least); factor-- {
 		if _, err := v.newPlacer(nil).place(1, factor); err == nil {
 			return int16(factor)
 		}
 	}
-	return int16(least)
+	return least
 }
 
 const minInSyncKey = "min.insync.replicas"

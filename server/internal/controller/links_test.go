@@ -64,7 +64,7 @@ func TestLinksNeedBrokersThatHaveThem(t *testing.T) {
 }
 
 func TestTheStatesOfACopy(t *testing.T) {
-	k, id := newCluster(t, 1, nil), kafka.TopicID{0: 7}
+	k, id := newCluster(t, 1, map[string]string{DefaultFactorKey: "1"}), kafka.TopicID{0: 7}
 	k.joinWithLinks(1)
 	k.joinWithLinks(2)
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")

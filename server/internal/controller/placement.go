@@ -52,11 +52,11 @@ func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	// ranks such a broker like a fenced one, but only if some compatible broker can lead.
 	hasCompatibleLeader := false
 	for b := range v.image.Brokers() {
-		hasCompatibleLeader = hasCompatibleLeader || !b.Fenced && !cordoned(b) && !IsDraining(v.image, b.ID) && !v.excludedAsIncompatible(b.ID)
+		hasCompatibleLeader = hasCompatibleLeader || !b.Fenced && isReplicaHost(v.image, b) && !v.excludedAsIncompatible(b.ID)
 	}
 	hasLiveBrokerWithRack := false
 	for b := range v.image.Brokers() {
-		if cordoned(b) || IsDraining(v.image, b.ID) {
+		if !isReplicaHost(v.image, b) {
 			continue
 		}
 		h, rack := &placementBroker{id: b.ID}, ""

@@ -160,7 +160,7 @@ func (v *view) assign(t *wire.CreateTopicsRequestTopics) (partitions [][]int32, 
 			return nil, 0, kafka.InvalidPartitions.Errorf("the number of partitions is %d; it must be positive, or -1 for the default", count)
 		}
 		if factor == -1 {
-			factor = int16(v.staticInt("default.replication.factor", 1))
+			factor = DefaultFactor(v.image, v.static)
 		}
 		if count == -1 {
 			count = int32(v.staticInt("num.partitions", 1))
