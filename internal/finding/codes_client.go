@@ -66,6 +66,14 @@ var (
 		Remedy:      "Set default.replication.factor above min.insync.replicas.",
 		OnlyClients: true,
 	})
+	TopicSingleReplica = define(Kind{
+		Code:     "topic.single_replica",
+		Severity: Warning,
+		Meaning: "A topic has partitions with one replica in a cluster of several brokers, so the loss of one disk loses records. " +
+			"It is not reported if the brokers set default.replication.factor=1.",
+		Remedy:      "`millrace topic alter {topic} --replication-factor 2` adds a replica. With three brokers or more, choose 3.",
+		OnlyClients: true,
+	})
 	GroupRebalancing = define(Kind{
 		Code:     "group.rebalancing",
 		Severity: Note,

@@ -94,7 +94,7 @@ func (l *look) judgeSettings(v *verdict) {
 		return
 	}
 	wrong := l.judgeFactors(b.settings)
-	v.steady = append(v.steady, wrong...)
+	v.steady = slices.Concat(v.steady, wrong, l.judgeSingleReplicas(b.settings))
 	switch {
 	case len(wrong) > 0:
 	case numberOf(b.settings, offsetsKey) == 0:

@@ -55,7 +55,7 @@ var allowedSentences = setOf(
 	finding.DiskFailed, finding.DiskFull, finding.DiskNearlyFull, finding.DiskStalled, finding.DiskSlow, finding.DiskSaturated, finding.DiskDamageFound,
 	finding.DiskWorkStalled, finding.GroupLosingRecords, finding.GroupLocksExpire,
 	finding.AccessNoLogin, finding.AccessCertificateExpires,
-	finding.SettingsReplicationFactor, finding.SettingsOffsetsReplicas, finding.SettingsMinISR,
+	finding.SettingsReplicationFactor, finding.SettingsOffsetsReplicas, finding.SettingsMinISR, finding.TopicSingleReplica,
 )
 
 // settings is settings.json.

@@ -114,6 +114,13 @@ func init() {
 			})
 		},
 	}, scenario{
+		code: finding.TopicSingleReplica, nodes: 3,
+		play: func(s *scene) {
+			s.millrace("topic", "create", "orders", "--replication-factor", "1")
+			s.see(finding.Subject("topic", "orders"))
+			s.follow("topic alter")
+		},
+	}, scenario{
 		code: finding.SettingsOffsetsReplicas, controllers: 1, properties: settings{"offsets.topic.replication.factor": "2"}, waits: 5 * time.Minute,
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
