@@ -140,6 +140,9 @@ func (c *Config) protected(l Listener) bool {
 func (c *Config) FormatOptions() offline.FormatOptions {
 	o := offline.FormatOptions{NodeID: c.NodeID, LogDirs: slices.Clone(c.LogDirs), MetadataLogDir: c.MetadataLogDir,
 		Controller: c.Controller, StaticVoters: len(c.Voters) > 0}
+	if static := c.Static(); static["log.dirs"] == "" && static["log.dir"] == "" && len(c.LogDirs) > 0 {
+		o.UnnamedDir = c.LogDirs[0]
+	}
 	for _, l := range c.Listeners {
 		if l.Controller {
 			o.Endpoints = append(o.Endpoints, offline.Endpoint{Name: l.Name, Host: cmp.Or(l.Advertise.Host, l.Host, "localhost"), Port: uint16(cmp.Or(l.Advertise.Port, l.Port))})

@@ -34,6 +34,9 @@ type claimed struct {
 func (s *instance) claimDirectories() (*claimed, error) {
 	format := s.cfg.FormatOptions()
 	format.FS = s.fs
+	if err := format.RefuseUnnamed(); err != nil {
+		return nil, err
+	}
 	if s.autoFormat {
 		if err := s.formatMissing(format); err != nil {
 			return nil, err

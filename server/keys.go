@@ -57,7 +57,7 @@ func keys() []config.Key {
 			Doc: "Whether a controller that is not a voter adds itself to the metadata quorum, from kraft.version 1 on. The voter entry of its " +
 				"previous disk is removed first."},
 		{Name: "log.dir", Type: config.List, Default: config.Value("/tmp/kafka-logs"), Importance: config.High,
-			Doc: "The log directory, where log.dirs is not set."},
+			Doc: "The log directory, where log.dirs is not set. The default is used only if it has a node's data already, and is never formatted."},
 		{Name: "log.dirs", Type: config.List, Importance: config.High,
 			Doc: "The log directories. One that fails goes offline with the partitions in it; the others stay online."},
 		{Name: "metadata.log.dir", Type: config.String, Importance: config.High,

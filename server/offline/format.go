@@ -23,6 +23,8 @@ type FormatOptions struct {
 	// LogDirs and MetadataLogDir, which may be one of them.
 	LogDirs        []string
 	MetadataLogDir string
+	// UnnamedDir is the one of LogDirs that is only the default of log.dir, or "". It is never formatted.
+	UnnamedDir string
 	// Controller says that the node has a vote, so that the metadata log begins in its directory.
 	Controller bool
 	// StaticVoters is true if the configuration lists the voters (controller.quorum.voters). Otherwise the node becomes the first voter of a
@@ -74,6 +76,9 @@ func Format(o FormatOptions) (formatted []string, err error) {
 	if o.ClusterID == "" {
 		return nil, errors.New("a cluster id is needed to format directories; millrace storage random-uuid draws one")
 	}
+	if err := o.RefuseUnnamed(); err != nil {
+		return nil, err
+	}
 	dirs := o.Directories()
 	locks, err := Lock(o.FS, dirs...)
 	if err != nil {
@@ -122,6 +127,19 @@ func Format(o FormatOptions) (formatted []string, err error) {
 		formatted = append(formatted, dir)
 	}
 	return formatted, nil
+}
+
+// RefuseUnnamed returns an error if the node would begin to keep its data in a temporary directory that the user has not named.
+// A directory that already has a node's data stays in use.
+func (o FormatOptions) RefuseUnnamed() error {
+	if o.UnnamedDir == "" {
+		return nil
+	}
+	if _, err := ReadProperties(diskOf(o.FS, false), o.UnnamedDir); !errors.Is(err, ErrUnformatted) {
+		return nil
+	}
+	return fmt.Errorf("log.dirs is not set, and a node keeps no new data in the default %s, because the system deletes temporary files; "+
+		"set log.dirs to a directory that lasts, or to %[1]s if the data may be lost", o.UnnamedDir)
 }
 
 // Check returns nil when a directory belongs to the cluster and the node, and otherwise says whose it is.

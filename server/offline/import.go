@@ -79,6 +79,9 @@ func Import(ctx context.Context, o ImportOptions) (*Moved, error) {
 	if len(o.From) == 0 {
 		return nil, errors.New("name the log directories of the Kafka node to import")
 	}
+	if err := (FormatOptions{UnnamedDir: o.Node.UnnamedDir, FS: o.FS}).RefuseUnnamed(); err != nil {
+		return nil, err
+	}
 	targets := o.Node.Directories()
 	for _, dir := range targets {
 		if slices.Contains(o.From, dir) {
