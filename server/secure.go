@@ -46,6 +46,13 @@ func (s *instance) secure(n *node) error {
 				return fmt.Errorf("the SASL settings of the listener %s: %w", k.cfg.Name, err)
 			}
 			k.sasl.Tokens = func(id string) *metadata.DelegationToken { return n.loader.Image().DelegationToken(id) }
+			if k.cfg.Controller || k.cfg.Name == s.cfg.InterBroker {
+				k.sasl.BetweenNodes()
+			}
+			if err := k.sasl.BearerDisabled(); err != nil {
+				s.log.Warn("a listener refuses all logins by OAUTHBEARER; set sasl.oauthbearer.jwks.endpoint.url",
+					"listener", k.cfg.Name, "err", err)
+			}
 			if k.sasl.Unsigned() {
 				s.log.Warn("clients log in by OAUTHBEARER with unsigned tokens, which anybody can forge; set "+
 					"sasl.oauthbearer.jwks.endpoint.url", "listener", k.cfg.Name)

@@ -42,7 +42,8 @@ var loopholes = []loophole{
 	{item: "tls", outcome: "failed", detail: "host names are not verified", node: []string{"ssl.endpoint.identification.algorithm="}},
 	{item: "authentication", outcome: "failed", detail: "unsigned OAUTHBEARER tokens", node: []string{
 		"sasl.enabled.mechanisms=SCRAM-SHA-512,OAUTHBEARER",
-		"listener.name.clients.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
+		"listener.name.clients.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required " +
+			`unsecuredLoginStringClaim_sub="node";`,
 	}},
 	{item: "authorizer", outcome: "failed", detail: "allow.everyone.if.no.acl.found is true",
 		node: []string{"allow.everyone.if.no.acl.found=true"}},

@@ -34,6 +34,9 @@ type entrance struct {
 	renewed   time.Time // when the client last began to log in again; zero: it has logged in once
 	until     time.Time // when the login runs out; zero: never
 	byToken   bool      // the client has shown a delegation token
+	// storedUser is the user whose removal ends the connection, or "". It is set if a stored SCRAM credential has authenticated the
+	// client. The owner of a delegation token need not have one, and a mistaken removal of the nodes' user must not split the cluster.
+	storedUser string
 }
 
 // againAfter is the shortest time between two renewals of a login. The first renewal may come at any time: a client whose token
@@ -66,6 +69,8 @@ func (d *Door) Handle(r *listener.Request) {
 		d.authenticate(r, v)
 	case v.inside && !v.until.IsZero() && r.Received.After(v.until):
 		r.Fail(errors.New("the SASL session has expired (connections.max.reauth.ms), and the client did not reauthenticate"))
+	case v.storedUser != "" && !d.sasl.HasCredential(v.storedUser):
+		r.Fail(errors.New("the user has been removed"))
 	case v.inside || key == wire.KeyApiVersions:
 		d.t.Handle(r)
 	default:
@@ -162,6 +167,10 @@ func (d *Door) next(r *listener.Request, v *entrance, said []byte) ([]byte, erro
 	}
 	session := v.exchange.Session()
 	v.exchange, v.inside, v.until, v.byToken = nil, true, time.Time{}, session.ByToken
+	v.storedUser = ""
+	if session.ByCredential && !d.sasl.IsOwnUser(v.mechanism, user) {
+		v.storedUser = user
+	}
 	if lifetime := d.sasl.Lifetime(v.mechanism); lifetime > 0 {
 		v.until = r.Received.Add(lifetime)
 	}

@@ -35,7 +35,10 @@ func oauthKeys() []config.Key {
 		return k
 	}
 	return []config.Key{
-		text("sasl.oauthbearer.jwks.endpoint.url", "", "Where the keys are that tokens are signed with, as a JSON Web Key Set: https://…, or file:///…. Without it, and without "+HandlerKey+", tokens are not signed: for development alone."),
+		text("sasl.oauthbearer.jwks.endpoint.url", "", "Where the keys are that tokens are signed with, as a JSON Web Key Set: "+
+			"https://…, or file:///…. "+
+			"Without it, OAUTHBEARER refuses all logins, unless an option of its login module begins with \"unsecured\". "+
+			"Tokens are then not signed, which is only for development."),
 		{Name: "sasl.oauthbearer.jwks.endpoint.refresh.ms", Type: config.Long, Default: config.Value("3600000"), Valid: config.AtLeast(1), Importance: config.Low,
 			Doc: "How often the JSON Web Key Set is refreshed. It is also refreshed when a token names an unknown key."},
 		{Name: "sasl.oauthbearer.expected.audience", Type: config.List, Default: config.Value(""), Valid: config.Distinct(), Importance: config.High, Doc: "The audience of a token must include one of these."},
@@ -58,7 +61,12 @@ type oauth struct {
 	skew           time.Duration
 	subject, scope string
 	requiredScope  []string
+	// disabled is errUnverifiable if there are no keys, and the login module does not ask for unsigned tokens.
+	disabled error
 }
+
+var errUnverifiable = errors.New("the listener cannot verify tokens, because sasl.oauthbearer.jwks.endpoint.url is not set; " +
+	"it accepts unsigned tokens only if its login module has an option such as unsecuredLoginStringClaim_sub")
 
 // newOAuth reads how tokens are checked.
 func newOAuth(get Get) (*oauth, error) {
@@ -101,6 +109,12 @@ func (o *oauth) unsecured(module string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w; OAUTHBEARER takes signed tokens where sasl.oauthbearer.jwks.endpoint.url is set", jaasKey, err)
 	}
+	o.disabled = errUnverifiable
+	for name := range options {
+		if strings.HasPrefix(name, "unsecured") {
+			o.disabled = nil
+		}
+	}
 	if claim := options["unsecuredValidatorPrincipalClaimName"]; claim != "" {
 		o.subject = claim
 	}
@@ -118,7 +132,19 @@ func (s *SASL) Unsigned() bool {
 		return false
 	}
 	o, err := s.bearer()
-	return err == nil && o.set == nil
+	return err == nil && o.set == nil && o.disabled == nil
+}
+
+// BearerDisabled returns why the listener refuses all logins by OAUTHBEARER although that mechanism is enabled, or nil.
+func (s *SASL) BearerDisabled() error {
+	if !slices.Contains(s.Mechanisms(), oauthBearer) {
+		return nil
+	}
+	o, err := s.bearer()
+	if err != nil {
+		return err
+	}
+	return o.disabled
 }
 
 // check returns whose a token is, and until when it is good.

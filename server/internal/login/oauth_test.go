@@ -127,13 +127,23 @@ func TestTokensAreChecked(t *testing.T) {
 	set[jaasKey] = `org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredValidatorRequiredScope="write";`
 	open, err := NewSASL(settings(set), noCredential)
 	if err != nil || !open.Unsigned() {
-		t.Fatalf("tokens without a signature, which Kafka takes unless it is told otherwise: %v", err)
+		t.Fatalf("the login module asks for tokens without a signature: %v", err)
 	}
 	if user, err := byToken(t, open, unsigned(claims("scope", "read write"))); user != "alice" || err != nil {
 		t.Errorf("%q, %v", user, err)
 	}
 	if _, err := byToken(t, open, unsigned(claims())); err == nil {
 		t.Error("a token without the scope is taken")
+	}
+
+	set[jaasKey] = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;"
+	set[enabledKey] = "OAUTHBEARER,SCRAM-SHA-256"
+	closed, err := NewSASL(settings(set), noCredential)
+	if err != nil || closed.Unsigned() || closed.BearerDisabled() != errUnverifiable || closed.Begin(scramSHA256) == nil {
+		t.Fatalf("a listener without keys does not disable exactly OAUTHBEARER: %v", err)
+	}
+	if user, err := byToken(t, closed, unsigned(claims())); user != "" || err == nil {
+		t.Errorf("an unsigned token that nobody has asked for logs in %q: %v", user, err)
 	}
 }
 

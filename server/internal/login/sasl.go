@@ -38,6 +38,8 @@ type SASL struct {
 	Tokens func(id string) *metadata.DelegationToken
 	oauth  current[*oauth]
 	gss    current[*acceptor]
+	// betweenNodes is set for the inter-broker listener and the controller listeners.
+	betweenNodes bool
 }
 
 // NewSASL reads the sasl.* keys of a listener; credential finds what the cluster keeps of a user's password, nil for nothing. The
@@ -122,6 +124,8 @@ type Session struct {
 	Until time.Time
 	// ByToken says that the client has shown a delegation token of the user's.
 	ByToken bool
+	// ByCredential says that a SCRAM credential of the user's has authenticated the client.
+	ByCredential bool
 }
 
 // lasting is the Session of a login by a password.
@@ -129,7 +133,7 @@ type lasting struct{}
 
 func (lasting) Session() Session { return Session{} }
 
-// refusal is a login by a mechanism that was enabled while the node runs, and whose settings are not good.
+// refusal is a login by a mechanism that is enabled, but whose settings let no client in.
 type refusal struct {
 	lasting
 	why error
@@ -147,6 +151,9 @@ func (s *SASL) Begin(mechanism string) Exchange {
 		return plainExchange{s: s}
 	case mechanism == oauthBearer:
 		by, err := s.bearer()
+		if err == nil {
+			err = by.disabled
+		}
 		if err != nil {
 			return refusal{why: err}
 		}

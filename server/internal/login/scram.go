@@ -167,7 +167,7 @@ func (e *scram) last(said string) ([]byte, string, error) {
 // Session implements Exchange.
 func (e *scram) Session() Session {
 	if e.token == nil {
-		return Session{}
+		return Session{ByCredential: true}
 	}
 	return Session{Until: time.UnixMilli(e.token.ExpirationTimestamp), ByToken: true}
 }
@@ -176,4 +176,9 @@ func (e *scram) Session() Session {
 func saslName(text string) (string, bool) {
 	name := strings.ReplaceAll(strings.ReplaceAll(text, "=2C", ","), "=3D", "=")
 	return name, strings.Count(text, "=") == strings.Count(text, "=2C")+strings.Count(text, "=3D")
+}
+
+// HasCredential reports whether a user has a credential for any SCRAM mechanism.
+func (s *SASL) HasCredential(user string) bool {
+	return s.credential(user, scramNumber(scramSHA512)) != nil || s.credential(user, scramNumber(scramSHA256)) != nil
 }

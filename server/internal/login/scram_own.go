@@ -6,6 +6,19 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+// BetweenNodes says that nodes connect to each other through the listener. Call it before the listener accepts connections.
+func (s *SASL) BetweenNodes() { s.betweenNodes = true }
+
+// IsOwnUser reports whether this node logs in to the same listener of the other nodes as a user, with a SCRAM mechanism.
+func (s *SASL) IsOwnUser(mechanism, user string) bool {
+	if !s.betweenNodes {
+		return false
+	}
+	text, _ := s.of(mechanism, jaasKey)
+	_, options, err := loginModule(text)
+	return err == nil && options["username"] == user
+}
+
 // AcceptOwnUser makes the listener accept the SCRAM user and password with which this node logs in to the other nodes, while a condition
 // holds and the metadata lacks that user. It does nothing for another mechanism. Call it before the listener accepts connections.
 func (s *SASL) AcceptOwnUser(mechanism string, while func() bool) {

@@ -30,3 +30,15 @@ func TestTheOwnUserIsAcceptedOnlyInPlaceOfMissingMetadata(t *testing.T) {
 		t.Error("a node with metadata accepts a user that was removed")
 	}
 }
+
+func TestTheNodesHaveAUserOnlyOnTheirOwnListeners(t *testing.T) {
+	const module = `org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="secret";`
+	s := &SASL{get: func(key string) (string, bool) { return module, key == jaasKey }}
+	if s.IsOwnUser(scramSHA256, "node") {
+		t.Error("the login module of a listener for clients names the user of the nodes")
+	}
+	s.BetweenNodes()
+	if !s.IsOwnUser(scramSHA256, "node") || s.IsOwnUser(scramSHA256, "ada") {
+		t.Error("the user of the nodes is not exactly the one of the login module")
+	}
+}

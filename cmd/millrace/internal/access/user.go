@@ -177,7 +177,7 @@ func userRemoveCommand() *cobra.Command {
 				return err
 			}
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. Its open connections keep working, unless the brokers set connections.max.reauth.ms.\n", args[0])
+		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. The brokers close its SCRAM connections at their next request.\n", args[0])
 		warnOfPlain(cmd, &c, args[0])
 		warnOfTokens(cmd, cl, args[0])
 		sayWhatRemains(cmd, cl, args[0])
@@ -211,7 +211,8 @@ func sayWhatRemains(cmd *cobra.Command, cl *command.Cluster, user string) {
 	own := access.On(nil)
 	own.Principal = new("User:" + user)
 	if rules, _ := access.Matching(cmd.Context(), cl.Client, own); len(rules) > 0 {
-		cmd.PrintErrf("It still has %s, which %s shows. Remove them to stop its open connections.\n", command.Plural(int64(len(rules)), "ACL"), cl.From.Suggest("acl", "list"))
+		cmd.PrintErrf("It still has %s, which %s shows. A new user of that name would get them.\n",
+			command.Plural(int64(len(rules)), "ACL"), cl.From.Suggest("acl", "list"))
 	}
 	if quotas, _ := access.Quotas(cmd.Context(), cl.Client, access.Owners{EntityType: "user", Match: &user}); len(quotas) > 0 {
 		cmd.PrintErrf("It still has quotas, which %s shows.\n", cl.From.Suggest("quota", "list"))

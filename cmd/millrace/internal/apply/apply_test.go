@@ -134,8 +134,11 @@ KafkaTopic b-t segment.ms 60000 → default
 note: retention.ms stays -1, because its default may delete records; list it, or write null for the default
 1 changed`)
 	s.is(run("KafkaTopic @t {config: {retention.ms: null}}"), "KafkaTopic b-t retention.ms -1 → default\n1 changed")
-	run(`KafkaUser @u {authentication: {type: tls-external}, quotas: {producerByteRate: 6},
+	said := run(`KafkaUser @u {authentication: {type: tls-external}, quotas: {producerByteRate: 6},
 	authorization: {type: simple, acls: [{resource: {type: group, name: g}, operations: [Read]}]}}`)
+	if !strings.Contains(said, "note: removing the password disconnects the clients") {
+		s.Errorf("the move to TLS has no warning:\n%s", said)
+	}
 	s.is(s.state("b-"), `
 quota CN=@u producer_byte_rate=6
 rule allow User:CN=@u read group:g

@@ -29,6 +29,9 @@ func (r *run) user(ctx context.Context, v *view, u *manifest.User) (p plan, err 
 		p.steps = append(p.steps, step{changes: []Change{{What: "password removed"}}, do: func(ctx context.Context) error {
 			return access.RemovePassword(ctx, r.admin, u.Name, mechanisms...)
 		}})
+		if !u.Absent {
+			p.notes = append(p.notes, "removing the password disconnects the clients that use it; move them to the new authentication first")
+		}
 	}
 	exists := len(mechanisms) > 0
 	for i, login := range u.Logins() {

@@ -49,7 +49,7 @@ async function password(user) {
 async function drop(user) {
   const done = await dialog({
     title: ['Delete user ', named(user)],
-    fields: () => h('p', 'Clients can no longer log in with this name. The ACLs of the user stay.'),
+    fields: () => h('p', 'Clients can no longer log in with this name, and lose their connections. The ACLs of the user stay.'),
     button: 'Delete user', danger: true, act: () => remove(path('users', user)),
   })
   if (done) say(`Deleted user ${user}.`)

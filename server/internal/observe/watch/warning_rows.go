@@ -85,6 +85,7 @@ var warningRows = map[warningKind][]string{
 		"a timeout is set below its lowest value",
 		"ignoring a login module that is Java code",
 		"ignoring the JAAS file of KAFKA_OPTS",
+		"a listener refuses all logins by OAUTHBEARER",
 	},
 	unprotected: {
 		"everything is allowed, to learn what clients do",
