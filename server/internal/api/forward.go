@@ -29,7 +29,12 @@ func forward[P wire.Message](c *call, request P, refuse func(request P, code kaf
 		defer cancel()
 	}
 	version := max(c.version(), wire.APIKey(request.Info().Type).Baseline())
-	response, err := c.t.o.Forwarder.Forward(ctx, c.caller(), request, version)
+	caller := c.caller()
+	caller.Late = new(bool)
+	response, err := c.t.o.Forwarder.Forward(ctx, caller, request, version)
+	if c.t.ofBroker && (*caller.Late || kafka.CodeOf(err) == kafka.RequestTimedOut) {
+		c.DropQueued() // a queued DeleteTopics could otherwise delete a topic that its client has created again through another broker
+	}
 	if err != nil {
 		return refuse(request, kafka.CodeOf(err), kafka.MessageOf(err))
 	}
@@ -124,12 +129,12 @@ func createTopics(c *call, request *wire.CreateTopicsRequest) wire.Message {
 	if tooLate(request.TimeoutMs, names) {
 		return refuseCreation(request, kafka.RequestTimedOut, nil)
 	}
+	c.t.awaitBrokers(c, request, c.t.voters())
 	if c.t.o.Authorizer == nil {
 		return forward(c, request, refuseCreation)
 	}
 	all := c.allowed(OpCreate, ResCluster, clusterName)
 	good, denied := permitted(c, request.Topics, func(t *wire.CreateTopicsRequestTopics) string { return t.Name }, func(name string) bool {
-	c.t.awaitBrokers(c, request, c.t.voters())
 		return all || name == kafka.MetadataTopic || c.allowed(OpCreate, ResTopic, name)
 	})
 	response := wire.NewCreateTopicsResponse()

@@ -18,7 +18,11 @@ import (
 //
 // It returns when this broker has the metadata of the response, so that a client can write to a topic as soon as it has created it.
 func (b *Broker) Forward(ctx context.Context, caller controller.Caller, request wire.Message, version int16) (wire.Message, error) {
+	begun := time.Now()
 	response, offset, err := b.retry(ctx, b.newForwarded(caller, request, version).attempt)
+	if caller.Late != nil && time.Since(begun) >= controller.LateAfter {
+		*caller.Late = true
+	}
 	if err == nil {
 		b.await(ctx, offset)
 		b.awaitLogs(ctx, request, response)

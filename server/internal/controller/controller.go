@@ -43,6 +43,9 @@ type Caller struct {
 	// Ticket limits how long after its arrival at a broker a forwarded request may still be applied (ticket.go). It is nil for
 	// requests that were not forwarded.
 	Ticket *Ticket
+	// Late, if it is not nil, is set to true by the forwarding broker when it has waited for the controller for LateAfter or longer.
+	// The listener cannot measure that, because the broker goes on to wait for its own new logs. It is not sent to the controller.
+	Late *bool
 }
 
 // Options are the dependencies and settings of a Controller.

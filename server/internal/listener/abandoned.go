@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"errors"
 	"net"
 	"syscall"
 	"time"
@@ -15,6 +16,13 @@ const longWait = 500 * time.Millisecond
 // that by itself, because the end of the stream comes after the requests. A request that did not wait is never abandoned: a client may
 // send one and close the connection at once.
 func (r *Request) Abandoned() bool { return r.delayed && peerClosed(r.Conn.transport) }
+
+// DropQueued closes the connection after this request's response if another request already waits behind it. That one, and those that
+// are still unread, do not run. A handler calls it before Complete, when it has waited so long that the client may have given up:
+// Abandoned cannot see a close that the network has not delivered.
+func (r *Request) DropQueued() { r.dropsQueued = true }
+
+var errQueuedTooLong = errors.New("the requests of the connection waited for the controller, and the client may have given them up")
 
 // peerClosed reports whether the other end has closed a connection. It consumes no data.
 func peerClosed(c net.Conn) (closed bool) {

@@ -95,6 +95,8 @@ type Conn struct {
 	unsent int64
 	// muted is until when nothing is read, since the client was faster than its quotas; zero: it was not.
 	muted time.Time
+	// staleBefore is when the last request with DropQueued was complete. A request that was received earlier ends the connection.
+	staleBefore time.Time
 }
 
 // queueMax is how many requests of a connection may be running or have an unsent response: the node stops reading from a client
@@ -237,10 +239,10 @@ func (c *Conn) run(frame []byte) error {
 		return err
 	}
 	c.sitOut() // the answer before this request may have come late, and with it the wait
-	if !c.enqueue(r) {
+	if err := c.enqueue(r); err != nil {
 		c.unweigh(r)
 		recycle(r)
-		return net.ErrClosed
+		return err
 	}
 	r.delayed = c.backlogged
 	if err != nil { // an ApiVersions that is too new gets the supported versions (KIP-511)
@@ -309,8 +311,8 @@ func recycle(r *Request) {
 }
 
 // enqueue puts the request at the end of the queue when its turn has come: at once if no request is unfinished, or if it and all
-// unfinished ones are Produces. It returns false when the connection ends.
-func (c *Conn) enqueue(r *Request) bool {
+// unfinished ones are Produces. It returns an error when the connection ends.
+func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	produce := r.Header.Key == wire.KeyProduce
@@ -327,7 +329,10 @@ func (c *Conn) enqueue(r *Request) bool {
 		c.backlogged = c.backlogged || time.Since(r.Received) >= longWait
 	}
 	if c.closed || c.failed {
-		return false
+		return net.ErrClosed
+	}
+	if r.Received.Before(c.staleBefore) {
+		return errQueuedTooLong
 	}
 	if produce {
 		c.produces++
@@ -336,7 +341,7 @@ func (c *Conn) enqueue(r *Request) bool {
 	}
 	c.queue = append(c.queue, r)
 	c.reading = true
-	return true
+	return nil
 }
 
 // complete is Request.Complete and Request.Fail.
@@ -355,6 +360,9 @@ func (c *Conn) finish(r *Request, response wire.Response, failure error) {
 		panic("listener: a request was completed twice")
 	}
 	r.done, r.response, r.failure, r.onClose, r.Body = true, response, failure, nil, nil
+	if r.dropsQueued {
+		c.staleBefore = time.Now()
+	}
 	c.unweigh(r)
 	c.countResponse(r)
 	c.chargeAnswer(r)

@@ -39,6 +39,8 @@ type Request struct {
 	onClose  func()
 	// cancelled is set when onClose was taken to be called: it may be called late.
 	cancelled bool
+	// dropsQueued is set by DropQueued.
+	dropsQueued bool
 }
 
 // Complete passes the response to the connection, which releases it when it was sent or cannot be. An empty response sends nothing, as
