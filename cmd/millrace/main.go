@@ -14,6 +14,8 @@ import (
 )
 
 func main() {
-	cgroup.LimitHeap(os.DirFS("/"))
-	os.Exit(cli.Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
+	stop := cgroup.LimitHeap(os.DirFS("/"))
+	code := cli.Main(os.Args, os.Stdin, os.Stdout, os.Stderr)
+	stop()
+	os.Exit(code)
 }

@@ -72,10 +72,11 @@ func MemoryLimit(root fs.FS, process string) int64 {
 }
 
 // GroupMemoryLimit returns the lowest memory limit of a process's groups, such as a container's, or math.MaxInt64 if none has one.
+// memory.high counts as a limit, because the kernel throttles a process above it.
 func GroupMemoryLimit(root fs.FS, process string) int64 {
 	limit := int64(math.MaxInt64)
 	for _, dir := range Dirs(root, process, "memory") {
-		for _, file := range []string{"memory.max", "memory.limit_in_bytes"} {
+		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
 			// "max", or a number near the greatest, means none. The root of a hierarchy has no such file.
 			if n := Number(root, path.Join(dir, file)); n > 0 && n < 1<<62 {
 				limit = min(limit, n)

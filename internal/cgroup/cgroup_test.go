@@ -28,6 +28,10 @@ func TestMemoryLimit(t *testing.T) {
 			"proc/self/cgroup": "0::/system.slice/millrace.service\n", "proc/self/mountinfo": mount2,
 			"sys/fs/cgroup/system.slice/millrace.service/memory.max": "268435456\n", "sys/fs/cgroup/system.slice/memory.max": "134217728\n",
 		}, 128 << 20},
+		"version 2, systemd's MemoryHigh": {map[string]string{
+			"proc/self/cgroup": "0::/\n", "proc/self/mountinfo": mount2,
+			"sys/fs/cgroup/memory.max": "268435456\n", "sys/fs/cgroup/memory.high": "134217728\n",
+		}, 128 << 20},
 		"version 2, a container": {map[string]string{
 			"proc/self/cgroup": "0::/\n", "proc/self/mountinfo": mount2, "sys/fs/cgroup/memory.max": "268435456\n",
 		}, 256 << 20},

@@ -5,12 +5,13 @@ package node
 import (
 	"context"
 	"math"
-	"os"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/cgroup"
 )
 
 // leastBudget is the least that memory.budget.bytes may be.
@@ -25,14 +26,14 @@ func forRequests(budget int64) int64 { return min(budget, 1<<61) / 2 * 3 }
 // LimitMemory tells the garbage collector what the process should stay within while it starts. The caller lifts the limit when its
 // nodes have stopped: nothing raises it after that, and a process that outgrows it does little but collect garbage.
 func LimitMemory(budget int64) (lift func()) {
-	setMemoryLimit(forRequests(budget) + 128<<20)
-	return func() { setMemoryLimit(math.MaxInt64) }
+	cgroup.SetHeapGoal(forRequests(budget) + 128<<20)
+	return func() { cgroup.SetHeapGoal(math.MaxInt64) }
 }
 
 // keepMemory does so while it serves.
 func keepMemory(budget, live int64) {
 	beside := reserved.Load()
-	setMemoryLimit(memoryGoal(budget, live-beside) + beside)
+	cgroup.SetHeapGoal(memoryGoal(budget, live-beside) + beside)
 }
 
 // reserved belongs to the process, as the garbage collector's limit does.
@@ -42,13 +43,6 @@ var reserved atomic.Int64
 func ReserveMemory(bytes int64) (release func()) {
 	reserved.Add(bytes)
 	return func() { reserved.Add(-bytes) }
-}
-
-// setMemoryLimit sets a limit for the garbage collector, unless one was set from outside (GOMEMLIMIT).
-func setMemoryLimit(limit int64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit)
-	}
 }
 
 // leastRoom is what a node may take beside requests and responses, however little it keeps. Two thousand clients at work take
