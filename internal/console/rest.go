@@ -189,8 +189,12 @@ var hasDocuments = regexp.MustCompile(` /api/(connect/|subjects/|sql$|topics/\{t
 // decode reads the body of a request, which has no other fields than into.
 func (r *call) decode(into any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, maxBody))
-	if err == nil && !front.ReserveJSON(r.ctx, body) {
-		return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+	if err == nil {
+		if err := front.ReserveJSON(r.ctx, body); errors.Is(err, front.ErrTooManyValues) {
+			return errTooLarge.with("The lists of this request need more memory than the console has; send shorter ones.")
+		} else if err != nil {
+			return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+		}
 	}
 	switch { // the decoder would read both as U+FFFD
 	case err != nil:

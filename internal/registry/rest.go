@@ -244,7 +244,9 @@ func readBody(w http.ResponseWriter, request *http.Request) ([]byte, error) {
 	if elements, members := jsoncount.Of(body); elements+members > jsoncount.MaxStored {
 		return nil, errTooLarge.with("the request has %d JSON values; %d are allowed", elements+members, jsoncount.MaxStored)
 	}
-	if !front.ReserveJSON(request.Context(), body) {
+	if err := front.ReserveJSON(request.Context(), body); errors.Is(err, front.ErrTooManyValues) {
+		return nil, errTooLarge.with("%v", err)
+	} else if err != nil {
 		return nil, errorCode(http.StatusServiceUnavailable).with("no memory is left for the lists of this request; try again soon")
 	}
 	return body, nil

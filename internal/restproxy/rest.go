@@ -264,7 +264,9 @@ func admitJSON(ctx context.Context, text []byte) error {
 	if err := checkJSON(text); err != nil {
 		return err
 	}
-	if !front.ReserveJSON(ctx, text, "key", "value") {
+	if err := front.ReserveJSON(ctx, text, "key", "value"); errors.Is(err, front.ErrTooManyValues) {
+		return errTooLarge.with("The lists of this request need more memory than the proxy has; send shorter ones.")
+	} else if err != nil {
 		return errBusy.with("The proxy has no memory for the lists of this request; try again soon, or send shorter ones.")
 	}
 	return nil

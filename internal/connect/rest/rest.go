@@ -208,7 +208,10 @@ func (s *server) serve(plain http.ResponseWriter, r *http.Request, to route) {
 		fail(w, &Error{http.StatusRequestEntityTooLarge, fmt.Sprintf("a request has at most %d bytes", maxBody)})
 		return
 	}
-	if !front.ReserveJSON(r.Context(), body) {
+	if err := front.ReserveJSON(r.Context(), body); errors.Is(err, front.ErrTooManyValues) {
+		fail(w, &Error{http.StatusRequestEntityTooLarge, err.Error()})
+		return
+	} else if err != nil {
 		w.Header().Set("Retry-After", "1")
 		fail(w, &Error{http.StatusServiceUnavailable, "no memory is left for the lists of this request; try again soon"})
 		return
