@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -137,7 +138,7 @@ func (e *valueError) Error() string {
 	if e.key.Hidden() {
 		return "the value of " + e.key.Name + " is not valid: " + e.err.Error()
 	}
-	return strconv.Quote(e.value) + " is not a valid value of " + e.key.Name + ": " + e.err.Error()
+	return fmt.Sprintf("%.500q is not a valid value of %s: %v", e.value, e.key.Name, e.err) // a long value would hide the reason
 }
 
 func (e *valueError) Unwrap() error { return e.err }

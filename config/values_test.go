@@ -25,3 +25,10 @@ func TestValues(t *testing.T) {
 		t.Errorf("what is no number: %v", err)
 	}
 }
+
+func TestALongValueDoesNotHideTheReason(t *testing.T) {
+	key := Key{Name: "topics", Type: String, Valid: In("a")}
+	if err := key.Check(strings.Repeat("x", 1<<20)); err == nil || len(err.Error()) > 1000 || !strings.HasSuffix(err.Error(), "want one of a") {
+		t.Errorf("%.1100v", err)
+	}
+}

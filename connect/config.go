@@ -257,7 +257,7 @@ type invalidValue struct {
 }
 
 func (e *invalidValue) Error() string {
-	return fmt.Sprintf("Invalid value %s for configuration %s: %s", e.value, e.key, e.err)
+	return fmt.Sprintf("Invalid value %.500s for configuration %s: %s", e.value, e.key, e.err)
 }
 func (e *invalidValue) Unwrap() error { return e.err }
 

@@ -29,7 +29,7 @@ func compile(text string) (pattern, error) {
 	if r, goErr := work.SettingPattern("^(?:" + text + ")$"); goErr == nil {
 		return pattern{goOnly: r}, nil
 	}
-	return pattern{}, fmt.Errorf("%q is no regular expression: %w", text, err)
+	return pattern{}, fmt.Errorf("%.500q is no regular expression: %w", text, err)
 }
 
 // matchesAny reports whether one of the patterns matches a whole name.

@@ -30,7 +30,7 @@ func Parse(text string) (*Expression, error) {
 	}
 	t, err := translate(text)
 	if err != nil {
-		return nil, fmt.Errorf("Invalid regex: %s has %s, which regular expressions here do not have", text, err)
+		return nil, fmt.Errorf("Invalid regex: %.500s has %s, which regular expressions here do not have", text, err)
 	}
 	compile := compileLinear
 	if t.backtracks {
@@ -110,5 +110,5 @@ func (e *Expression) undecided(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: the regular expression %s backtracks too much (%v); simplify it", ErrUndecided, e.text, err)
+	return fmt.Errorf("%w: the regular expression %.500s backtracks too much (%v); simplify it", ErrUndecided, e.text, err)
 }

@@ -18,7 +18,7 @@ func ParsePatterns(list string) (all Patterns, err error) {
 	for _, text := range config.ParseList(list) {
 		e, err := javaregex.Parse(text)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not a regular expression: %w", text, err)
+			return nil, fmt.Errorf("%.500q is not a regular expression: %w", text, err)
 		}
 		all = append(all, e)
 	}

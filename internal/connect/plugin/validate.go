@@ -279,7 +279,7 @@ func (s *Set) Validate(ctx context.Context, props map[string]string, rules Rules
 		}
 		c, err := s.Converter(strings.TrimSpace(props[name]))
 		if err != nil {
-			v.fail(name, fmt.Sprintf("Invalid value %s for configuration %s: %v", props[name], name, err))
+			v.fail(name, fmt.Sprintf("Invalid value %.500s for configuration %s: %v", props[name], name, err))
 			continue
 		}
 		v.define(c.Config, name+".", "", 0)
@@ -451,7 +451,7 @@ func (v *validation) typeKey(prefix, group, kind, title, name string, err error,
 	if !set {
 		i.Value.Errors = append(i.Value.Errors, fmt.Sprintf("Missing required configuration %q which has no default value.", key))
 	} else if err != nil {
-		i.Value.Errors = append(i.Value.Errors, fmt.Sprintf("Invalid value %s for configuration %s: %v", text, key, err))
+		i.Value.Errors = append(i.Value.Errors, fmt.Sprintf("Invalid value %.500s for configuration %s: %v", text, key, err))
 	}
 	v.add(i)
 }

@@ -69,13 +69,14 @@ func checkRegex(regex string) error {
 		return kafka.CoordinatorLoadInProgress.Errorf("%v", err) // which clients retry
 	}
 	if err != nil {
-		return kafka.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%s` is not a valid regular expression: %v.", regex, err)
+		return kafka.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%.500s` is not a valid regular expression: %v.", regex, err)
 	}
 	defer release()
 	named := map[string]bool{}
 	for _, name := range compiled.SubexpNames() {
 		if name != "" && named[name] { // which Go takes, and Kafka does not
-			return kafka.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%s` is not a valid regular expression: duplicate capture group name.", regex)
+			return kafka.InvalidRegularExpression.Errorf(
+				"SubscribedTopicRegex `%.500s` is not a valid regular expression: duplicate capture group name.", regex)
 		}
 		named[name] = true
 	}
