@@ -108,9 +108,8 @@ func TestChartEqualsKustomize(t *testing.T) {
 		{"", ".", ""},
 		{"registry.enabled=false,connect.enabled=false,console.enabled=false", "nodes", ""},
 		{"brokers.enabled=true", ".", "brokers"},
-		{"outside.enabled=true", ".", "outside"},
 		{"monitoring.enabled=true,console.enabled=false", "nodes, registry, connect", "monitoring"},
-		{more, "., mirror, rest-proxy", "brokers, outside, monitoring"},
+		{more + ",outside.enabled=false", "., mirror, rest-proxy", "brokers, monitoring"},
 		{"tls.enabled=true,apply.serviceRights=true", "secure, secure-guests, secure-apply", ""},
 		{"tls.enabled=true,brokers.enabled=true", "secure, secure-guests", "brokers"},
 		{"tls.enabled=true,outside.enabled=true", "secure, secure-guests", "outside"},
@@ -197,7 +196,7 @@ nodes:
 func TestChartReplacesThePodsWhoseSettingsChange(t *testing.T) {
 	chart := chartForHelm(t)
 	sums := func(set string) map[string]any {
-		objects, err := helmTemplate(t, chart, "{brokers: {enabled: true}, outside: {enabled: true}}", "--set="+set)
+		objects, err := helmTemplate(t, chart, "{tls: {enabled: true}, brokers: {enabled: true}, outside: {enabled: true}}", "--set="+set)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -228,28 +227,30 @@ func TestChartReplacesThePodsWhoseSettingsChange(t *testing.T) {
 
 func TestChartRefusesByName(t *testing.T) {
 	chart := chartForHelm(t)
+	const outside = "tls.enabled=true,outside.enabled=true,"
 	for set, want := range map[string]string{
-		"clusterId=":                                                   "millrace storage random-uuid",
-		"clusterID=x":                                                  "clusterID",
-		"storage.sise=1Ti":                                             "sise",
-		"storage.size=500GB":                                           "size",
-		"nodes.replicas=5":                                             "replicas",
-		"nodes.resources.limit.memory=1Gi":                             "limit",
-		"brokers.replicas=many":                                        "replicas",
-		"tls.enabled=no":                                               "enabled",
-		"scram.enabled=true":                                           "scram.enabled needs tls.enabled",
-		"apply.serviceRights=true":                                     "apply.serviceRights needs tls.enabled",
-		"scram.outsideProtocol=PLAINTEXT":                              "outsideProtocol",
-		"connectJava.enabled=true":                                     "connectJava.image is required",
-		"tls.logins=true":                                              "tls.logins needs tls.enabled",
-		"tls.enabled=true,restProxy.enabled=true":                      "needs tls.logins",
-		"nodes.settings.a b=1":                                         `"a b", which is not the name of a setting`,
-		`nodes.settings.a.b=1,nodes.settings.a\.b=2`:                   "a.b twice",
-		"outside.enabled=true,outside.ports=null":                      "outside.ports has no value",
-		"outside.enabled=true,outside.ports={1,2,1}":                   "ports",
-		"outside.enabled=true,outside.bootstrapPort=30010":             "which is outside.bootstrapPort",
-		"outside.enabled=true,nodes.settings.listeners=A://:1":         "nodes.settings has listeners",
-		"outside.enabled=true,brokers.enabled=true,brokers.replicas=3": "outside.ports has 5 ports for 6",
+		"clusterId=":                                        "millrace storage random-uuid",
+		"clusterID=x":                                       "clusterID",
+		"storage.sise=1Ti":                                  "sise",
+		"storage.size=500GB":                                "size",
+		"nodes.replicas=5":                                  "replicas",
+		"nodes.resources.limit.memory=1Gi":                  "limit",
+		"brokers.replicas=many":                             "replicas",
+		"tls.enabled=no":                                    "enabled",
+		"outside.enabled=true":                              "outside.enabled needs tls.enabled",
+		"scram.enabled=true":                                "scram.enabled needs tls.enabled",
+		"apply.serviceRights=true":                          "apply.serviceRights needs tls.enabled",
+		"scram.outsideProtocol=PLAINTEXT":                   "outsideProtocol",
+		"connectJava.enabled=true":                          "connectJava.image is required",
+		"tls.logins=true":                                   "tls.logins needs tls.enabled",
+		"tls.enabled=true,restProxy.enabled=true":           "needs tls.logins",
+		"nodes.settings.a b=1":                              `"a b", which is not the name of a setting`,
+		`nodes.settings.a.b=1,nodes.settings.a\.b=2`:        "a.b twice",
+		outside + "outside.ports=null":                      "outside.ports has no value",
+		outside + "outside.ports={1,2,1}":                   "ports",
+		outside + "outside.bootstrapPort=30010":             "which is outside.bootstrapPort",
+		outside + "nodes.settings.listeners=A://:1":         "nodes.settings has listeners",
+		outside + "brokers.enabled=true,brokers.replicas=3": "outside.ports has 5 ports for 6",
 	} {
 		if _, err := helmTemplate(t, chart, "", "--set="+set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want an error with %q", set, err, want)

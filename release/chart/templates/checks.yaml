@@ -42,6 +42,9 @@
   {{- end }}
 {{- end }}
 {{- if (.Values.outside).enabled }}
+  {{- if not $tls.enabled }}
+    {{- fail "outside.enabled needs tls.enabled: without it, any client that reaches the machines may read, write and delete everything" }}
+  {{- end }}
   {{- $pods := add 3 (ternary .Values.brokers.replicas 0 (not (not .Values.brokers.enabled))) }}
   {{- $ports := required (include "millrace.missing" "outside.ports") .Values.outside.ports }}
   {{- if lt (len $ports) $pods }}
