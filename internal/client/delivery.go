@@ -7,8 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// deliveryTimeout is delivery.timeout.ms, which counts from when a record is given to the producer. The timeout of kgo counts from the timestamp
-// of the record, and fails one with an old timestamp at once.
+// deliveryTimeout is delivery.timeout.ms, which counts from when a record is given to the producer, whatever the record's timestamp.
 type deliveryTimeout time.Duration
 
 // OnProduceRecordBuffered is a hook of kgo.

@@ -18,7 +18,8 @@ func (o *Overdue) Error() string {
 }
 func (o *Overdue) Unwrap() error { return o.ended }
 
-// onRefusedLogin is a hook of a client. kgo repeats a fetch or a write whose login is refused, and reports nothing.
+// onRefusedLogin is a hook of a client. kgo repeats a write whose login is refused, and reports nothing. It reports such a fetch only
+// to a poll.
 type onRefusedLogin func(error)
 
 func (f onRefusedLogin) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {

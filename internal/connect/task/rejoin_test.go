@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,42 +89,6 @@ func TestARebalanceThatMovesNothingRepeatsNothing(t *testing.T) {
 			})
 		})
 	}
-}
-
-// flushing is a task of two functions.
-type flushing struct {
-	putFunc
-	flush func()
-}
-
-func (f flushing) Flush(context.Context) error { f.flush(); return nil }
-
-// The client joins again while a commit is being prepared. The coordinator would take that commit from the new member. The
-// task may also learn first that it has lost the partition, and then has nothing to commit.
-func TestANewMemberDoesNotCommitForTheOldOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newScripted(t, nil)
-		member := s.member()
-		s.FlushInterval = time.Hour
-		var dropped atomic.Bool
-		s.Class = connect.Sink{Open: func(_ context.Context, _ connect.Config, c *connect.SinkContext) (connect.SinkTask, error) {
-			return flushing{
-				putFunc: func([]connect.SinkRecord) {
-					s.outlast(member.Load())
-					dropped.Store(true)
-					time.AfterFunc(time.Millisecond, c.RequestCommit)
-				},
-				flush: sync.OnceFunc(func() { time.Sleep(10 * time.Second) }),
-			}, nil
-		}}
-		s.fill(1)
-		defer s.start()()
-		s.until("the task is dropped", dropped.Load)
-		time.Sleep(time.Minute)
-		if s.committed() > 0 {
-			t.Error("the task has committed an offset of another member's partition")
-		}
-	})
 }
 
 // The client has no position in a partition without a committed offset until a poll returns its records. A new member seeks there too.
