@@ -181,7 +181,7 @@ func TestAPartitionIsPassedOverWhenItMissesItsTurn(t *testing.T) {
 	} {
 		p := newPool(nil, new(quota.Throttle))
 		p.o.Consumer = true
-		p.Manual()
+		p.Manual(nil)
 		var slots [2]Slot
 		var replicas [2]stub
 		for i := range slots {

@@ -7,8 +7,11 @@ import (
 )
 
 // Manual keeps the pool from starting goroutines: the simulator carries the requests, with the methods below. It supports one
-// fetcher for each leader. Call it before Follow.
-func (p *Pool) Manual() { p.manual = true }
+// fetcher for each leader. Call it before Follow. schedule receives each opening of a log (open.go), and must run it later.
+func (p *Pool) Manual(schedule func(open func())) {
+	p.manual = true
+	p.scheduleOpening = schedule
+}
 
 // Leaders returns the nodes from which replicas fetch, in order.
 func (p *Pool) Leaders() (leaders []int32) {

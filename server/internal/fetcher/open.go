@@ -37,7 +37,7 @@ func (f *fetcher) mustOpen(x *following, response *wire.FetchResponsePartitions)
 		x.dropped = false
 		return false
 	}
-	return !f.pool.manual && x.Replica.MustOpen(response) // the simulator allows no goroutine, so Store opens the log
+	return x.Replica.MustOpen(response)
 }
 
 // beginOpening takes a replica out of the requests, and reserves the memory for a copy of its answer if it can. The caller holds mu.
@@ -60,6 +60,10 @@ func (f *fetcher) startOpening(o logOpening) {
 	} else {
 		f.throttle(o.of, o.Response) // the bytes have crossed the network
 		o.Response = nil
+	}
+	if f.pool.manual {
+		f.pool.scheduleOpening(func() { f.open(o) })
+		return
 	}
 	f.pool.running.Go(func() {
 		turns := f.pool.openingsOf(o.of.Directory)

@@ -123,6 +123,8 @@ type Pool struct {
 	ctx     context.Context // ends with Close
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	// scheduleOpening takes the place of a goroutine in a manual pool.
+	scheduleOpening func(open func())
 
 	// mu guards memory only, and is taken before a fetcher's.
 	mu       sync.Mutex

@@ -95,7 +95,7 @@ func TestAFetcherLeavesNoSessionBehindAfterAnEmptyOne(t *testing.T) {
 func TestPartitionsTakeTurnsWithoutASession(t *testing.T) {
 	const topics, busy, turns = 2, 2, 3
 	pool, replica := newPool(nil, new(quota.Throttle)), new(stub)
-	pool.Manual()
+	pool.Manual(nil)
 	defer pool.Close()
 	for topic := range byte(topics) {
 		for p := range int32(busy + 1) {

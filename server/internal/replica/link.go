@@ -100,7 +100,7 @@ func (m *Manager) link(name string) *link {
 		TopicName: m.TopicNameByID, Now: m.now, After: m.runAfter,
 	})
 	if m.simulation != nil {
-		k.fetchers.Manual()
+		k.fetchers.Manual(m.scheduleOpening)
 	}
 	k.fetchers.Resize(all.fetchers)
 	k.setRate(m.image.Load())

@@ -48,6 +48,9 @@ type Simulation struct {
 	Volume *logdir.Volume
 	// Delayed, if set, is called for each group of requests that waits for a group commit (commit_delay.go).
 	Delayed func()
+	// ScheduleOpening, if set, takes the place of After for the opening of a cold log by a fetcher, which can take much longer than
+	// other work.
+	ScheduleOpening func(open func())
 	// Bugs plants bugs, to show that the simulator finds them. It takes effect only in a build with the tag "planted".
 	Bugs PlantedBugs
 }
@@ -93,7 +96,7 @@ func (m *Manager) Simulate(c *Simulation) {
 		}
 		c.After(delay, release)
 	}
-	m.fetchers.Manual()
+	m.fetchers.Manual(m.scheduleOpening)
 	if m.tiers != nil {
 		m.tiers.Simulate(c.After)
 	}
@@ -123,6 +126,26 @@ func (m *Manager) runAfter(delay time.Duration, f func()) {
 		return
 	}
 	time.AfterFunc(delay, f)
+}
+
+// scheduleOpening passes the opening of a cold log to the simulator.
+func (m *Manager) scheduleOpening(open func()) {
+	if schedule := m.simulation.ScheduleOpening; schedule != nil {
+		schedule(open)
+		return
+	}
+	m.runAsync(open)
+}
+
+// UnloadIdleLogs closes the logs that have nothing to flush, as two retention checks in a row do. A simulation is too short for those
+// checks, and its invariants read every log all the time.
+func (m *Manager) UnloadIdleLogs() {
+	for _, p := range slices.SortedFunc(m.topics.replicas(), comparePartitions) {
+		if p.log != nil && p.disk.Online() {
+			p.disk.UnloadIfIdle() // this call only forgets the last use
+			p.disk.UnloadIfIdle()
+		}
+	}
 }
 
 // holdJobs blocks the job queues of the log directories until release is called, so that a simulation runs only one goroutine at a

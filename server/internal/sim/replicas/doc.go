@@ -8,6 +8,7 @@
 //	pipeline.go    producers that pipeline batches and infer acknowledgements lose and duplicate nothing
 //	absent.go      no broker reports an acknowledged offset as missing
 //	sessions.go    a fetch session answers as if it read all its partitions
+//	cold_logs.go   idle logs are closed, and fetchers open them in the background while leaders change
 //	admin.go       a topic stays until a client deletes it, also when requests arrive late
 //	balancer.go    brokers drain and are filled, by the real balancer, during all of this
 //	mix.go         the seed draws the kind of the topic, the acks, and the files of brokers

@@ -120,6 +120,7 @@ func (n *node) start() {
 	n.m.Simulate(&replica.Simulation{
 		Now: now, Begun: firstMoment, Bugs: w.Broken, RunVerifyJob: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
 		UnderLoad: loaded, JournalBytes: journalBytes, Volume: n.drawVolume(), Delayed: func() { w.report.Delayed++ },
+		ScheduleOpening: n.scheduleOpening,
 	})
 	w.note("broker %d starts", n.id)
 	n.recovery = recovering
@@ -358,6 +359,7 @@ func (n *node) fetch(leader int32) {
 		return
 	}
 	again := func(response *wire.FetchResponse, err error, pause time.Duration) {
+		n.sometimesUnloadLogs()
 		n.takeFetch(leader, response, err)
 		n.later(pause, func() { n.fetch(leader) })
 	}

@@ -74,6 +74,7 @@ const (
 // Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
 // Witnessed counts the replicas on unnoticed copies that have cost no record, and Excused is 1 if one has (outside_model.go).
 // Differing counts the partitions in which the product finds a difference in the aftermath of a violation (verify.go).
+// Openings counts the cold logs that fetchers have opened (cold_logs.go).
 // Skipped counts the idle partitions that fetches have left out (sessions.go).
 // FullDisks counts how often a disk has filled up (inside_model.go).
 // Delayed counts the groups of the commit delay, and Paused the pauses of drains and checkpoints (write_path.go).
@@ -89,7 +90,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused, FullDisks                                                 int
-	Differing, Skipped, LostTails, Delayed, Paused, Pipelined                     int
+	Differing, Skipped, LostTails, Delayed, Paused, Pipelined, Openings           int
 	Controllers, ThinLines, Resignations, Waits                                   int
 	Hash                                                                          uint64
 }

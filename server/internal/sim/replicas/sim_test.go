@@ -46,6 +46,10 @@ func TestSeeds(t *testing.T) {
 		sum.Late += r.Late
 		sum.Skipped += r.Skipped
 		sum.LostTails += r.LostTails
+		sum.Openings += r.Openings
+	}
+	if ran >= 10 && sum.Openings < int(ran) {
+		t.Errorf("fetchers have opened only %d cold logs", sum.Openings)
 	}
 	if ran >= 20 && sum.LostTails == 0 {
 		t.Error("no broker crashed with appends in memory")
