@@ -213,18 +213,26 @@ func (p progress) longestGap(from, to time.Time) (longest time.Duration) {
 
 // requireNoLoss requires that the group reads each record that has been acknowledged so far, and that a new consumer does too.
 func (a *application) requireNoLoss(t *testing.T, seeds ...string) {
+	if lost := a.lostRecords(t, seeds...); lost > 0 {
+		t.Errorf("%s has lost %d acknowledged records", a.name, lost)
+	}
+}
+
+// lostRecords counts and logs the acknowledged records that the group has skipped, or that a new consumer does not get.
+func (a *application) lostRecords(t *testing.T, seeds ...string) int {
 	type record struct {
 		partition int32
 		key       string
 	}
-	now, missing := time.Now(), map[record]bool{}
+	now, missing, lost := time.Now(), map[record]bool{}, map[record]bool{}
 	a.awaitProgress(t, now)
 	a.mu.Lock()
 	for p := range a.acked {
 		for key, acked := range a.acked[p] {
 			missing[record{int32(p), fmt.Sprint(key)}] = true
 			if acked.Before(now) && a.read[p][key].IsZero() {
-				t.Errorf("the group of %s has skipped the acknowledged record %d of partition %d", a.name, key, p)
+				t.Logf("the group of %s has skipped the acknowledged record %d of partition %d", a.name, key, p)
+				lost[record{int32(p), fmt.Sprint(key)}] = true
 			}
 		}
 	}
@@ -237,8 +245,10 @@ func (a *application) requireNoLoss(t *testing.T, seeds ...string) {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { delete(missing, record{r.Partition, string(r.Key)}) })
 	}
 	if len(missing) > 0 {
-		t.Errorf("a new consumer at %s misses %d acknowledged records of %s", seeds, len(missing), a.name)
+		t.Logf("a new consumer at %s misses %d acknowledged records of %s", seeds, len(missing), a.name)
 	}
+	maps.Copy(lost, missing)
+	return len(lost)
 }
 
 func require(t *testing.T, err error) {

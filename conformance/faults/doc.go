@@ -15,6 +15,10 @@
 // With LONG=1, TestGrayFailures runs the table of gray_test.go: what librdkafka, Java and franz-go see at their default settings when
 // a node half works. TestGrayFailuresDuringAnUpgrade needs MILLRACE_PREVIOUS.
 //
+// With both variables, TestAgainstTheLastRelease runs each row of last_release_test.go on that binary and on this tree, and compares
+// their outages, replication traffic and lost records. -run selects a row, as in TestAgainstTheLastRelease/restart, and a third part
+// selects one side: TestAgainstTheLastRelease/restart/this_tree checks only the bounds.
+//
 // On the same ground stand measurements that run where they are asked for:
 //
 //	FAILOVER_ROUNDS=5        TestFailover, TestFailoverOfApacheKafka: from a fault to the next acknowledged write

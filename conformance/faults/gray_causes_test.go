@@ -28,6 +28,18 @@ func victimAndAddedBrokers(s *scenario) []int {
 	return append(victimAlone(s), addedBrokers...)
 }
 
+// addedBrokersAndVictim has a leader that does not vote, so that the quorum survives its failure and the active controller's.
+func addedBrokersAndVictim(s *scenario) []int {
+	replicas := victimAndAddedBrokers(s)
+	return append(replicas[1:], s.victim)
+}
+
+func blockHeartbeatsOfAddedLeader(s *scenario) {
+	s.repairWith(s.net.Drop(s.net.hosts(addedBrokers[0]), s.net.hosts(s.voters...), apart.ToPort(9093)))
+}
+
+func freezeAddedLeader(s *scenario) { s.freeze(addedBrokers[0]) }
+
 func (s *scenario) cutVictim(match apart.Match, from ...int) {
 	s.repairWith(s.net.Cut(s.net.hosts(s.victim), s.net.hosts(from...), match))
 }
@@ -94,6 +106,14 @@ func both(first, second func(*scenario)) func(*scenario) {
 }
 
 func killActive(s *scenario) { s.kill(s.active) }
+
+// changeControllerUnevenly keeps one broker from the new controller for a while. Brokers find it up to 5 s apart anyway, but by chance.
+func changeControllerUnevenly(s *scenario) {
+	heal := s.net.Drop(s.net.hosts(addedBrokers[1]), s.net.hosts(s.voters...), apart.ToPort(9093))
+	killActive(s)
+	time.Sleep(lateHeartbeat)
+	heal()
+}
 
 // loseFollowersAndController delays the fencing of the followers, because a new controller gives each broker a new session.
 func loseFollowersAndController(s *scenario) {

@@ -2,6 +2,8 @@ package faults_test
 
 import (
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/apart"
@@ -34,4 +36,16 @@ func (n *network) isolate(id int) (heal func()) {
 // mute drops what a node sends to others. What they send still arrives.
 func (n *network) mute(id int, others ...int) (heal func()) {
 	return n.Drop(n.hosts(id), n.hosts(others...), apart.All)
+}
+
+// relayedBytes returns what a node's host has received from the hosts to which it has a link or has had a fault.
+func (n *network) relayedBytes(t *testing.T, id int) (received int64) {
+	n.host[id].Do(func() {
+		devices, err := os.ReadFile("/proc/thread-self/net/dev")
+		require(t, err)
+		_, counters, _ := strings.Cut(string(devices), "relay:")
+		_, err = fmt.Sscan(counters, &received)
+		require(t, err)
+	})
+	return received
 }
