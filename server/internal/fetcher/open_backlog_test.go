@@ -34,7 +34,8 @@ func (l *backlogLeader) Fetch(_ context.Context, node int32, _, _ int, r *wire.F
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			if p.FetchOffset == 0 && len(topic.Partitions) < int(r.MaxBytes)/backlogBytes {
-				topic.Partitions = append(topic.Partitions, wire.FetchResponsePartitions{PartitionIndex: p.Partition, Records: records, HighWatermark: 1})
+				answer := wire.FetchResponsePartitions{PartitionIndex: p.Partition, Records: records, HighWatermark: 1}
+				topic.Partitions = append(topic.Partitions, answer)
 			}
 		}
 	}
