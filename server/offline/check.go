@@ -50,8 +50,8 @@ func (c *Checked) OK() bool { return c.CannotSay == nil && len(c.Findings) == 0 
 
 // Finding is one thing that is wrong.
 type Finding struct {
-	// Severity is "rebuilt" for a file that the next start makes anew or completes, "torn" for an end that a start may cut off, and
-	// "damaged" for records.
+	// Severity is "rebuilt" for a file that the node rebuilds or completes before it relies on it, "torn" for an end that a start may
+	// cut off, and "damaged" for records.
 	Severity string
 	Path     string
 	Position int64 // in the file; -1 for the whole of it

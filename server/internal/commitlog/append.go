@@ -286,6 +286,7 @@ func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp i
 		}
 		return l.failPermanently("append", err)
 	}
+	seg.MarkAppended(at, l.uptime())
 	if producer {
 		if err := l.updateProducers(h, seg, batches); err != nil {
 			return l.failPermanently("note a producer", err)

@@ -28,7 +28,8 @@ type Severity int8
 
 // The severities.
 const (
-	// SeverityRebuildable marks a problem in a file that the next startup rebuilds from the batches, if the last shutdown was not clean.
+	// SeverityRebuildable marks a problem in a file that can be rebuilt from the batches. The log rebuilds the file before it relies on
+	// the wrong part, unless the finding says what must be done first.
 	SeverityRebuildable Severity = iota
 	// SeverityTorn marks a problem at the end of the log: an incomplete write, or a corrupt last batch. The next startup truncates it if it
 	// lies above the durable floor, the offset up to which the log is known to have been fsynced.
@@ -126,6 +127,7 @@ type checker struct {
 	txns          openTxns
 	txnsComplete  bool               // txns includes the transactions that began before the first segment
 	epochsInBatch map[int64]struct{} // the start offsets in the epoch file that lie inside a batch
+	txnChecksums  txnChecksums
 	total         int64
 	d             record.Decompressor
 }
@@ -295,6 +297,9 @@ func (c *checker) checkSmallFiles() error {
 		c.report(SeverityRebuildable, EpochFile, -1, -1, "%v", trimDir(err, c.dir))
 	}
 	c.chain.epochs = known
+	if c.txnChecksums, err = readTxnChecksums(c.fs, path.Join(c.dir, TxnChecksumFile)); err != nil {
+		return err
+	}
 	id, err := ReadPartitionMetadata(c.fs, c.dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -337,7 +342,12 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	var aborted []AbortedTxn
 	sc := segment.NewScanner(f, 0, size, segment.BatchWindow)
 	defer sc.Close()
-	greatest := int64(-1)
+	greatest, indexed := int64(-1), int64(-1)
+	for _, e := range times {
+		indexed = max(indexed, e.Timestamp)
+	}
+	// A sealed time index ends with the greatest timestamp. That of the last segment may lag, as it does after a crash.
+	mayLag := last || !indexFiles[segment.FileName(base, segment.TimeIndexSuffix)]
 	for {
 		b, err := sc.Next()
 		if err == io.EOF {
@@ -391,6 +401,11 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 			}
 			times = times[1:]
 		}
+		if valid && !mayLag && b.MaxTimestamp > indexed {
+			mayLag = true // one finding is enough
+			c.report(SeverityRebuildable, segment.FileName(base, segment.TimeIndexSuffix), -1, b.BaseOffset,
+				"the index ends before the timestamp %d of this batch", b.MaxTimestamp)
+		}
 		greatest = max(greatest, b.MaxTimestamp)
 		if c.o.Progress != nil {
 			c.o.Progress(c.r.Bytes, c.total)
@@ -402,7 +417,24 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	for _, e := range times {
 		c.report(SeverityRebuildable, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry (timestamp %d) names an offset that no batch has", e.Timestamp)
 	}
-	return c.checkTxnIndex(seg, base, aborted, indexFiles)
+	before := len(c.r.Findings)
+	if err := c.checkTxnIndex(seg, base, aborted, indexFiles); err != nil {
+		return err
+	}
+	c.noteUndetectedTxnIndex(seg, c.r.Findings[before:], indexFiles)
+	return nil
+}
+
+// noteUndetectedTxnIndex adds the remedy to the findings of a wrong transaction index that the log would accept when it is loaded.
+func (c *checker) noteUndetectedTxnIndex(seg *segment.Segment, findings []Finding, indexFiles map[string]bool) {
+	index, txnIndex := segment.FileName(seg.Base, segment.IndexSuffix), segment.FileName(seg.Base, segment.TxnIndexSuffix)
+	seg.Txns.SetChecksum(c.txnChecksums.of(seg.Base))
+	if len(findings) == 0 || !indexFiles[index] && !indexFiles[txnIndex] || seg.Txns.Verify() != nil {
+		return
+	}
+	for i := range findings {
+		findings[i].Problem += fmt.Sprintf("; no checksum shows this, so a start may not rebuild the index unless you delete it and %s", index)
+	}
 }
 
 // noteEpochsInBatch records an entry of the epoch file whose start offset lies inside batch b, which is wrong. The first entry is

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// Compaction removes the records that the transaction indexes list as aborted. Those indexes have no checksum, and a wrong one would
-// make a pass destroy committed records or keep aborted ones. So a pass first audits them against the markers in the log
+// Compaction removes the records that the transaction indexes list as aborted. A wrong index would make a pass destroy committed
+// records or keep aborted ones, and its checksum may be unknown. So a pass first audits the indexes against the markers in the log
 // (txn_audit.go).
 //
 // Terms: A pass (cleanerPass) is one run of the log cleaner over a log. It collects the last offset of each key up to the offset
@@ -22,7 +22,9 @@ func (p *cleanerPass) listAborts() error {
 	for _, seg := range p.allSegments {
 		entries, err := seg.Txns.ValidatedEntries()
 		if errors.Is(err, segment.ErrIndexCorrupt) || isMissing(err) {
-			err = cmp.Or(p.audit(p.end), err)
+			if err = p.audit(p.end); err == nil { // the audit may have found that only the checksum was outdated
+				entries, err = seg.Txns.ValidatedEntries()
+			}
 		}
 		if err != nil {
 			return err

@@ -305,6 +305,9 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, output *segme
 	seq := h.dirSeq
 	l.viewMu.Unlock()
 	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(old, s) })
+	if h.hasTxnChecksums {
+		h.noteUnsyncedIndexes(output) // so that the next checkpoint saves the checksum of its transaction index
+	}
 	l.segments.Store(int32(len(h.segs)))
 	at := p.Now.UnixMilli() + l.Config().FileDeleteDelay.Milliseconds()
 	if err := l.scheduleDelete(h, old, seq, at); err != nil {

@@ -106,11 +106,11 @@ func (l *Log) RollIfOlderThan(thresholdMs, highWatermark int64, now time.Time) e
 	if active.Size() == 0 || l.end.Load() > highWatermark {
 		return nil
 	}
-	newest, err := l.retainedSince(h, active, true)
+	older, err := l.isOlderThan(h, active, thresholdMs, true)
 	if err != nil {
 		return l.fail("look for the age of the active segment", err)
 	}
-	if newest >= thresholdMs {
+	if !older {
 		return nil
 	}
 	return l.roll(h, now)

@@ -19,6 +19,7 @@ type dirContents struct {
 	retired         []int64        // base offsets of segments that were being deleted
 	copiedGapsBelow int64          // the highest offset in the name of a .gaps file (gaps.go)
 	unflushed       []int64        // the offsets in the names of .unflushed files (unflushed.go)
+	hasTxnChecksums bool           // TxnChecksumFile exists
 }
 
 // listAndCleanDir lists the directory, and finishes the work that a shutdown or a crash has interrupted. It removes temporary files,
@@ -38,6 +39,8 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 		switch {
 		case strings.HasPrefix(name, spillFile) || strings.HasSuffix(name, ".tmp"):
 			drop = append(drop, name)
+		case name == TxnChecksumFile:
+			c.hasTxnChecksums = true
 		case !ok:
 			c.copiedGapsBelow = max(c.copiedGapsBelow, gapsFileOffset(name))
 			if from, ok := offsetInName(name, unflushedSuffix); ok {

@@ -24,6 +24,7 @@
 //	00000000000000004711.unflushed       a gap between segments from offset 4711 on is from a power loss (unflushed.go)
 //	00000001800000000000.generation      only in a linked or promoted partition: which copy of its source this is (linked.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
+//	millrace-txn-checksums               the checksums of the transaction indexes (txn_checksums.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
 //	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
 //	00000000000000004711.timeindex.tmp   a time index while it is rebuilt (segment/rebuild.go)
@@ -38,8 +39,8 @@
 //
 // Opening a cleanly closed log lists its files, and reads only the epochs, the newest producer snapshot, and the last index entries
 // of the first and the active segment. The indexes of the other segments are checked at their first use, which may be by retention or
-// a truncation. So the timestamps of a segment are read only through timesOf and timesOfLocked, which rebuild a corrupt index and
-// continue (index_rebuild.go).
+// a truncation. So the timestamps of a segment are read only through the functions of index_rebuild.go, which rebuild a corrupt index
+// and continue. A deletion or an answer needs timesOf or timesOfLocked, which also check that the time index is complete.
 //
 // # After a crash
 //
@@ -58,8 +59,9 @@
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and
 // an index that contradicts its segment is rebuilt then (index_rebuild.go). What a killed process wrote and did not fsync is fsynced
 // before a new process relies on it. Producer state and transaction indexes are replayed from the newest snapshot that can be trusted
-// (replay.go). A scrub, which is a background read of the whole log, compares the transaction indexes with the markers and rebuilds a
-// wrong index (txn_audit.go). Compaction does the same before it relies on them (clean_audit.go).
+// (replay.go). A transaction index that does not match its checksum is rebuilt before it is used (txn_checksums.go). A scrub, which is
+// a background read of the whole log, compares the transaction indexes with the markers and rebuilds a wrong index (txn_audit.go).
+// Compaction does the same before it relies on them (clean_audit.go).
 //
 // # Compaction
 //

@@ -108,6 +108,9 @@ func ioError(err error) error {
 	return &classifiedError{err}
 }
 
+// Classify gives an error of the file system the class that it would have if it came from this package.
+func Classify(err error) error { return ioError(err) }
+
 func tooLarge(size int, limit int32) error {
 	return kafka.MessageTooLarge.Errorf("the record batch has %d bytes as it would be stored; max.message.bytes allows %d", size, limit)
 }

@@ -437,6 +437,11 @@ func (l *Log) checkpoint() error {
 		l.mu.Unlock()
 		return l.fail("write an index", err)
 	}
+	checksums, err := l.writeTxnChecksums(h, target)
+	if err != nil {
+		l.mu.Unlock()
+		return l.fail("write "+TxnChecksumFile, err)
+	}
 	indexes := append(h.unsyncedIndexes[:len(h.unsyncedIndexes):len(h.unsyncedIndexes)], active)
 	snapshots := h.unsyncedSnapshots
 	h.unsyncedIndexes, h.unsyncedSnapshots = nil, nil
@@ -450,6 +455,9 @@ func (l *Log) checkpoint() error {
 	// After a checkpoint the log may become cold, and loading it again assumes that its directory's entry is durable.
 	if err == nil && created {
 		err = l.syncCreated(dir)
+	}
+	if err == nil && checksums {
+		err = syncFile(l.fs(), path.Join(dir, TxnChecksumFile))
 	}
 	if err == nil {
 		err = l.syncCheckpoint(h, dir, indexes, snapshots)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -125,10 +126,19 @@ func readTimes(seg *segment.Segment) (times segmentTimes, err error) {
 	return times, err
 }
 
-// timesOf returns the greatest timestamp of a segment. That may be the first use of its indexes, so it rebuilds corrupt ones. The
-// caller must not hold mu. If the segment has left the log meanwhile, the result may describe the segment that has replaced it.
+// timesOf returns the greatest timestamp of a segment, as its batches confirm it. That may be the first use of its indexes, so it
+// rebuilds corrupt ones. The caller must not hold mu. If the segment has left the log meanwhile, the result may describe the segment
+// that has replaced it.
 func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 	times, err := readTimes(seg)
+	if err == nil {
+		if err := seg.VerifyMaxTime(); errors.Is(err, segment.ErrIndexCorrupt) {
+			l.rebuildCorruptIndex(err) // the timestamp is known even if this fails
+		} else if err != nil {
+			return times, err
+		}
+		times, err = readTimes(seg)
+	}
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
 	}
@@ -139,8 +149,23 @@ func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 	return times, err
 }
 
-// timesOfLocked returns the greatest timestamp of a segment, and first rebuilds its indexes if they are corrupt. The caller holds mu.
+// timesOfLocked is timesOf for a caller that holds mu.
 func (l *Log) timesOfLocked(h *hotState, seg *segment.Segment) (segmentTimes, error) {
+	times, err := l.indexedTimesLocked(h, seg)
+	if err != nil {
+		return times, err
+	}
+	if err := seg.VerifyMaxTime(); errors.Is(err, segment.ErrIndexCorrupt) {
+		l.rebuildIndexes(h, seg, err) // the timestamp is known even if this fails
+	} else if err != nil {
+		return times, err
+	}
+	return readTimes(seg)
+}
+
+// indexedTimesLocked returns the greatest timestamp in the time index of a segment, and first rebuilds the indexes if that entry is
+// wrong. The index may be incomplete, so the result may only decide when to look at the segment again. The caller holds mu.
+func (l *Log) indexedTimesLocked(h *hotState, seg *segment.Segment) (segmentTimes, error) {
 	times, err := readTimes(seg)
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
@@ -164,17 +189,28 @@ func (l *Log) withRepairLock(repair func(*hotState) error) error {
 	})
 }
 
-// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries are implausible or out of order. The caller holds
-// mu.
+// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries are implausible, are out of order, or do not match
+// their checksum. The caller holds mu.
 func (l *Log) rebuildCorruptTxnIndex(h *hotState, seg *segment.Segment) error {
 	_, err := seg.Txns.ValidatedEntries()
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return err
 	}
-	l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
-	err = l.rebuildTxns(h, []*segment.Segment{seg}, l.end.Load())
+	err = l.rebuildTxnIndex(h, seg, l.end.Load(), err)
 	l.viewMu.Lock()
 	l.txnIndexRebuilds++
 	l.viewMu.Unlock()
+	return err
+}
+
+// rebuildTxnIndex rebuilds the transaction index of a segment from its batches below an offset. cause says what is wrong with it. An
+// index whose checksum was merely outdated earns no warning. The caller holds mu.
+func (l *Log) rebuildTxnIndex(h *hotState, seg *segment.Segment, below int64, cause error) error {
+	before, _ := seg.Txns.All()
+	before = slices.DeleteFunc(before, func(t AbortedTxn) bool { return t.LastOffset >= below })
+	err := l.rebuildTxns(h, []*segment.Segment{seg}, below)
+	if after, _ := seg.Txns.All(); err != nil || !errors.Is(cause, segment.ErrTxnChecksum) || !slices.Equal(before, after) {
+		l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
+	}
 	return err
 }

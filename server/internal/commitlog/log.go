@@ -64,6 +64,8 @@ type Options struct {
 	Clean bool
 	// ProducerIDExpiration returns how long an idle producer is remembered; nil means Kafka's 24 hours.
 	ProducerIDExpiration func() time.Duration
+	// Uptime reads the monotonic clock by which the log tells recent appends from older ones (read_verify.go); nil means the real one.
+	Uptime func() time.Duration
 	// Progress is called during Open with the bytes scanned so far and the total. It may be nil.
 	Progress func(scanned, total int64)
 }
@@ -101,6 +103,7 @@ type Log struct {
 	handles    *segment.Handles
 	logger     *slog.Logger
 	expiration func() time.Duration
+	uptime     func() time.Duration
 	// compactedBelow is the offset below which compaction may have left gaps. It begins as Options.Compacted, and compaction raises
 	// it.
 	compactedBelow atomic.Int64
@@ -197,6 +200,9 @@ type hotState struct {
 	unresolvedGap      *unresolvedGap  // a gap that Open has found, and that ResolveGap must classify
 	holes              []error         // the gaps between segments that Open has found (RefuseReadsOfHoles)
 
+	// hasTxnChecksums says that TxnChecksumFile exists. Without it: 1. the last aborted transactions are truncated or compacted away,
+	// 2. the file is not written again, 3. every load rebuilds an index. It is guarded by Log.mu.
+	hasTxnChecksums bool
 	// lostIndexes has the segments whose offset index was missing when the log was opened. Their transaction index may be lost too,
 	// so they stay listed until recoverTxnIndexes has rebuilt it.
 	lostIndexes []*segment.Segment
@@ -251,7 +257,7 @@ func find(segs []*segment.Segment, offset int64) int {
 // newLog returns a Log with the settings of o, and without any state from its files.
 func newLog(o *Options) *Log {
 	l := &Log{
-		tp: o.Partition, topicID: o.TopicID, handles: o.Handles, logger: o.Log, expiration: o.ProducerIDExpiration,
+		tp: o.Partition, topicID: o.TopicID, handles: o.Handles, logger: o.Log, expiration: o.ProducerIDExpiration, uptime: o.Uptime,
 		dir: o.Dir, config: unique.Make(o.Config), maxTime: record.NoTimestamp, oldestTime: record.NoTimestamp,
 	}
 	if l.logger == nil {
@@ -259,6 +265,10 @@ func newLog(o *Options) *Log {
 	}
 	if l.expiration == nil {
 		l.expiration = func() time.Duration { return 24 * time.Hour }
+	}
+	if l.uptime == nil {
+		opened := time.Now()
+		l.uptime = func() time.Duration { return time.Since(opened) }
 	}
 	if o.Handles == nil {
 		l.handles = segment.NewHandles(o.FS, 64)
@@ -624,7 +634,7 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 	if err := l.syncFirstSegmentName(h); err != nil {
 		return l.fail("sync the directory of a new log", err)
 	}
-	times, err := l.timesOfLocked(h, old)
+	times, err := l.indexedTimesLocked(h, old)
 	if err != nil {
 		return l.fail("seal a segment", err)
 	}

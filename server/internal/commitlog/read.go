@@ -76,8 +76,8 @@ func (m *boundaryCache) clear() { *m = boundaryCache{} }
 // below limit, the first offset that the reader may not see. With minOne the first batch is returned even if it is larger than
 // maxBytes. A slice never extends beyond its segment.
 //
-// Nothing is decoded. CRCs are checked when batches are written, and by the scrubber. Read checks them for a batch that an earlier
-// process wrote and that is read for the first time, or after VerifyReadsAt (read_verify.go).
+// Nothing is decoded. CRCs are checked when batches are written, and by the scrubber. Read checks them for a batch that was
+// neither written nor verified within the last minute, or after VerifyReadsAt (read_verify.go).
 //
 // An offset below the log start offset or above the log end offset is OFFSET_OUT_OF_RANGE.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
@@ -198,7 +198,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	unverified := seg.HasUnverifiedBytes(position, stop) || l.verifyAt.Load() == offset+1
+	unverified := seg.HasUnverifiedBytes(position, stop, l.uptime()) || l.verifyAt.Load() == offset+1
 	if !unverified && unread && i+1 < len(segs) {
 		if unverified, err = hasBadHeader(f, position, stop); err != nil {
 			f.Release()

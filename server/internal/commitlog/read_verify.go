@@ -11,13 +11,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// A fetch normally sends the bytes of a file without inspecting them. Batches that an earlier process wrote may have been corrupted
-// on the disk since, so they are verified when they are first read. Reads of a range that is found corrupt are refused from then on.
+// A fetch of recent appends sends the bytes of a file without inspecting them. Batches that were neither written nor verified within
+// segment.TrustPeriod may have been corrupted on the disk since, and most consumers check no CRC. So those batches are verified before
+// they are served. Reads of a range that is found corrupt are refused from then on.
 //
 // Terms: Damage is the corruption or loss of records that were once durable. A batchChain checks that the offsets and the leader
 // epoch of each batch continue those of the previous batch.
 
-// VerifyReadsAt makes every read that begins at offset verify its batches, even those that this process has written. The leader calls
+// VerifyReadsAt makes every read that begins at offset verify its batches, even those that have just been written. The leader calls
 // it for a follower that makes no progress. It replaces the offset of an earlier call.
 func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
 
@@ -37,7 +38,7 @@ func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, po
 		at := sc.Position()
 		b, err := sc.Next()
 		if err == io.EOF {
-			seg.MarkChecked(position, stop)
+			seg.MarkChecked(position, stop, l.uptime())
 			return stop, p.next, nil
 		}
 		headerParsed := err == nil

@@ -93,6 +93,9 @@ func (l *Log) open(o *Options, now time.Time) error {
 	if err := l.loadEpochs(h, epochFile, s.clean); err != nil {
 		return err
 	}
+	if err := l.loadTxnChecksums(h, &dir); err != nil {
+		return err
+	}
 	if err := l.loadProducers(h, dir.snapshots, s, now); err != nil {
 		return err
 	}
@@ -200,6 +203,9 @@ func (l *Log) loadCold() (*hotState, error) {
 		err = l.loadEpochs(h, epochFile, true)
 	}
 	if err == nil {
+		err = l.loadTxnChecksums(h, &dir)
+	}
+	if err == nil {
 		err = l.loadProducers(h, dir.snapshots, s, now)
 	}
 	if err == nil {
@@ -284,15 +290,23 @@ func (l *Log) missingBeforeSegment(next int64, seg *segment.Segment) error {
 
 // publish makes h, the state that was loaded from the files, visible to readers and writers. The log is hot from then on.
 func (l *Log) publish(h *hotState) error {
-	newest, err := l.timesOfLocked(h, h.active())
-	if err != nil {
-		return ioError(err)
-	}
-	oldest, err := l.timesOfLocked(h, h.segs[0])
-	if err != nil {
-		return ioError(err)
-	}
 	size := sizeOf(h.segs)
+	// Appends would add entries to an incomplete time index, and so hide what it lacks. The summary of a cold log can confirm the index
+	// without a scan of the batches.
+	newest, err := l.indexedTimesLocked(h, h.active())
+	l.viewMu.Lock()
+	confirmed := l.size == size && l.maxTime == newest.max.Timestamp
+	l.viewMu.Unlock()
+	if err == nil && !confirmed {
+		newest, err = l.timesOfLocked(h, h.active())
+	}
+	if err != nil {
+		return ioError(err)
+	}
+	oldest, err := l.indexedTimesLocked(h, h.segs[0])
+	if err != nil {
+		return ioError(err)
+	}
 	l.lastEpoch.Store(max(l.lastEpoch.Load(), h.epochs.latest()))
 	l.segments.Store(int32(len(h.segs)))
 	l.firstOpenTxn.Store(h.producers.firstOngoing())

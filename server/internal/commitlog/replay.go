@@ -252,9 +252,12 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 		}
 		err := verify()
 		if errors.Is(err, segment.ErrIndexCorrupt) {
-			l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
-			err = l.rebuildTxns(h, []*segment.Segment{seg}, below)
-		} else if err == nil && !complete {
+			wellFormed := errors.Is(err, segment.ErrTxnChecksum)
+			if err = l.rebuildTxnIndex(h, seg, below, err); wellFormed && segment.IsBadBatch(err) {
+				err = nil // the mismatch stays, so only the reads that need this index fail
+			}
+		}
+		if err == nil && !complete {
 			err = seg.Txns.TruncateTo(below)
 		}
 		if err != nil {

@@ -126,15 +126,23 @@ func (l *Log) retentionDue(c *Config, now time.Time) bool {
 	return c.RetentionBytes >= 0 && l.size > c.RetentionBytes && (l.segments.Load() > 1 || c.RetentionBytes == 0)
 }
 
-// retainedSince returns the time in ms from which retention counts the age of a segment. For a tiered log that is at most the time of
-// its last write: object storage keeps the records, so a timestamp in the future need not keep this segment and all later ones on the
-// local disk. The caller holds mu.
-func (l *Log) retainedSince(h *hotState, seg *segment.Segment, tiered bool) (int64, error) {
-	times, err := l.timesOfLocked(h, seg)
-	if tiered {
-		return min(times.largest, seg.Modified().UnixMilli()), err
+// isOlderThan reports whether the time from which retention counts the age of a segment lies before thresholdMs. For a tiered log that
+// is at most the time of its last write: object storage keeps the records, so a timestamp in the future need not keep this segment and
+// all later ones on the local disk. The time index alone can show that a segment is not older, but only its batches show that it is.
+// The caller holds mu.
+func (l *Log) isOlderThan(h *hotState, seg *segment.Segment, thresholdMs int64, tiered bool) (bool, error) {
+	times, err := l.indexedTimesLocked(h, seg)
+	if err != nil {
+		return false, err
 	}
-	return times.largest, err
+	if tiered && seg.Modified().UnixMilli() < thresholdMs {
+		return true, nil
+	}
+	if times.max.Timestamp >= thresholdMs {
+		return false, nil
+	}
+	times, err = l.timesOfLocked(h, seg)
+	return err == nil && times.largest < thresholdMs, err
 }
 
 // countDeletableSegments returns how many of the oldest segments retention may delete.
@@ -149,11 +157,10 @@ func (l *Log) countDeletableSegments(h *hotState, c *Config, now time.Time, high
 		}
 		due := !last && next <= start
 		if c.Delete && !due && c.RetentionMs >= 0 {
-			largest, err := l.retainedSince(h, seg, c.Tiered)
-			if err != nil {
+			var err error
+			if due, err = l.isOlderThan(h, seg, now.UnixMilli()-c.RetentionMs, c.Tiered); err != nil {
 				return 0, l.fail("look for what retention.ms deletes", err)
 			}
-			due = now.UnixMilli()-largest > c.RetentionMs
 		}
 		if c.Delete && !due && c.RetentionBytes >= 0 {
 			due = excess-size >= 0
@@ -178,7 +185,7 @@ func (l *Log) retireSegments(h *hotState, n int, at int64) (freed int64, err err
 	for _, seg := range old {
 		freed += seg.Size()
 	}
-	oldest, err := l.timesOfLocked(h, h.segs[n])
+	oldest, err := l.indexedTimesLocked(h, h.segs[n])
 	if err != nil {
 		return 0, l.fail("retire a segment", err)
 	}

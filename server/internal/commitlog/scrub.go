@@ -102,8 +102,8 @@ func (c *batchChain) wrongEpoch(b *segment.Batch) string {
 	return ""
 }
 
-// Scrub reads all flushed batches and checks their CRCs, offsets, lengths and epochs. It rebuilds a wrong transaction index, and
-// makes reads of damaged offsets fail from then on. It returns the damage as one or several *Damage (use errors.As), or the context's
+// Scrub reads all flushed batches and checks their CRCs, offsets, lengths and epochs. It rebuilds a wrong transaction or time index,
+// and makes reads of damaged offsets fail from then on. It returns the damage as one or several *Damage (use errors.As), or the context's
 // error. The log can be used meanwhile. A log that was cold (not loaded in memory) is cold again afterwards.
 func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
@@ -176,6 +176,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if len(found) > 0 { // damaged batches prove nothing about an index
 			continue
 		}
+		l.timesOf(seg) // this rebuilds a time index that lacks the greatest timestamp; a failure is left to its next use
 		if err := audit.endSegment(); err != nil && !errors.Is(err, ErrSegmentsChanged) {
 			if l.Err() != nil {
 				return err

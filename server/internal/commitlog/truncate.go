@@ -50,7 +50,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 	i := find(h.segs, offset)
 	seg := h.segs[i]
 	// The segment becomes the active one, and its indexes may not have been used yet.
-	times, err := l.timesOfLocked(h, seg)
+	times, err := l.indexedTimesLocked(h, seg)
 	if err == nil {
 		err = l.rebuildCorruptTxnIndex(h, seg)
 	}
@@ -88,7 +88,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 				return err
 			}
 		}
-		times, err = readTimes(seg)
+		times, err = l.timesOfLocked(h, seg)
 		return err
 	})
 	if err != nil && !begun {

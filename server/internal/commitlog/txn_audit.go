@@ -16,8 +16,8 @@ import (
 // were once durable.
 
 // txnAudit compares the transaction indexes with the batches that a scrub or a compaction pass reads from the start of the log, and
-// rebuilds the indexes that differ. Kafka's transaction index has no checksum, and a segment without aborted transactions has no
-// index file. So only the batches can show that an index is wrong or lost.
+// rebuilds the indexes that differ. The checksum of an index may be unknown, or may have been taken from an index that was wrong
+// already (txn_checksums.go). Then only the batches can show that the index is wrong or lost.
 //
 // Each aborted transaction has one of three results:
 //
@@ -220,6 +220,11 @@ func (a *txnAudit) rebuild() error {
 	a.checkPending(a.end)
 	if a.undecidable != nil {
 		return a.undecidable
+	}
+	if entries, err := a.seg.Txns.All(); err == nil && errors.Is(a.problem, segment.ErrTxnChecksum) && slices.Equal(entries, a.expected) {
+		a.seg.Txns.SetChecksum(segment.TxnChecksum{}) // only the checksum was outdated, and the next checkpoint replaces it
+		h.noteUnsyncedIndexes(a.seg)
+		return nil
 	}
 	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have received aborted "+
 		"records or missed committed ones. Check the disk",

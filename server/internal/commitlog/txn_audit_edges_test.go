@@ -59,9 +59,12 @@ func (h *history) flipBits(base int64, suffix string, position int, mask byte) {
 	h.must(vfs.WriteFile(h.fs, h.file(base, suffix), data))
 }
 
-// lose removes a file while the log is closed.
+// lose removes a file while the log is closed. A transaction index loses its checksum too, so that only an audit finds the loss.
 func (h *history) lose(base int64, suffix string) {
 	mustClose(h, h.log)
+	if suffix == segment.TxnIndexSuffix {
+		h.must(h.fs.Remove(txnChecksumPath))
+	}
 	h.must(h.fs.Remove(h.file(base, suffix)))
 	h.log = h.openClean(h.moves)
 }

@@ -66,9 +66,10 @@ func (h *history) must(err error) {
 	}
 }
 
-// harmIndex changes one transaction index while the log is closed.
+// harmIndex changes one transaction index while the log is closed. It also removes the checksums, so that only an audit finds the harm.
 func (h *history) harmIndex(harm func(*rand.Rand, []byte) []byte) {
 	mustClose(h, h.log)
+	h.must(h.fs.Remove(txnChecksumPath))
 	paths := h.txnIndexes()
 	name := paths[h.dice.IntN(len(paths))]
 	index, err := vfs.ReadFile(h.fs, name)

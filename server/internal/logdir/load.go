@@ -375,7 +375,8 @@ func (d *Dir) openFromManifest(entries []manifestEntry, p *loadProgress) map[kaf
 func (d *Dir) options(tp kafka.TopicPartition, id kafka.TopicID) commitlog.Options {
 	return commitlog.Options{
 		FS: d.fs, Dir: d.File(tp.String()), Partition: tp, TopicID: id, Config: d.host.DefaultLogConfig(),
-		Handles: d.handles, Log: d.log, Compacted: d.cleanerOffsets.of(tp), StartOffset: -1, SavesStart: true, Clean: d.clean, ProducerIDExpiration: d.producerExpiration,
+		Handles: d.handles, Log: d.log, Compacted: d.cleanerOffsets.of(tp), StartOffset: -1, SavesStart: true, Clean: d.clean,
+		ProducerIDExpiration: d.producerExpiration, Uptime: d.uptime,
 	}
 }
 

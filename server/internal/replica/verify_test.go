@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/compare"
 	"github.com/millrace-io/millrace/server/internal/digest"
 	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
@@ -31,13 +32,14 @@ type verifyCase struct {
 	want     string
 }
 
-// emptiedTxnIndex restarts node 2 without the entry of an aborted transaction, on a disk that fails by the rules.
+// emptiedTxnIndex restarts node 2 without the entry of an aborted transaction and its checksum, on a disk that fails by the rules.
 func emptiedTxnIndex(rules ...*vfs.Rule) func(*trio) {
 	return func(c *trio) {
 		c.writeAll("a=1 7:b=2 7- | c=3")
 		disk := c.nodes[2].fs
 		c.nodes[2].close()
 		check(c.t, "empty the index", vfs.WriteFile(disk, "d1/t-0/00000000000000000000.txnindex", nil), nil)
+		check(c.t, "remove its checksum", disk.Remove("d1/t-0/"+commitlog.TxnChecksumFile), nil)
 		c.start(2, vfs.NewFail(disk, rules...))
 	}
 }

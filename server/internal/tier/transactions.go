@@ -100,7 +100,7 @@ func (p *Partition) findMarkers(ctx context.Context, txns *transactions, row []p
 }
 
 // surveyLocal is survey for a segment of the local log. It checks the list of aborted transactions against the markers: the list comes
-// from .txnindex files, which have no checksum, and a copy would keep their errors for good.
+// from .txnindex files, whose checksums may be unknown, and a copy would keep their errors for good.
 func (p *Partition) surveyLocal(ctx context.Context, s *Segment) (x *index, newest int64, err error) {
 	listed := make(map[int64][]AbortedTxn) // by producer id, in the order of their markers
 	for _, a := range s.Aborted {

@@ -46,7 +46,8 @@ func logCheckCommand() *cobra.Command {
 nothing. DIR is the directory of a partition or a log directory; with --config all directories of a node are checked.
 
 It reports three kinds of problem: "damaged" records; a "torn" end, which is truncated at startup if it was never acknowledged;
-and files that are "rebuilt" at startup, as after an unclean shutdown. The exit code is 1 if it finds any.`,
+and indexes and other files that are "rebuilt" from the batches before the node relies on them, unless the line says what to
+delete first. The exit code is 1 if it finds any.`,
 		Example: `  millrace log check --config server.properties
   millrace log check /var/lib/millrace/orders-0`,
 		Args: command.Arguments(0, -1, "directories"),

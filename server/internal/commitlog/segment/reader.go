@@ -177,7 +177,7 @@ const maxUnverifiedLength = 16 << 20
 func (s *Scanner) checkInPieces() error {
 	const attributesAt, magicAt = 21, 16
 	b := &s.current
-	sum, from := crc32.New(crc32.MakeTable(crc32.Castagnoli)), b.Position+attributesAt
+	sum, from := crc32.New(castagnoli), b.Position+attributesAt
 	if b.Magic < 2 {
 		sum, from = crc32.NewIEEE(), b.Position+magicAt
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A partial time index looks like a complete one with an earlier greatest timestamp, so retention would delete its segment too early.
+// A partial time index looks like a complete one with an earlier greatest timestamp, and only VerifyMaxTime could tell them apart.
 // The file therefore has a temporary name while it is rebuilt. After a crash the time index is missing, and is rebuilt again.
 // A partial offset index only makes lookups slower.
 

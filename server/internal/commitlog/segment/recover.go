@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"fmt"
 	"io"
 )
@@ -86,12 +87,13 @@ func (s *Segment) Recover(recoveryPoint int64, indexInterval int, check func(b *
 }
 
 // trustIndex keeps the index entries of batches that end below recoveryPoint, and returns the last of them; the scan begins at its
-// batch. If the offset index does not match the log, or the time index is missing or out of order, all entries of both are discarded.
+// batch. If the offset index does not match the log, or the time index is missing, incomplete or out of order, all entries of both are
+// discarded.
 func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
 	forget := func() (OffsetEntry, error) {
 		s.mu.Lock()
-		s.maxTime, s.timeKnown = TimeEntry{Timestamp: -1, Offset: s.Base}, true
+		s.maxTime, s.timeKnown, s.timeUnverifiedBytes = TimeEntry{Timestamp: -1, Offset: s.Base}, true, 0
 		s.mu.Unlock()
 		if err := s.Offsets.reset(); err != nil {
 			return none, err
@@ -112,7 +114,8 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 	if err != nil || n == 0 {
 		return forget()
 	}
-	if b, err := NewScanner(f, last.Position, size, HeaderWindow).Next(); err != nil || b.LastOffset() != last.Offset {
+	b, err := NewScanner(f, last.Position, size, HeaderWindow).Next()
+	if err != nil || b.LastOffset() != last.Offset {
 		return forget()
 	}
 	times, ascending := 0, true
@@ -130,6 +133,13 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 	if err != nil || times == 0 || !ascending { // the greatest timestamp of the trusted batches is unknown
 		return forget()
 	}
+	greatest, err := s.scanMaxTime(f, prev, b.End())
+	if err != nil {
+		return none, err
+	}
+	if greatest != prev || errors.Is(s.verifyTime(prev), ErrIndexCorrupt) {
+		return forget()
+	}
 	if err := s.Offsets.truncate(n); err != nil {
 		return none, err
 	}
@@ -137,22 +147,27 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 		return none, err
 	}
 	s.mu.Lock()
-	s.maxTime, s.timeKnown = prev, true
+	s.maxTime, s.timeKnown, s.timeUnverifiedBytes = prev, true, 0
 	s.mu.Unlock()
 	return last, nil
 }
 
 // Reindex rebuilds the indexes from the batches that check accepts. The size and the synced position do not change, and there must be
-// no append meanwhile. An error means a bad batch or an I/O error.
+// no append meanwhile. An error means a bad batch or an I/O error. A greatest timestamp that was verified before stays known after
+// either, so that retention can still free a full disk.
 func (s *Segment) Reindex(indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) error {
 	s.reindexMu.Lock()
 	defer s.reindexMu.Unlock()
 	s.mu.Lock()
 	size, synced, journalable := s.size, s.synced, s.journalable
+	before, verified := s.maxTime, s.timeKnown && s.timeUnverifiedBytes == 0 && !s.reindexFailed
 	s.mu.Unlock()
 	r, err := s.Recover(0, indexInterval, check)
-	s.reindexFailed = err != nil
+	s.reindexFailed = err != nil && !verified
 	s.mu.Lock()
+	if verified && before.Timestamp > s.maxTime.Timestamp {
+		s.maxTime = before
+	}
 	s.size, s.synced, s.journalable = size, synced, journalable
 	s.mu.Unlock()
 	if err == nil && r.Size < size {

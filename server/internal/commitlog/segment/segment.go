@@ -33,8 +33,8 @@ type Segment struct {
 	// timestamp of a half-finished rebuild for that of the whole segment. Tiered storage would record it, and delete the segment too
 	// early.
 	reindexMu sync.RWMutex
-	// reindexFailed says that an I/O error has ended the last rebuild halfway. MaxTime then fails, for the same reason. It is guarded
-	// by reindexMu.
+	// reindexFailed says that an I/O error has ended the last rebuild halfway, and that the greatest timestamp was not verified before.
+	// MaxTime then fails, for the same reason. It is guarded by reindexMu.
 	reindexFailed bool
 
 	mu   sync.Mutex
@@ -43,6 +43,9 @@ type Segment struct {
 	// reads it from the last entry of the time index.
 	maxTime   TimeEntry
 	timeKnown bool
+	// timeUnverifiedBytes is the size that the segment had when it was opened, until its batches have confirmed maxTime. Then it is 0.
+	// Without it: 1. the time index loses its last entries, 2. maxTime is too low, 3. retention deletes records that have not expired.
+	timeUnverifiedBytes int64
 	// firstTime is the max timestamp of the first batch, which the age of a segment counts from.
 	firstTime      int64
 	firstTimeKnown bool
@@ -59,9 +62,8 @@ type Segment struct {
 	journaled   int64
 	journalable bool
 	rollbacks   uint32 // counts the failed writes that were undone by a truncation
-	// uncheckedFrom and uncheckedTo enclose the bytes that an earlier process wrote, and that no read has verified yet
-	// (unchecked.go).
-	uncheckedFrom, uncheckedTo int64
+	// trusted has the bytes that can be served without a check of their CRCs (unchecked.go).
+	trusted trustedBytes
 }
 
 // New returns the segment in a directory; no file is touched.
@@ -117,7 +119,7 @@ func (s *Segment) Open(size int64, modified, now time.Time) {
 	s.mu.Lock()
 	// An empty file is not journalable: it may have been truncated, and a startup does not fsync empty logs.
 	s.size, s.synced, s.journaled, s.journalable = size, size, 0, size > 0
-	s.uncheckedFrom, s.uncheckedTo = 0, size
+	s.timeUnverifiedBytes = size
 	s.modified, s.created = modified.UnixMilli(), modified.UnixMilli()
 	if !now.IsZero() {
 		s.created = now.UnixMilli()
@@ -207,7 +209,7 @@ func (s *Segment) MarkUnsynced() {
 }
 
 // MaxTime returns the greatest timestamp with the last offset of its batch, or -1. The first call for an opened segment reads its
-// indexes, and returns a *CorruptIndexError if they contradict the batches.
+// indexes, and returns a *CorruptIndexError if they contradict the batches. Until VerifyMaxTime has run, the result may be too low.
 func (s *Segment) MaxTime() (TimeEntry, error) {
 	s.reindexMu.RLock()
 	defer s.reindexMu.RUnlock()
@@ -650,49 +652,14 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 	s.mu.Lock()
 	s.size, s.synced = position, min(s.synced, max(position-1, 0))
 	s.journaled, s.journalable = min(s.journaled, position), false
-	s.timeKnown = false
+	s.timeKnown, s.timeUnverifiedBytes = false, 0
 	s.sinceEntry = 0
+	s.trusted.truncate(position)
 	if position == 0 {
 		s.firstTimeKnown = false
 	}
 	s.mu.Unlock()
-	// Recompute the greatest timestamp. The last time index entry has it up to the last offset index entry, and the batches from
-	// there on must be read.
 	return s.rescanTime(f, position)
-}
-
-func (s *Segment) rescanTime(f io.ReaderAt, size int64) error {
-	t, _, err := s.Times.Last()
-	if err != nil {
-		return err
-	}
-	at, _, err := s.Offsets.Last()
-	if err != nil {
-		return err
-	}
-	sc := s.Scan(f, at, size, HeaderWindow)
-	defer sc.Close()
-	for {
-		b, err := sc.Next()
-		if err == io.EOF {
-			break
-		}
-		if errors.Is(err, ErrIndexCorrupt) { // the index entry is wrong, so scan from the beginning
-			sc.pos, at.Position, t = 0, 0, TimeEntry{Timestamp: -1, Offset: s.Base}
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.Position(), err)
-		}
-		if b.MaxTimestamp > t.Timestamp {
-			t = TimeEntry{Timestamp: b.MaxTimestamp, Offset: b.LastOffset()}
-		}
-	}
-	s.mu.Lock()
-	s.maxTime, s.timeKnown = t, true
-	s.sinceEntry = size - at.Position
-	s.mu.Unlock()
-	return nil
 }
 
 func (s *Segment) handles() [4]*Handle {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync"
 )
@@ -74,6 +75,9 @@ type TxnIndex struct {
 	// unwritten has the entries that follow those in the file. They stay in memory while the disk is full or no file descriptor is
 	// free, until Store writes them.
 	unwritten []AbortedTxn
+	// checksum is what the entries must match. Without it: 1. the file is lost, 2. the segment looks like one without aborted
+	// transactions, 3. read_committed consumers get aborted records.
+	checksum TxnChecksum
 }
 
 // OpenTxnIndex makes the index of a segment; no file is touched before it is needed.
@@ -106,6 +110,7 @@ func (x *TxnIndex) fileSize() (int64, error) {
 func (x *TxnIndex) Append(t AbortedTxn) error {
 	x.mu.Lock()
 	x.unwritten = append(x.unwritten, t)
+	x.checksum.Below = min(x.checksum.Below, t.LastOffset)
 	x.mu.Unlock()
 	if err := x.Store(); !isOutOfSpaceOrFiles(err) {
 		return err
@@ -200,6 +205,9 @@ func (x *TxnIndex) TruncateTo(offset int64) error {
 	if err != nil {
 		return err
 	}
+	if sum := x.Checksum(); offset < sum.Below && sum.matches(entries) { // a truncation must not hide a mismatch
+		x.SetChecksum(txnChecksumOf(entries, offset))
+	}
 	n := len(entries)
 	for n > 0 && entries[n-1].LastOffset >= offset {
 		n--
@@ -226,6 +234,7 @@ func (x *TxnIndex) Replace(entries []AbortedTxn) error {
 	}
 	x.mu.Lock()
 	x.loaded, x.size, x.unwritten = true, 0, entries
+	x.checksum = txnChecksumOf(entries, math.MaxInt64)
 	x.mu.Unlock()
 	for _, step := range []func() error{x.h.Sync, x.Store, x.h.Sync} {
 		if err := step(); err != nil {
@@ -270,7 +279,7 @@ func (x *TxnIndex) truncateToSize(size int64) error {
 	return nil
 }
 
-// Verify checks that the file has a whole number of entries, and that they are plausible and ascend.
+// Verify checks that the file has a whole number of entries, and that ValidatedEntries accepts them.
 func (x *TxnIndex) Verify() error {
 	if err := x.VerifySize(); err != nil {
 		return err
@@ -297,8 +306,10 @@ func (x *TxnIndex) VerifySize() error {
 	return nil
 }
 
-// ValidatedEntries returns every entry in order. The error is an ErrIndexCorrupt unless every entry is plausible and the entries ascend.
+// ValidatedEntries returns every entry in order. The error is an ErrIndexCorrupt unless the entries are plausible, ascend, and
+// match their checksum.
 func (x *TxnIndex) ValidatedEntries() ([]AbortedTxn, error) {
+	sum := x.Checksum() // before the entries, so that it covers none that are appended after they were read
 	entries, err := x.All()
 	if err != nil {
 		return entries, err
@@ -311,6 +322,9 @@ func (x *TxnIndex) ValidatedEntries() ([]AbortedTxn, error) {
 			return entries, fmt.Errorf("%w: %s: entry %d (last offset %d) is not greater than the previous entry (%d)",
 				ErrIndexCorrupt, x.h.Path(), i, t.LastOffset, entries[i-1].LastOffset)
 		}
+	}
+	if !sum.matches(entries) {
+		return entries, fmt.Errorf("%s: %w", x.h.Path(), ErrTxnChecksum)
 	}
 	return entries, nil
 }
