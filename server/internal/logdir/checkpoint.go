@@ -437,7 +437,7 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 	d.Fail(fmt.Errorf("write %s: %w", d.File(c.name), err))
 }
 
-// readCheckpoint reads one checkpoint file. A missing file counts as empty. So does a malformed file, with a warning that includes
+// readCheckpoint reads one checkpoint file. A missing file counts as empty. So does a corrupt file, with a warning that includes
 // the argument consequence.
 //
 // That is safe for these files. Without recovery points, a start reads the logs from their beginning, and the durable floors still
@@ -477,14 +477,5 @@ func (d *Dir) writeCheckpoint(name string, entries []savedOffset) error {
 	if name == startOffsetFile {
 		return d.WithReserve(func() error { return d.writeStarts(entries) })
 	}
-	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), withoutIDs(entries)) })
-}
-
-func readOffsets(fsys vfs.FS, name string) (map[kafka.TopicPartition]int64, error) {
-	entries, err := commitlog.ReadCheckpoint(fsys, name)
-	offsets := make(map[kafka.TopicPartition]int64, len(entries))
-	for _, e := range entries {
-		offsets[e.Partition] = e.Offset
-	}
-	return offsets, err
+	return d.WithReserve(func() error { return writeOffsets(d.fs, d.File(name), withoutIDs(entries)) })
 }

@@ -45,7 +45,7 @@ func (d *Dir) updateCleanerOffsets(change func(offsets map[kafka.TopicPartition]
 	for tp, offset := range offsets {
 		entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: offset})
 	}
-	err := d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(compactedFile), entries) })
+	err := d.WithReserve(func() error { return writeOffsets(d.fs, d.File(compactedFile), entries) })
 	if err == nil {
 		c.offsets = offsets
 	}

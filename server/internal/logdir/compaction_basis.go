@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // Terms:
@@ -160,7 +159,7 @@ func (d *Dir) saveCompactionBasesNow() error {
 		x := now[log]
 		text = fmt.Appendf(text, "%s %d %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged, x.CompleteEnd)
 	}
-	if err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(basisFile), text) }); err != nil {
+	if err := d.WithReserve(func() error { return writeCheckedFile(d.fs, d.File(basisFile), text) }); err != nil {
 		return fmt.Errorf("write %s: %w", basisFile, err)
 	}
 	b.mu.Lock()
@@ -169,9 +168,14 @@ func (d *Dir) saveCompactionBasesNow() error {
 	return nil
 }
 
-// loadCompactionBases reads basisFile. A line that cannot be parsed is skipped with a warning.
+// loadCompactionBases reads basisFile. A corrupt file, or a line that cannot be parsed, is skipped with a warning.
 func (d *Dir) loadCompactionBases() error {
-	text, err := vfs.ReadFile(d.fs, d.File(basisFile))
+	text, err := readCheckedFile(d.fs, d.File(basisFile))
+	if errors.Is(err, errChecksum) {
+		d.log.Warn("ignoring an unreadable checkpoint file, "+basisFile+"; followers of compacted partitions may be re-replicated",
+			"dir", d.Path, "file", d.File(basisFile), "err", err)
+		return nil
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -102,10 +102,10 @@
 //     applied by partition name: it may bring records back, or give a log the start offset of an earlier log.
 //   - Wrong epochs. A start may refuse a log because of a wrong leader epoch file, which a check does not count as damage. A start
 //     that does not read the batches trusts the file.
-//   - Derived files. A start trusts the producer snapshots and the transaction indexes below the recovery point. If such a file is
-//     wrong but well formed, the log has wrong producers or wrong aborted transactions, and nothing is reported. The same can result
-//     from a transaction index that is lost while its offset index remains, and from a segment that is put back after a start has run
-//     without it. The scrubber and compaction rebuild such an index (commitlog/txn_audit.go). A lost snapshot is rebuilt from the
+//   - Derived files. A start trusts the producer snapshots below the recovery point. If one is replaced by another intact snapshot, the
+//     log has wrong producers or wrong aborted transactions, and nothing is reported. The same can result from a segment that is put
+//     back after a start has run without it, and from a wrong transaction index whose checksum is not known, as after an export
+//     or an import (commitlog/txn_checksums.go). The scrubber and compaction rebuild such an index. A lost snapshot is rebuilt from the
 //     batches that the log still has.
 //   - Unread files. A start from the manifest reads few files, so a corrupt file may be refused only by a later recovery.
 //
@@ -155,6 +155,7 @@
 //
 // Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
 //
+//	millrace-*.checksum        the checksum of a text checkpoint (checked_file.go)
 //	millrace-durable-floor     how far each log was flushed (durable_floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go); an erasure empties them (journal_wipe.go)
 //	millrace-journal.kept.*    what the journal had of a log that was missing or damaged at a start (journal_preserved.go)
@@ -166,6 +167,8 @@
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
 //	millrace-starts            the log start offsets with their topic ids (log_starts.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
+//
+// docs/reference/recovery.md lists the files whose format has no checksum, and what protects each. A new one needs a row there.
 //
 // # Locks
 //

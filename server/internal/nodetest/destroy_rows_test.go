@@ -140,7 +140,7 @@ var destructions = map[string]destruction{
 	"logdir.frameScanner.next":                 {onlyInMemory, "skips bytes of a reader"},
 	"logdir.spaceMonitor.releaseBufferReserve": {noRecords, "a reserve"},
 	"logdir.durableFloor.replace":              {newerVersion, "the durable floors"},
-	"logdir.Dir.saveCompactionBasesNow":        {newerVersion, "the bases of compacted copies"},
+	"logdir.writeCheckedFile":                  {newerVersion, "a checkpoint, and its checksum"},
 	"scrub.position.save":                      {newerVersion, "the advisory position of the scrubber"},
 	"logdir.Dir.AdvanceLastUsedTimestamp":      {newerVersion, "the stamp of the directory"},
 	"logdir.Dir.writeStarts":                   {newerVersion, "the log starts"},

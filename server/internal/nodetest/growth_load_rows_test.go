@@ -134,9 +134,10 @@ var loadsExempt = []loadRow{
 		logdir.durableFloorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
 		logdir.startsFile logdir.compactedFile logdir.manifestFile`)),
 	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.strayListFile replica.differencesFile")),
+	exempt("it has an entry for some segments of one log, and is read once into a map", strings.Fields("commitlog.TxnChecksumFile")),
 	exempt("it has a few values", strings.Fields(`
 		server.locationFile logdir.lastUsedTimestampFile scrub.positionFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
-		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
+		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile logdir.checksumSuffix`)),
 	exempt("only its name is read, or a few bytes", strings.Fields(`
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
 		tier.startSuffix tier.floorSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
