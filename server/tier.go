@@ -41,18 +41,19 @@ func (s *instance) startTier(n *node) (*tier.Tier, broker.ObjectStorage, error) 
 		return nil, nil, err
 	}
 	location := s.newTierLocation(n, settings)
+	shared := &sharedLocation{tierLocation: location, node: n}
 	t := tier.New(tier.Options{
 		Store: tier.Metered(store), Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: s.cfg.TierCacheBytes(), Limits: settings.Limits,
 		Log:    s.log,
-		Stored: location.note, StartGuessed: n.findings.NoteGuessedStart,
+		Stored: location.note, StartGuessed: n.findings.NoteGuessedStart, LocationDiffers: shared.differs,
 	})
+	shared.tier = t
 	n.limitTier(t) // what was set while it ran holds from the start on
 	s.onClose("object storage", func(context.Context) error { return t.Close() })
 	if err := location.check(t, n.loader.Image()); err != nil {
 		return nil, nil, err
 	}
 	s.tend(n, t, location)
-	shared := &sharedLocation{tierLocation: location, tier: t, node: n}
 	n.findings.Board.Add(finding.Source{Name: "the location of object storage", Look: shared.report})
 	return t, shared, nil
 }

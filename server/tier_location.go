@@ -20,7 +20,8 @@ import (
 
 // To a leader, a wrong bucket looks like one from which retention has deleted everything: consumers would skip the tiered records
 // without an error. So a broker writes down where it has seen objects of its cluster, and does not start with another place that
-// has none. The metadata has the location too, for brokers on new disks (sharedLocation).
+// has none. The metadata has the location too, for brokers on new disks (sharedLocation). A broker that runs with another location
+// all the same refuses the reads of the objects that it lacks (tier.Options.LocationDiffers).
 
 // locationFile has one line, tier.Settings.Location. It lies in every log directory, because disks fail and are added.
 const locationFile = "millrace-object-storage"
@@ -150,6 +151,14 @@ type sharedLocation struct {
 	// announced says that the metadata has had this location since the start. Without it: 1. two brokers reach one bucket through
 	// different endpoints, 2. each heartbeat replaces the other's location. Only the goroutine of the heartbeats touches it.
 	announced bool
+	// sawOther says that the metadata has had another location since the start. Without it: 1. this broker uploads a segment to a wrong
+	// prefix, 2. it announces that location, 3. it leads another partition, and takes its missing objects for deleted ones.
+	sawOther atomic.Bool
+}
+
+// differs is tier.Options.LocationDiffers.
+func (l *sharedLocation) differs() bool {
+	return l.other(l.node.loader.Image()) != "" || l.sawOther.Load()
 }
 
 // other returns the location of the cluster's tiered topics if this broker has another one, or "".
@@ -177,6 +186,9 @@ func (l *sharedLocation) Admit(image *metadata.Image) error {
 
 // Announce returns the location from when it is known to be in use until the metadata has it.
 func (l *sharedLocation) Announce(image *metadata.Image) string {
+	if l.other(image) != "" {
+		l.sawOther.Store(true)
+	}
 	l.announced = l.announced || image.ObjectStorage() == l.location
 	if l.announced || !l.noted.Load() && !l.moved {
 		return ""

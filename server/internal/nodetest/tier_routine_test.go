@@ -80,6 +80,27 @@ func TestABrokerOnANewDiskDoesNotStartWithAnotherPrefix(t *testing.T) {
 	})
 }
 
+func TestALeaderWithAnotherPrefixHidesNoRecords(t *testing.T) {
+	withTierScene(t, 2, func(s tierScene) {
+		s.StopNode(2)
+		s.nodes.SetProperty(2, "rsm.config.key.prefix", "other")
+		s.StartNode(2)
+		s.CreateTopic("t", 2, "remote.storage.enable", "true", "local.retention.ms", "1000") // each broker leads one partition
+		s.write(2, 5, time.Now())
+		s.StopNode(1)
+		time.Sleep(10 * time.Second)
+		local, err := s.admin().ListLocalLogStartOffsets(s.Context(), "t")
+		s.must(err)
+		starts, err := s.admin().ListStartOffsets(s.Context(), "t")
+		s.must(err)
+		for p := range int32(2) {
+			if start := starts["t"][p]; start.Err != nil || start.Offset != 0 || local["t"][p].Offset != 5 {
+				s.Errorf("partition %d begins at %d (%v), and its local log at %d; want 0 and 5", p, start.Offset, start.Err, local["t"][p].Offset)
+			}
+		}
+	})
+}
+
 func TestAFutureTimestampKeepsNoTieredSegmentOnDisk(t *testing.T) {
 	withTierScene(t, 1, func(s tierScene) {
 		s.CreateTopic("t", 1, "remote.storage.enable", "true", "local.retention.ms", "1000", "internal.segment.bytes", "1000")

@@ -149,7 +149,8 @@ func (p *Partition) publish(v *view) {
 	for _, h := range holes {
 		if !slices.Contains(before, h) {
 			p.t.options.Log.Error("object storage lacks records above the log start offset: tiered segments are missing from the "+
-				"bucket. Consumers get an error at those offsets. Restore the missing objects to the bucket",
+				"bucket. Consumers get an error at those offsets. Restore the missing objects to the bucket, or correct this "+
+				"broker's bucket and prefix",
 				"partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
 		}
 	}

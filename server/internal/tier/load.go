@@ -125,6 +125,9 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if l.before != nil && l.before.start >= 0 && (v.start < 0 || v.start > l.before.start) {
 		v.start = max(l.before.start, v.floor.offset)
 	}
+	if v.start < 0 && l.storedElsewhere() {
+		v.start = l.local.Epochs[0].Start // all that the local log has given up is a hole
+	}
 	if v.start < 0 && !l.trimmedHere() {
 		return v, nil
 	}
@@ -152,6 +155,14 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
 	v.mendable = l.mendable(v.holes())
 	return v, nil
+}
+
+// storedElsewhere reports whether the records below the local log are in another location than this broker's. Readers must then not
+// skip them. No single sign proves that: two locations may be spellings of one store, and a follower also keeps the epochs below its
+// start if it has learned of an earlier deletion only after the topic was tiered.
+func (l *loader) storedElsewhere() bool {
+	differs := l.t.options.LocationDiffers
+	return len(l.found.segments) == 0 && len(l.found.marks) == 0 && l.knewEarlierEpochs && l.era == Era{} && differs != nil && differs()
 }
 
 // warnOfGuessedStart logs a start that no object confirms. The store may have lost the oldest segments together with the start.

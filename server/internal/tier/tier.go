@@ -28,6 +28,8 @@ type Options struct {
 	// StartGuessed is called when a partition begins at an offset that no object confirms. It must not block; nil for none.
 	// lost says that the local log was tiered when it gave up earlier records, so the store should have had them or their deletion.
 	StartGuessed func(tp kafka.TopicPartition, start int64, lost bool)
+	// LocationDiffers reports whether another broker is known to keep the cluster's objects elsewhere. It must not block; nil for never.
+	LocationDiffers func() bool
 	// Broken plants bugs. It acts only in a build with the tag "planted".
 	Broken Broken
 }
