@@ -196,6 +196,7 @@ func (f format) line(r *kgo.Record) string {
 	for _, h := range r.Headers {
 		line += fmt.Sprintf("\t%s=%s", h.Key, plainJSON.show(h.Value))
 	}
+	line = strings.ReplaceAll(line, `"snapshot":null`, `"snapshot":"false"`) // Debezium leaves the field to its default
 	return ownTimes.ReplaceAllString(line, "$1$2")
 }
 

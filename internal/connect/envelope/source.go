@@ -7,7 +7,7 @@ import (
 // Source returns the schema of the field source: the fields of all connectors, and then those of this one.
 func (d *Dialect) Source(own ...connect.Field) *connect.Schema {
 	text := connect.StringSchema
-	marker := optionalString.Named("io.debezium.data.Enum").WithVersion(1).WithDefault(connect.StringValue("false")).
+	marker := optionalString.Named("io.debezium.data.Enum").WithVersion(1).WithDefault(Snapshot("")).
 		WithParam("allowed", "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental")
 	return Struct("io.debezium.connector."+d.Name+".Source", append([]connect.Field{
 		Field("version", text), Field("connector", text), Field("name", text), Field("ts_ms", connect.Int64Schema), Field("snapshot", marker),
@@ -21,6 +21,15 @@ func NonZero(n int64) connect.Value {
 		return connect.Value{}
 	}
 	return connect.Int64Value(n)
+}
+
+// Snapshot returns the field source.snapshot for a marker, which is "" for a change. Debezium leaves that field to its default, but a
+// converter writes a null as null.
+func Snapshot(marker string) connect.Value {
+	if marker == "" {
+		marker = "false"
+	}
+	return connect.StringValue(marker)
 }
 
 // NonEmpty returns a text, or null for "".

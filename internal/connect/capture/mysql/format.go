@@ -74,7 +74,7 @@ type provenance struct {
 // source returns the field source of a record. marker is its field snapshot, and "" for a change.
 func (f *format) source(r relation, marker string, p provenance) connect.Value {
 	text, number, nonEmpty := connect.StringValue, connect.Int64Value, envelope.NonEmpty
-	return connect.StructValue(f.schema, text(version), text(f.dialect.Name), text(f.prefix), number(p.time.UnixMilli()), nonEmpty(marker),
+	return connect.StructValue(f.schema, text(version), text(f.dialect.Name), text(f.prefix), number(p.time.UnixMilli()), envelope.Snapshot(marker),
 		text(r.Database), connect.Value{}, number(p.time.UnixMicro()), number(p.time.UnixNano()), nonEmpty(r.Name),
 		number(int64(p.serverID)), nonEmpty(p.gtid), text(p.file), number(int64(p.pos)), connect.Int32Value(int32(p.row)),
 		envelope.NonZero(int64(p.thread)), nonEmpty(p.query))

@@ -66,7 +66,7 @@ func (f *format) source(r relation, marker string, p provenance) connect.Value {
 	optional, nonEmpty := envelope.NonZero, envelope.NonEmpty
 	sequence := appendLSN(append(make([]byte, 0, 48), '['), p.commit)
 	sequence = append(appendLSN(append(sequence, ','), p.at), ']')
-	return connect.StructValue(f.schema, text(version), text("postgresql"), text(f.prefix), number(p.time.UnixMilli()), nonEmpty(marker),
+	return connect.StructValue(f.schema, text(version), text("postgresql"), text(f.prefix), number(p.time.UnixMilli()), envelope.Snapshot(marker),
 		text(f.database), text(string(sequence)), number(p.time.UnixMicro()), number(p.time.UnixNano()), text(r.schema), text(r.name),
 		optional(int64(p.xid)), optional(int64(p.at)), connect.Value{}, nonEmpty(p.origin), optional(int64(p.originAt)))
 }
