@@ -268,10 +268,19 @@ func inFlightLimit(c connect.Config) int64 {
 
 // What the clients of a mirror have beside Kafka's defaults.
 var (
-	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", unpack.Key: "1073741824"} // all batches are copied
+	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false",
+		"isolation.level": "read_committed", // the copy of an aborted record would be a committed one
+		unpack.Key:        "1073741824",     // all batches are copied
+	}
 	producerDefaults = kafka.Properties{"compression.type": "snappy", "delivery.timeout.ms": "2147483647",
 		"max.request.size": strconv.Itoa(maxRequestBytes), "buffer.memory": strconv.Itoa(maxRequestBytes)}
 )
+
+// readsCommitted reports whether a connector copies only committed records.
+func readsCommitted(c connect.Config) bool {
+	level := clientProperties(c, "source", "consumer").Over(consumerDefaults)["isolation.level"]
+	return strings.EqualFold(strings.TrimSpace(level), "read_committed")
+}
 
 // roles are the roles of clients, by the prefix of their keys.
 var roles = map[string]kafka.Role{"consumer": kafka.Consuming, "producer": kafka.Producing, "admin": kafka.Connecting}

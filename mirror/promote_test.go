@@ -151,7 +151,7 @@ func TestPromoteInBusyRegions(t *testing.T) {
 
 func TestPromoteWaitsForOpenTransactions(t *testing.T) {
 	prepare := func(p *pair) (end func(kgo.TransactionEndTry)) {
-		p.run("A.consumer.isolation.level=read_committed")
+		p.run("")
 		end = p.a.beginTransaction("stopped")
 		p.a.write("t", 100)
 		return end

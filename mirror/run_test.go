@@ -270,7 +270,7 @@ func TestCopiesExactly(t *testing.T) {
 	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 2)
-	const exactly = "A->B.enabled=true\nB.exactly.once.source.support=enabled\nA.consumer.isolation.level=read_committed\nemit.heartbeats.enabled=false"
+	const exactly = "A->B.enabled=true\nB.exactly.once.source.support=enabled\nemit.heartbeats.enabled=false"
 	aborted := a.Client(kgo.TransactionalID("x"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err := aborted.BeginTransaction(); err != nil {
 		t.Fatal(err)

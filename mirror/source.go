@@ -43,13 +43,7 @@ func (k *Connectors) source() connect.Source {
 			}
 			return nil
 		},
-		ExactlyOnce: func(c connect.Config) bool { // else records of a transaction that is aborted later were copied
-			level, _ := c.Lookup("source.consumer.isolation.level")
-			if level == "" {
-				level, _ = c.Lookup("consumer.isolation.level")
-			}
-			return strings.EqualFold(level, "read_committed")
-		},
+		ExactlyOnce: readsCommitted, // otherwise it copies the records of a transaction that is aborted later
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/turns"
+	"github.com/millrace-io/millrace/internal/client/txns"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -22,6 +23,7 @@ type stallMonitor struct {
 	parts  map[kafka.TopicPartition]*copied
 	// fromStart says that a partition without a position is read from its start. Otherwise only later records are for the task.
 	fromStart bool
+	committed bool // the copier reads only committed records
 	// pollEdges counts the calls of Poll and their returns, so it is odd during a call. Without it: 1. a user pauses the connector,
 	// 2. records arrive, 3. the task is reported as stalled.
 	pollEdges atomic.Int64
@@ -30,12 +32,13 @@ type stallMonitor struct {
 	// Only check uses these.
 	checkedEdges int64
 	watch        turns.Watch[kafka.TopicPartition]
+	open         txns.Watch
 	empty        map[kafka.TopicPartition]scan.Range // from a copier's position on, the offsets that have no record for it
 }
 
 // monitorStalls checks the copier's partitions until the monitor is stopped, and puts the result into the task's status.
 func (k *copier) monitorStalls(fromStart bool) *stallMonitor {
-	m := &stallMonitor{source: k.flow.source, fromStart: fromStart,
+	m := &stallMonitor{source: k.flow.source, fromStart: fromStart, committed: readsCommitted(k.flow.config),
 		parts: map[kafka.TopicPartition]*copied{}, empty: map[kafka.TopicPartition]scan.Range{}}
 	for tp, p := range k.parts {
 		if tp.Partition > 0 || !k.flow.mayShareRegistry(tp.Topic) { // a schemaGate holds those records on purpose
@@ -56,17 +59,18 @@ func (k *copier) monitorStalls(fromStart bool) *stallMonitor {
 	return m
 }
 
-// check returns an error that names a stalled partition, or nil.
+// check returns an error that names a stalled partition or the transaction that the copier waits for, or nil.
 func (m *stallMonitor) check(ctx context.Context) error {
 	edges := m.pollEdges.Load()
 	if edges == m.checkedEdges && edges%2 == 0 { // the task is paused, or waits for the target, which the worker reports
-		m.watch = turns.Watch[kafka.TopicPartition]{}
+		m.watch, m.open = turns.Watch[kafka.TopicPartition]{}, txns.Watch{}
 		return nil
 	}
 	m.checkedEdges = edges
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	starved := m.watch.Look(m.places(ctx), starvedLooks)
+	places := m.places(ctx)
+	starved := m.watch.Look(places, starvedLooks)
 	for _, tp := range slices.SortedFunc(maps.Keys(starved), offsets.Compare) {
 		// The last offsets of a log may have no records, as after compaction. What cannot be read counts as a record.
 		unread := []scan.Range{{Partition: tp.Partition, From: starved[tp].Next, To: starved[tp].End}}
@@ -81,8 +85,18 @@ func (m *stallMonitor) check(ctx context.Context) error {
 		}
 		m.empty[tp] = scan.Range{From: m.empty[tp].From, To: unread[0].To}
 	}
-	return nil
+	if !m.committed {
+		return nil
+	}
+	next, stable := offsets.Map{}, offsets.Map{}
+	for tp, place := range places {
+		next[tp], stable[tp] = place.Next, place.End
+	}
+	return m.open.Check(ctx, m.source.client, next, stable, transactionChecks)
 }
+
+// transactionChecks is after how many checks the status names an open transaction.
+const transactionChecks = 2
 
 // places returns the position and the end of each partition whose leader answers. The consumer reports the other leaders.
 func (m *stallMonitor) places(ctx context.Context) map[kafka.TopicPartition]turns.Place {

@@ -26,10 +26,16 @@ func CheckACopierReportsAStalledPartition(t *testing.T, c Cluster) {
 	if _, err := kadm.NewClient(client).DeleteRecords(t.Context(), kadm.Offsets{"deleted": {0: {Topic: "deleted", At: 1}}}); err != nil {
 		t.Fatal(err)
 	}
+	c.CreateTopic("open", 1)
+	producer := c.Client(kgo.TransactionalID("slow"), kgo.TransactionTimeout(15*time.Minute))
+	_ = producer.BeginTransaction()
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "open"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
 	rows := []*struct {
 		name, partitions, reset string
 		withheld                string // the topic that must be reported
-		paused                  bool
+		paused, blocked         bool
 		task                    *copier
 		host                    *statusHost
 	}{
@@ -37,6 +43,7 @@ func CheckACopierReportsAStalledPartition(t *testing.T, c Cluster) {
 		{name: "starts at the end", partitions: "old-0", reset: "latest"},
 		{name: "offsets without records", partitions: "deleted-0", reset: "earliest"},
 		{name: "paused", partitions: "busy-0", reset: "earliest", paused: true},
+		{name: "behind an open transaction", partitions: "open-0", reset: "earliest", blocked: true},
 		{name: "Poll hangs", partitions: "busy-0", reset: "earliest", withheld: "busy"},
 		{name: "one of two partitions", partitions: "busy-0,old-0", reset: "earliest", withheld: "old"},
 	}
@@ -68,7 +75,7 @@ func CheckACopierReportsAStalledPartition(t *testing.T, c Cluster) {
 			time.Sleep(lookInterval + time.Second) // of the bubble's clock
 		}
 		for _, row := range rows {
-			if got, want := row.host.retrying.Load(), stalls && row.withheld != ""; got != want {
+			if got, want := row.host.retrying.Load(), stalls && row.withheld != "" || row.blocked; got != want {
 				t.Errorf("%s: stalled is %t, want %t", row.name, got, want)
 			}
 		}

@@ -50,10 +50,11 @@ type sharedProducer struct {
 // fetchBytes is the default of fetch.max.bytes, unless a task's share of the worker's memory is less.
 const fetchBytes = 16 << 20
 
-// Kafka Connect's defaults for the clients of tasks. A record waits for its cluster as long as it takes.
+// The defaults for the clients of tasks. A record waits for its cluster as long as it takes. Unlike in Kafka Connect, a sink does not get the
+// records of aborted transactions.
 var (
 	producerDefaults = client.Properties{"delivery.timeout.ms": "2147483647", "buffer.memory": "67108864", "max.request.size": "1073741824"}
-	consumerDefaults = client.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false"}
+	consumerDefaults = client.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", "isolation.level": "read_committed"}
 )
 
 // options returns the options of a client: the worker's properties, and what a connector has under override. The connector may be older than

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/connect/capture"
 	"github.com/millrace-io/millrace/internal/connect/expression"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
@@ -110,8 +111,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 		return none, err
 	}
 	defer admin.Close()
-	transactional := keyExactlyOnce.Get(a.settings) == "enabled"
-	p.Kafka = passage{admin, a.offsets.Of(source).Load, groupOf(step.Sink, sinkProps), sinkProps, transactional}
+	p.Kafka = passage{a, admin, a.offsets.Of(source).Load, groupOf(step.Sink, sinkProps), sinkProps}
 	return p.Do(capture.WithOffsets(ctx, a.offsets.Of(source).Load), step)
 }
 
@@ -131,12 +131,11 @@ func (a *api) sinkAdmin(props map[string]string) (*kadm.Client, error) {
 
 // passage implements verify.Kafka.
 type passage struct {
+	api       *api
 	admin     *kadm.Client
 	offsets   capture.Offsets
 	group     string
 	sinkProps map[string]string
-	// transactional says that the topics end with a transaction marker. A sink commits only up to its last record.
-	transactional bool
 }
 
 func (p passage) SourceOffset(partition connect.Fields) connect.Fields { return p.offsets(partition) }
@@ -167,9 +166,6 @@ func (p passage) Ends(ctx context.Context, topic string) (map[int32]int64, error
 	}
 	all := map[int32]int64{}
 	for partition, end := range ends[topic] {
-		if p.transactional {
-			end.Offset--
-		}
 		if end.Offset > starts[topic][partition].Offset {
 			all[partition] = end.Offset
 		}
@@ -177,12 +173,27 @@ func (p passage) Ends(ctx context.Context, topic string) (map[int32]int64, error
 	return all, nil
 }
 
+// Consumed reads what lies between the sink's offsets and the ends. A sink commits only up to its last record, and any number of markers and
+// aborted records may follow that.
 func (p passage) Consumed(ctx context.Context, topic string, ends map[int32]int64) (bool, error) {
 	committed, err := committedOffsets(ctx, p.admin, p.group)
+	var left []scan.Range
 	for partition, end := range ends {
-		if committed[topic][partition].At < end {
-			return false, err
+		if at := committed[topic][partition].At; at < end {
+			left = append(left, scan.Range{Partition: partition, From: max(at, 0), To: end})
 		}
 	}
-	return true, err
+	if err != nil || len(left) == 0 {
+		return err == nil, err
+	}
+	client, err := p.api.scanClient(p.sinkProps, "connect-verify")
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	tail := scan.Tail{Client: client, Topic: topic, Isolation: scan.Committed}
+	if err := tail.Skip(ctx, left); err != nil {
+		return false, err
+	}
+	return !slices.ContainsFunc(left, func(r scan.Range) bool { return r.From < r.To }), nil
 }

@@ -1,14 +1,17 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/client/txns"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connect/task"
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
@@ -116,7 +119,7 @@ func (d *diagnosis) add(u unitState, code finding.Code, sentence, text string) {
 func (d *diagnosis) addTrouble(u unitState) {
 	runsHere := u.history != nil && u.health.Load() != nil
 	if runsHere {
-		if o := u.obstacle(); o.Err != nil {
+		if o := u.obstacle(); raisesAlert(o, time.Now()) {
 			d.add(u, finding.ConnectorStalled, "", "waits for "+o.WaitsFor)
 		}
 		if u.State == store.Running {
@@ -137,6 +140,15 @@ func (d *diagnosis) addTrouble(u unitState) {
 			d.add(u, "", clause+".", "")
 		}
 	}
+}
+
+// longestTransaction is the default of transaction.max.timeout.ms. A healthy producer, such as a Flink job, may take that long.
+const longestTransaction = 15 * time.Minute
+
+// raisesAlert reports whether an obstacle is a finding. The status of the task shows every obstacle.
+func raisesAlert(o task.Obstacle, now time.Time) bool {
+	_, behindTransaction := errors.AsType[txns.Blocked](o.Err)
+	return o.Err != nil && (!behindTransaction || now.Sub(o.Since) > longestTransaction)
 }
 
 // troubleClauses returns the lines of a trouble as what follows the name of its task in a sentence.

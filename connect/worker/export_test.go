@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"net"
 	"net/url"
 	"time"
@@ -26,3 +27,22 @@ var LimitChanged = limitChanged
 
 // Settings is the table of a worker's own settings.
 var Settings = settings
+
+// HasConsumedAll reports whether `capture verify` would stop waiting for a sink of one topic.
+func HasConsumedAll(ctx context.Context, w *Worker, sink string, props map[string]string) (bool, error) {
+	a := &api{w}
+	admin, err := a.sinkAdmin(props)
+	if err != nil {
+		return false, err
+	}
+	defer admin.Close()
+	p := passage{api: a, admin: admin, group: groupOf(sink, props), sinkProps: props}
+	ends, err := p.Ends(ctx, props["topics"])
+	if err != nil {
+		return false, err
+	}
+	return p.Consumed(ctx, props["topics"], ends)
+}
+
+// RaisesAlert reports whether an obstacle of a task is a finding.
+var RaisesAlert = raisesAlert

@@ -45,22 +45,5 @@ func BlockingTransaction(ctx context.Context, client *kgo.Client, lags []Lag, ne
 	}
 	l := drained[i]
 	return fmt.Sprintf("A transaction is open at offset %d in partition %d of %s. Consumers with isolation.level=read_committed wait until %s ends it.",
-		*l.Open, l.Partition, l.Topic, producerAt(ctx, client, l.TopicPartition, *l.Open))
-}
-
-// producerAt names the producer whose open transaction begins at an offset, as precisely as the brokers tell it.
-func producerAt(ctx context.Context, client *kgo.Client, tp kafka.TopicPartition, offset int64) string {
-	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
-	defer cancel()
-	producers, err := txns.Producers(ctx, client, []kafka.TopicPartition{tp}, kafka.NoNode)
-	i := slices.IndexFunc(producers, func(p txns.Producer) bool { return p.CurrentTxnStartOffset == offset })
-	if err != nil || i < 0 {
-		return "its producer"
-	}
-	id := producers[i].ProducerID
-	listed, err := txns.List(ctx, client, txns.Filter{Producers: []int64{id}, Longer: -1})
-	if err != nil || len(listed) == 0 {
-		return fmt.Sprintf("the producer with the id %d", id)
-	}
-	return fmt.Sprintf("the producer with the transactional id %q", listed[0].ID)
+		*l.Open, l.Partition, l.Topic, txns.Owner(ctx, client, l.TopicPartition, *l.Open))
 }

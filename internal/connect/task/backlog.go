@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/txns"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -36,6 +37,7 @@ type backlog struct {
 	progress   int64             // at the last look
 	firsts     map[reading]int64 // no record waits before these offsets
 	lanes      lanes
+	open       txns.Watch
 	unmoved    int // looks in a row with work that was due, and no progress
 	leaderless int // looks in a row at which a leader did not answer
 }
@@ -60,12 +62,14 @@ func (b *backlog) watch(ctx context.Context, control *Control) {
 	for pause := backlogInterval; retry.Sleep(ctx, pause) == nil; {
 		var obstacle error
 		if paused, _ := control.state(); paused {
-			b.unmoved, b.leaderless, b.lanes = 0, 0, lanes{}
+			b.unmoved, b.leaderless, b.lanes, b.open = 0, 0, lanes{}, txns.Watch{}
 		} else {
 			obstacle = b.look(ctx)
 		}
 		b.Health.backlog.note(obstacle)
-		if pause = backlogInterval; obstacle != nil {
+		// The sink's other partitions go on beside an open transaction, and more frequent looks would take their pauses for a stall.
+		pause = backlogInterval
+		if _, stalled := errors.AsType[Wait](obstacle); stalled {
 			pause = backlogRecheck
 		}
 	}
@@ -99,7 +103,10 @@ func (b *backlog) look(ctx context.Context) error {
 	if wait := b.stuckLane(ctx, at); wait != "" {
 		return wait
 	}
-	return nil
+	if b.consumer.Client().OptValue(kgo.FetchIsolationLevel) != int8(kafka.ReadCommitted) {
+		return nil
+	}
+	return b.open.Check(ctx, b.consumer.Client(), at.next, ends, looksUsual)
 }
 
 // fetchWait is fetch.max.wait.ms. For so long a broker may keep records back, and a fetch of the look may queue behind the consumer's.

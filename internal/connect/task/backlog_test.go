@@ -246,3 +246,43 @@ func TestASlowSinkDoesNotStandStill(t *testing.T) {
 		})
 	}
 }
+
+func TestASinkNamesTheTransactionThatItWaitsFor(t *testing.T) {
+	const named = `the transaction that is open at offset 0 of words-0, until the producer with the transactional id "slow" ends it`
+	for want, isolation := range map[string]kgo.IsolationLevel{named: kgo.ReadCommitted(), "": kgo.ReadUncommitted()} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory())
+			c.CreateTopic("words", 1)
+			producer := c.Client(kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute))
+			_ = producer.BeginTransaction()
+			if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "words"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			options := append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.FetchMaxWait(5*time.Second),
+				kgo.FetchIsolationLevel(isolation))
+			s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Second,
+				Class: connect.Sink{Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) {
+					return putFunc(func([]connect.SinkRecord) {}), nil
+				}},
+				Consumer: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(append(options, more...)...) },
+			}
+			s.FlushInterval = time.Minute
+			ctx, stop := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			defer running.Wait()
+			defer stop()
+			running.Go(func() { _ = s.Run(ctx, task.NewControl(false)) })
+			time.Sleep(time.Minute + 10*time.Second)
+			if got := s.Health.Obstacle(time.Now()).WaitsFor; got != want {
+				t.Errorf("it waits for %q, want %q", got, want)
+			}
+			if err := producer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(30 * time.Second)
+			if o := s.Health.Obstacle(time.Now()); o.Err != nil {
+				t.Errorf("after the end of the transaction: %v", o.Err)
+			}
+		})
+	}
+}

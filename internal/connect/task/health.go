@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/txns"
 )
 
 const (
@@ -146,6 +147,8 @@ func (h *Health) Obstacle(now time.Time) (o Obstacle) {
 	meet := func(since time.Time, err error, waitsFor string) {
 		if wait, named := errors.AsType[Wait](err); named {
 			waitsFor = string(wait)
+		} else if blocked, named := errors.AsType[txns.Blocked](err); named {
+			waitsFor = blocked.WaitsFor()
 		}
 		if err != nil {
 			o = Obstacle{since, err, waitsFor}

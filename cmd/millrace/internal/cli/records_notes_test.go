@@ -32,7 +32,8 @@ func TestRecordCommandsReportNoFalseSuccess(t *testing.T) {
 		{"produce copy --dry-run -K : --null=", "k:", 0, "millrace topic erase"},
 		{"produce copy -X partitioner=crc32", "", 2, "consistent_random"},
 		{"produce copy --partitioner fnv1a -p 1", "", 2, "cannot be combined"},
-		{"consume orders -o json", "", 0, "a copy would commit them"},
+		{"consume orders -o json", "", 0, "an open transaction holds back up to 1 record"},
+		{"consume orders --group readers", "", 0, "an open transaction holds back up to 1 record"},
 		{"consume orders --from @1798800000", "", 0, "for seconds, write @1798800000000"},
 		{"consume orders --to 1798800000000", "", 0, "is an offset"},
 		{"consume orders -p 0 --from 1 --to 0", "", 0, "no records between"},
@@ -51,7 +52,10 @@ func TestRecordCommandsReportNoFalseSuccess(t *testing.T) {
 	} {
 		s.reports(c.code, c.want, c.stdin, strings.Fields(c.line)...)
 	}
-	s.run("", "consume", "orders", "-o", "json", "--isolation", "read_uncommitted")
+	s.is(s.run("", "consume", "orders", "-p", "0", "--isolation", "read_committed"), "v\n")
+	if all := s.run("", "consume", "orders", "--isolation", "read_uncommitted"); !strings.Contains(all, "open\n") {
+		t.Errorf("with read_uncommitted it prints %q", all)
+	}
 }
 
 func TestProduceAndResendTakeAPartitioner(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // consumeOptions are the flags of `millrace consume`.
@@ -55,7 +57,7 @@ Records that were written with a schema of the registry are printed as JSON; --r
 --output json the bytes are printed, so that "millrace produce --input json" can write them again, and --decode adds the JSON beside
 them. Without --decode, the JSON replaces the bytes if --registry, --payload or a schema is given.
 
-To copy records, use "millrace export" or "millrace resend": by default, consume also prints those of aborted transactions.
+Records of open and aborted transactions are left out, unless --isolation is read_uncommitted.
 
 ` + formatHelp,
 		Example: `  millrace consume orders
@@ -85,7 +87,8 @@ To copy records, use "millrace export" or "millrace resend": by default, consume
 	f.BoolVarP(&o.follow, "follow", "f", false, "do not stop at the end; print new records as they arrive")
 	f.StringVarP(&o.format, "format", "F", `%v\n`, "how to print a record; see above")
 	f.StringVar(&o.null, "null", "", "what to print for a key or value that is null")
-	f.StringVar(&o.isolation, "isolation", "", "read_committed leaves out records of transactions that are open or aborted, read_uncommitted (the default) does not")
+	f.StringVar(&o.isolation, "isolation", "",
+		"read_committed (the default) leaves out records of transactions that are open or aborted, read_uncommitted does not")
 	command.Exclusive(cmd, "format", "output")
 	cmd.RegisterFlagCompletionFunc("isolation", cobra.FixedCompletions([]string{"read_committed", "read_uncommitted"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("group", command.CompleteGroups(&o.Connection, -1))
@@ -136,7 +139,7 @@ func consume(cmd *cobra.Command, o consumeOptions, topics []string) error {
 		outages: newOutages(cmd.ErrOrStderr())}
 	print := r.text(parts)
 	if o.out.JSON {
-		print = r.json(o.share == "")
+		print = r.json()
 	}
 	if r.print, err = o.registry.decoding(cmd, o.format, o.out.JSON, print); err != nil {
 		return err
@@ -176,7 +179,26 @@ type reader struct {
 	last     offsets.Map // the offset to stop before
 }
 
-func (r *reader) committed() bool { return r.isolation == "read_committed" }
+func (r *reader) committed() bool {
+	return !strings.EqualFold(strings.TrimSpace(r.isolation), "read_uncommitted")
+}
+
+// spans returns what the reader can read of some partitions now, and their high watermarks. If a reader that stops at these ends has not
+// chosen its isolation level, it says what an open transaction holds back.
+func (r *reader) spans(ctx context.Context, partitions []cursor.Partition, follow bool) (map[cursor.Partition]offsets.Span, offsets.Map, error) {
+	// The high watermarks come first, so that records which arrive in between do not count. Spans reports a leader that does not answer.
+	high, _ := offsets.Leaders{Client: r.Client}.List(ctx, partitions, kafka.TimestampLatest)
+	spans, err := r.Leaders(r.committed()).Spans(ctx, partitions)
+	var withheld int64
+	for p, span := range spans {
+		withheld += max(high[p]-span.End, 0)
+	}
+	if err == nil && withheld > 0 && !follow && r.isolation == "" {
+		r.warn("an open transaction holds back up to %s at the end of %s; --isolation read_uncommitted prints them",
+			command.Plural(withheld, "record"), r.names())
+	}
+	return spans, high, err
+}
 
 // names lists the topics for a message.
 func (r *reader) names() string { return strings.Join(r.topics, ", ") }
@@ -205,6 +227,10 @@ func (r *reader) opener(cmd *cobra.Command, o *consumeOptions, own func(dial.Pro
 	return func(more ...kgo.Opt) (*kgo.Client, error) {
 		cluster, err := o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
 			r.isolation = p["isolation.level"]
+			if o.share == "" { // a share group has its own setting
+				p = maps.Clone(p)
+				p["isolation.level"] = cmp.Or(r.isolation, "read_committed")
+			}
 			options, err := p.Consumer()
 			if err != nil {
 				return nil, err
@@ -263,16 +289,11 @@ func (r *reader) text(parts []part) printer {
 	}
 }
 
-// json prints the lines that `produce --input json` reads. With warns, it says once that such a copy could commit aborted records.
-func (r *reader) json(warns bool) printer {
+// json prints the lines that `produce --input json` reads.
+func (r *reader) json() printer {
 	e := json.NewEncoder(r.out)
 	e.SetEscapeHTML(false)
 	return func(record *kgo.Record, decoded decodedFields) error {
-		if warns && r.isolation == "" && record.Attrs.IsTransactional() {
-			warns = false
-			r.warn("%s has transactions, and aborted records are printed too, so a copy would commit them; "+
-				"use `millrace export`, or choose with --isolation", record.Topic)
-		}
 		return e.Encode(struct {
 			transfer.Line
 			decodedFields
@@ -295,7 +316,7 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 		partitions = append(partitions, offsets.Partitions(topic, numbers...)...)
 	}
 	leaders := r.Leaders(r.committed())
-	spans, err := leaders.Spans(ctx, partitions)
+	spans, high, err := r.spans(ctx, partitions, follow)
 	if err != nil {
 		return err
 	}
@@ -314,8 +335,8 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 		case next < s.Start:
 			r.warn("%spartition %d begins with offset %d: earlier records are deleted", r.prefix(p.Topic), p.Partition, s.Start)
 			r.next[p] = s.Start
-		case next > s.End:
-			return fmt.Errorf("%soffset %d is beyond the end of partition %d, which is %d", r.prefix(p.Topic), next, p.Partition, s.End)
+		case next > max(s.End, high[p]):
+			return fmt.Errorf("%soffset %d is beyond the end of partition %d, which is %d", r.prefix(p.Topic), next, p.Partition, max(s.End, high[p]))
 		}
 		switch {
 		case follow && to.Kind == offsets.End:

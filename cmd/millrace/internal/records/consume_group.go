@@ -190,7 +190,7 @@ func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
 		}
 	}
 	if len(fresh) > 0 {
-		spans, err := g.Leaders(g.committed()).Spans(ctx, fresh)
+		spans, _, err := g.spans(ctx, fresh, g.follow)
 		if err != nil {
 			return false, err
 		}
