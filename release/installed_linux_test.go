@@ -58,7 +58,7 @@ func testPackage(t *testing.T, c chroot, m packageManager) {
 
 	ports := freePorts(t, 3)
 	broker := fmt.Sprint(" -b 127.0.0.1:", ports[0])
-	c.run(fmt.Sprintf(`sed -i 's/:9092/127.0.0.1:%d/; s/:9093/:%d/; s/:9644/:%d/' /etc/millrace/server.properties
+	c.run(fmt.Sprintf(`sed -i 's/\(127.0.0.1\)\?:9092/127.0.0.1:%d/; s/:9093/:%d/; s/:9644/:%d/' /etc/millrace/server.properties
 		runuser -u millrace -- millrace storage format --config /etc/millrace/server.properties --cluster-id $(millrace storage random-uuid)`,
 		ports[0], ports[1], ports[2]))
 	const settingsSum, dataSums = "sha256sum /etc/millrace/server.properties", "find /var/lib/millrace -type f | sort | xargs sha256sum"

@@ -321,7 +321,8 @@ func TestGuests(t *testing.T) {
 	// Whichever instance is asked, the leader writes: so they reach each other.
 	for i := range 4 {
 		c.do("POST", fmt.Sprintf("http://millrace-registry:8081/subjects/s%d/versions", i), `{"schema":"\"string\""}`)
-		c.do("PUT", fmt.Sprintf("http://millrace-connect:8083/connectors/c%d/config", i), `{"connector.class":"FileStreamSource","file":"/etc/resolv.conf","topic":"lines"}`)
+		c.do("PUT", fmt.Sprintf("http://millrace-connect:8083/connectors/c%d/config", i),
+			`{"connector.class":"DatagenConnector","quickstart":"users","iterations":"3","kafka.topic":"lines"}`)
 	}
 	pods[0].Kill()
 	pods[2].Kill()
@@ -364,7 +365,8 @@ func TestSecureNodes(t *testing.T) {
 	c.Secrets["millrace-guests-tls"] = authority.secret(t, "guests")
 	former := c.startGuests("millrace-registry", "millrace-connect", "millrace-console")
 	c.do("POST", "http://millrace-registry:8081/subjects/s/versions", `{"schema":"\"string\""}`)
-	c.do("PUT", "http://millrace-connect:8083/connectors/c/config", `{"connector.class":"FileStreamSource","file":"/etc/resolv.conf","topic":"t"}`)
+	c.do("PUT", "http://millrace-connect:8083/connectors/c/config",
+		`{"connector.class":"DatagenConnector","quickstart":"users","iterations":"3","kafka.topic":"t"}`)
 	reader := c.client(seeds, authority.client(t, c, "admin"), kgo.ConsumeTopics("t"))
 	if records := reader.PollFetches(ctx).Records(); len(records) == 0 {
 		t.Error("the worker writes nothing")

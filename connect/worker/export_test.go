@@ -46,3 +46,6 @@ func HasConsumedAll(ctx context.Context, w *Worker, sink string, props map[strin
 
 // RaisesAlert reports whether an obstacle of a task is a finding.
 var RaisesAlert = raisesAlert
+
+// AsServed applies to Handler the limits that Serve applies to its listeners.
+func (w *Worker) AsServed() { w.localOnly = w.servesLocalOnly() }

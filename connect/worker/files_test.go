@@ -67,11 +67,11 @@ func TestAnOpenWorkerSaysWhatItGives(t *testing.T) {
 		props                 []string
 		want, not             string
 	}{
-		{what: "every address", address: "0.0.0.0:8083", want: "on 0.0.0.0:8083 without a login. By creating connectors they can read and write every file that this process may; connect from this machine to any address. "},
+		{what: "every address", address: "0.0.0.0:8083", want: "on 0.0.0.0:8083 without a login. By creating connectors they can connect from this machine to any address. "},
 		{what: "every address of IPv6", address: "[::]:8083", want: "rest.extension.classes adds logins, listeners=http://127.0.0.1:8083 keeps other machines out, file.connectors.directories limits the files"},
 		{what: "some directories", address: "10.0.0.7:8083", props: []string{"file.connectors.directories", "/var/log"}, want: "read and write the files in /var/log; connect", not: "every file"},
 		{what: "no files", address: "10.0.0.7:8083", props: []string{"file.connectors.directories", "none"}, want: "they can connect from", not: "read and write"},
-		{what: "config providers", address: "10.0.0.7:8083", props: []string{"config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider"}, want: "; read what config.providers look up; "},
+		{what: "config providers", address: "10.0.0.7:8083", props: []string{"config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider"}, want: "can read what config.providers look up; "},
 		{what: "this machine", address: "127.0.0.1:8083"},
 		{what: "logins", address: "0.0.0.0:8083", props: login},
 		{what: "loggers alone", address: "0.0.0.0:8083", admin: true},

@@ -42,13 +42,10 @@ func Main(plugins ...any) {
 	}
 }
 
-// Rights says what a user of the REST API may do on this machine by creating connectors, as a sentence that follows "can".
+// Rights says what an anonymous caller on another machine may do on this one by creating connectors, as a sentence that follows "can".
 func (w *Worker) Rights() string {
 	var all []string
-	switch list := file.Directories.Get(w.settings); {
-	case len(list) == 0:
-		all = append(all, "read and write every file that this process may")
-	case list[0] != file.None:
+	if list := file.Directories.Get(w.settings); len(list) > 0 && list[0] != file.None {
 		all = append(all, "read and write the files in "+strings.Join(list, ", "))
 	}
 	if len(w.providers) > 0 {
@@ -107,7 +104,10 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 			return err
 		}
 	}
-	if opened := w.opened(fronts.users); opened != "" {
+	w.localOnly = w.servesLocalOnly()
+	if w.localOnly {
+		w.log.Info(localOnlyMessage)
+	} else if opened := w.opened(fronts.users); opened != "" {
 		w.log.Warn(opened)
 	}
 	w.waits = true

@@ -22,7 +22,8 @@ var (
 	keyValueConverter  = connect.Optional("value.converter", "", "The default converter for record values.")
 	keyHeaderConverter = connect.Optional("header.converter", "org.apache.kafka.connect.storage.SimpleHeaderConverter",
 		"The default converter for record headers.")
-	keyListeners      = connect.Optional("listeners", []string{"http://:8083"}, "The URLs on which the REST API listens.")
+	keyListeners = connect.Optional("listeners", []string{"http://:8083"}, "The URLs on which the REST API listens. "+
+		"If neither this nor rest.extension.classes is set, it refuses callers on other machines.")
 	keyAdvertisedHost = connect.Optional("rest.advertised.host.name", "", "The host by which other workers reach the REST API.")
 	keyAdvertisedPort = connect.Optional("rest.advertised.port", 0, "The port by which other workers reach the REST API.")
 	keyFlushInterval  = connect.Optional("offset.flush.interval.ms", time.Minute, "The interval between offset commits.", connect.AtLeast(1))

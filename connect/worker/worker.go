@@ -77,19 +77,20 @@ type Worker struct {
 	starting atomic.Pointer[string] // what the start waits for; nil before and after it
 	applied  atomic.Int64           // records of the shared topics
 
-	crashes  *crashes
-	statuses *store.Statuses
-	offsets  *store.Offsets
-	topics   *store.Topics // nil: a worker alone
-	configs  configLog
-	leading  *leaderLog // nil: the leader writes without transactions
-	group    membership
-	shared   bool          // a member of a group, with its topics
-	waits    bool          // Start waits for a cluster that is not ready
-	gate     *tenancy.Gate // nil unless the REST API applies Kafka's users and ACLs
-	handler  http.Handler
-	profiles http.Handler
-	peers    *http.Client // reaches other workers
+	crashes   *crashes
+	statuses  *store.Statuses
+	offsets   *store.Offsets
+	topics    *store.Topics // nil: a worker alone
+	configs   configLog
+	leading   *leaderLog // nil: the leader writes without transactions
+	group     membership
+	shared    bool          // a member of a group, with its topics
+	waits     bool          // Start waits for a cluster that is not ready
+	localOnly bool          // Serve has bound the default address, which only this machine may use
+	gate      *tenancy.Gate // nil unless the REST API applies Kafka's users and ACLs
+	handler   http.Handler
+	profiles  http.Handler
+	peers     *http.Client // reaches other workers
 
 	verdicts map[string]verdict // by connector; only the goroutine of the group's member uses it
 

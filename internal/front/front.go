@@ -26,6 +26,8 @@ type Config struct {
 
 	Login    *Login          // nil: none
 	Profiles *Administrators // who gets Go's profiles below ProfilesPath; nil: the server has none
+	// LocalOnly is the message with which the anonymous requests of other machines are refused, except for probes; "" lets them in.
+	LocalOnly string
 
 	// Hosts are names of this server, beside IP addresses, localhost and the name of the machine. A server without a login refuses others:
 	// a page whose own host name leads to this address (DNS rebinding) could read answers otherwise. Names that no public page can have are
@@ -85,6 +87,9 @@ func New(c Config, handler http.Handler) *Server {
 		handler = c.Profiles.Guard(handler)
 	}
 	handler = s.visit(handler)
+	if c.LocalOnly != "" {
+		handler = c.refuseRemote(handler)
+	}
 	if c.Login != nil {
 		handler = c.Login.Guard(c, handler)
 	}

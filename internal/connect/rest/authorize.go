@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -75,6 +76,26 @@ func (s *server) authorize(r *request, needs class) (err error) {
 	}
 	r.permissions, err = caller.Permissions(r.Context())
 	return err
+}
+
+// admit applies the limits for other machines. It runs after the body is read, which a forwarding worker has signed.
+func (s *server) admit(r *request, needs class) error {
+	r.remote = front.IsAnonymousRemote(r.Request) && !s.w.IsForwarded(r.Request, r.body)
+	isProbe := needs == public || r.URL.Path == "/" // many health checks ask for the version
+	if !r.remote || isProbe || needs == signed {
+		return nil
+	}
+	return s.w.CheckRemote(needs == logging)
+}
+
+// validateFor validates a configuration that the caller may use. A validation opens files too.
+func (s *server) validateFor(r *request, config map[string]string) (plugin.Infos, error) {
+	if r.remote {
+		if err := s.w.CheckRemoteConfig(config); err != nil {
+			return plugin.Infos{}, err
+		}
+	}
+	return s.w.Validate(r.Context(), config)
 }
 
 func (s *server) audit(r *request, needs class, status int) {

@@ -281,7 +281,7 @@ func (s *server) patch(r *request) error {
 
 // write checks a configuration and has it written.
 func (s *server) write(r *request, change herder.Request) error {
-	infos, err := s.w.Validate(r.Context(), change.Props)
+	infos, err := s.validateFor(r, change.Props)
 	if err != nil {
 		return err
 	}

@@ -208,7 +208,7 @@ func (s *server) validate(r *request) error {
 	if err != nil {
 		return err
 	}
-	infos, err := s.w.Validate(r.Context(), config)
+	infos, err := s.validateFor(r, config)
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ func (s *server) plan(r *request) error {
 	if err != nil {
 		return err
 	}
-	infos, err := s.w.Validate(r.Context(), config)
+	infos, err := s.validateFor(r, config)
 	if err != nil {
 		return err
 	}
@@ -381,6 +381,7 @@ func (s *server) explainThere(r *request, base string) (out Explanation, err err
 		return out, err
 	}
 	next.Header = r.Header.Clone()
+	s.w.SignForwarded(next, nil)
 	if err := tenancy.Forward(next); err != nil {
 		return out, err
 	}

@@ -50,6 +50,14 @@ type Worker interface {
 
 	// Verify checks the signature of a request from another worker.
 	Verify(h http.Header, body []byte) error
+	// CheckRemote returns an error if the worker refuses callers on other machines that have not authenticated. admin says that the
+	// route is one of admin.listeners.
+	CheckRemote(admin bool) error
+	// CheckRemoteConfig returns an error if such a caller may not validate or store a configuration.
+	CheckRemoteConfig(props map[string]string) error
+	// SignForwarded marks a request for another worker as one that this worker has admitted, and IsForwarded verifies that mark.
+	SignForwarded(r *http.Request, body []byte)
+	IsForwarded(r *http.Request, body []byte) bool
 	// Fence fences the producers of the tasks that a source had.
 	Fence(ctx context.Context, connector string) (herder.Outcome, error)
 	Loggers() Loggers
@@ -193,6 +201,7 @@ type request struct {
 	body        []byte
 	connector   string // that the path or the body names
 	permissions tenancy.Permissions
+	remote      bool // the caller is on another machine, has not authenticated, and is no worker of the group
 }
 
 func (s *server) serve(plain http.ResponseWriter, r *http.Request, to route) {
@@ -217,6 +226,10 @@ func (s *server) serve(plain http.ResponseWriter, r *http.Request, to route) {
 		return
 	}
 	call.body = body
+	if err := s.admit(call, to.class); err != nil {
+		fail(w, err)
+		return
+	}
 	if err := to.do(call); err != nil {
 		fail(w, err)
 	}
@@ -294,6 +307,7 @@ func (s *server) settle(r *request, out herder.Outcome) (*herder.Outcome, error)
 		return nil, err
 	}
 	next.Header = r.Header.Clone()
+	s.w.SignForwarded(next, r.body)
 	if err := tenancy.Forward(next); err != nil {
 		return nil, err
 	}

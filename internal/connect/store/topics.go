@@ -50,6 +50,14 @@ type Topics struct {
 	moved chan struct{}              // closed when next has changed
 }
 
+// ID returns the id of a topic, or "" in a cluster without topic ids.
+func (t *Topics) ID(topic string) string {
+	if id := t.topics[topic].id; id != (kadm.TopicID{}) {
+		return id.String()
+	}
+	return ""
+}
+
 // Try runs a step of the start that needs a topic, and may repeat it.
 type Try func(ctx context.Context, topic string, step func() error) error
 

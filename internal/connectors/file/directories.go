@@ -15,7 +15,8 @@ const None = "none"
 // Directories is the setting of a worker that says where the source and the sink may open files.
 var Directories = connect.Optional[[]string](confine.Key, nil,
 	"The directories in which FileStreamSource, FileStreamSink, LogFileSource and the Pipeline transform may open files. "+
-		"The value none forbids all files. By default they can open any file that the process can.",
+		"The value none forbids all files. By default they can open any file that the process can, but only a caller on this "+
+		"machine or with authentication can configure them.",
 	connect.Check(func(list []string) error {
 		for _, d := range list {
 			if !filepath.IsAbs(d) && !(d == None && len(list) == 1) {

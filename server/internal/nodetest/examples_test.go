@@ -26,6 +26,11 @@ func TestExampleProperties(t *testing.T) {
 	if len(cfg.Inert) > 0 {
 		t.Errorf("keys without an effect: %v", cfg.Inert)
 	}
+	for _, l := range cfg.Listeners { // a package installs this file, and it has no authentication
+		if l.Host != "127.0.0.1" {
+			t.Errorf("other machines reach the listener %s", l.Name)
+		}
+	}
 	s, err := server.New(cfg, server.AutoFormat(), server.WithDisk(server.NewMemoryDisk()), server.WithoutSockets())
 	if err != nil {
 		t.Fatal(err)

@@ -59,7 +59,8 @@ type restProxyFile struct {
 	restproxy.Config
 	listeners []*front.Address
 	authentication
-	inert []string
+	inert     []string
+	localOnly string // see front.Config
 }
 
 // restProxyOptions is the variable in which Confluent's proxy takes options of the JVM.
@@ -133,7 +134,18 @@ func (f *restProxyFile) read(p dial.Properties) error {
 	}
 	f.inert = append(f.inert, inert...)
 	f.ID = p["id"]
+	if p["listeners"] == "" && !f.required() && hasCredentials(of["client"]) {
+		f.localOnly = "The REST proxy answers only callers on its own machine, because it has credentials for Kafka, and its file sets neither " +
+			"listeners nor authentication.method. Set authentication.method to require authentication, or listeners=http://0.0.0.0:8082 to " +
+			"let every machine use these credentials."
+	}
 	return f.listen(p)
+}
+
+// hasCredentials reports whether a Kafka client authenticates. With SASL, the credentials may come from a JAAS file or the environment.
+func hasCredentials(client dial.Properties) bool {
+	protocol := strings.ToUpper(strings.TrimSpace(client["security.protocol"]))
+	return strings.HasPrefix(protocol, "SASL") || protocol == "SSL" && client["ssl.keystore.location"]+client["ssl.keystore.key"] != ""
 }
 
 // clients reads the keys of Kafka's clients. All connect with those after client.; the others may only add to them.
@@ -269,6 +281,9 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 	if len(f.inert) > 0 {
 		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
+	if f.localOnly != "" {
+		log.Info(f.localOnly)
+	}
 	if err := front.Bind(f.listeners); err != nil {
 		return err
 	}
@@ -285,7 +300,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 		return err
 	}
 	defer p.Close()
-	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true,
+	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true, LocalOnly: f.localOnly,
 		Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
 	web.OnClose(p.EndStreams)
 	reports := enrol("rest-proxy", f.Kafka, f.settings, front.Checks(f.listeners, f.required(), f.skipped()), log)

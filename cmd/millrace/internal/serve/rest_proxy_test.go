@@ -3,7 +3,10 @@
 package serve
 
 import (
+	"maps"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -56,5 +59,36 @@ func TestTheConsumersOfAProxyWithAFileFollowItsSettings(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAProxyWithCredentialsIsNotOpenByAccident(t *testing.T) {
+	users := filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(users, []byte("ada: honey\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	secured := map[string]string{"client.security.protocol": "SASL_PLAINTEXT", "client.sasl.mechanism": "PLAIN",
+		"client.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="proxy" password="secret";`}
+	for _, row := range []struct {
+		client, more map[string]string
+		localOnly    bool
+	}{
+		{client: secured, localOnly: true},
+		{client: secured, more: map[string]string{"listeners": ""}, localOnly: true},
+		{client: secured, more: map[string]string{"listeners": "http://0.0.0.0:8082"}},
+		{client: secured, more: map[string]string{"authentication.method": "BASIC", "authentication.file": users}},
+		{client: map[string]string{"client.security.protocol": "SSL"}},
+		{},
+	} {
+		p := map[string]string{"bootstrap.servers": "127.0.0.1:1"}
+		maps.Copy(p, row.client)
+		maps.Copy(p, row.more)
+		var f restProxyFile
+		if err := f.read(p); err != nil || (f.localOnly != "") != row.localOnly {
+			t.Errorf("%v: %q, %v", p, f.localOnly, err)
+		}
+	}
+	if !hasCredentials(map[string]string{"security.protocol": "ssl", "ssl.keystore.location": "proxy.pem"}) {
+		t.Error("a client certificate does not count as credentials")
 	}
 }

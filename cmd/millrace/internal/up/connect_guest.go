@@ -75,7 +75,7 @@ func (all *doors) isOwn(server string) bool {
 }
 
 // connectGuest returns what starts the worker of `up`. Its connectors for files work in the directories of --connect-files, or not at all with "none"; without any
-// they open every file that the process may: they are there to be tried.
+// a caller on this machine can have them open every file that the process may: they are there to be tried.
 func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 	return func(context.Context) (guest, error) {
 		reached, err := url.Parse(d.URL())

@@ -23,7 +23,7 @@ func TestTheConnectorsOfUpForFiles(t *testing.T) {
 		directories []string
 		want        string
 	}{
-		{nil, "can read and write every file that this process may; "}, {[]string{"logs", "/srv"}, "can read and write the files in " + here + ", /srv; "}, {[]string{"none"}, "they can connect from this machine"},
+		{nil, "they can connect from this machine"}, {[]string{"logs", "/srv"}, "can read and write the files in " + here + ", /srv; "}, {[]string{"none"}, "they can connect from this machine"},
 	} {
 		properties, err := upWorkerIn([]string{"127.0.0.1:1"}, test.directories)
 		if err != nil {

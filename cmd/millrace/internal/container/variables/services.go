@@ -86,8 +86,13 @@ func (t *translation) readService() error {
 	if t.Service != Connect && strings.EqualFold(t.get("authentication.method"), "BASIC") && t.get("authentication.file") == "" {
 		t.takeJAASOption("SCHEMA_REGISTRY_OPTS")
 	}
-	if t.Service == RESTProxy {
+	// Every caller of a container is on another machine, and publishing its port is the user's choice of an address.
+	switch t.Service {
+	case RESTProxy:
 		t.takeJAASOption("KAFKAREST_OPTS")
+		t.setDefault("listeners", "http://0.0.0.0:8082")
+	case Connect:
+		t.setMissing("listeners", "http://:8083", "")
 	}
 	for _, prefix := range []string{"", "schema.registry.", "kafka.rest."} {
 		if key := prefix + "resource.extension.class"; strings.Contains(strings.ToLower(t.get(key)), "security") {

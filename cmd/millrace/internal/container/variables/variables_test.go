@@ -186,7 +186,7 @@ var translated = []struct {
 	{name: "a proxy", env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_LOG4J_ROOT_LOGLEVEL=error",
 		want: "bootstrap.servers=k:1", says: "level: error service: REST proxy"},
 	{name: "a worker", env: "CONNECT_BOOTSTRAP_SERVERS=k:1 CONNECT_PLUGIN_PATH=/p SCHEMA_REGISTRY_URL=u",
-		want: "bootstrap.servers=k:1 !plugin.path", says: "ignored: [CONNECT_PLUGIN_PATH SCHEMA_REGISTRY_URL] level: info service: Connect"},
+		want: "bootstrap.servers=k:1 listeners=http://:8083 !plugin.path", says: "ignored: [CONNECT_PLUGIN_PATH SCHEMA_REGISTRY_URL] level: info service: Connect"},
 	{name: "a broker with a proxy's variables", env: zooKeeper + "KAFKA_REST_BOOTSTRAP_SERVERS=k:1",
 		want: "!rest.bootstrap.servers", says: "ignored: [KAFKA_REST_BOOTSTRAP_SERVERS] level: info service: broker"},
 }
