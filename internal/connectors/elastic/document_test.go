@@ -30,3 +30,17 @@ func TestTheMappingOfAZonedTimestamp(t *testing.T) {
 		}
 	}
 }
+
+func TestADataStreamKeepsEveryEventOfAKey(t *testing.T) {
+	for want, settings := range map[int][]string{2: nil, 1: {"key.ignore", "false"}} {
+		f := elasticmock.New(t, 1)
+		s := newSink(t, f, append(settings, "data.stream.type", "LOGS", "data.stream.dataset", "web")...)
+		for n := range 2 {
+			s.Put(record("logins", "ada", connect.Free(map[string]any{"n": n})))
+			s.Flush()
+		}
+		if got := f.Texts("logs-web-logins"); len(got) != want {
+			t.Errorf("with %v the data stream has %v", settings, got)
+		}
+	}
+}

@@ -87,7 +87,7 @@ func newBuilder(c connect.Config) *builder {
 		writer: writer{compactMaps: compactMaps.Get(c), replaceNull: replaceNull.Get(c), plainTypes: logicalMode.Get(c) == "plain"},
 		names:  newNamer(c),
 		stream: isStream(c), upsert: writeMethod.Get(c) == upsert, ownIDs: ownIDs.Get(c),
-		keyIgnore: set(topicKeyIgnore.Get(c)), schemaIgnore: set(topicSchema.Get(c)), allKeys: keyIgnore.Get(c), allSchemas: schemaIgnore.Get(c),
+		keyIgnore: set(topicKeyIgnore.Get(c)), schemaIgnore: set(topicSchema.Get(c)), allKeys: ignoresKeys(c), allSchemas: schemaIgnore.Get(c),
 		byHeaders: writeHeaders.Get(c), onNull: onNull.Get(c), versionHeader: versionHeader.Get(c), times: streamTime.Get(c), conflicts: min(inFlight.Get(c), 5),
 	}
 }

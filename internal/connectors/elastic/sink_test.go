@@ -160,11 +160,11 @@ func TestDocuments(t *testing.T) {
 		s := newSink(t, f, c.props...)
 		s.Put(record("T", "id", c.value))
 		s.Flush()
-		index := "t"
+		index, id := "t", "id"
 		if len(c.props) > 0 && c.props[0] == "data.stream.type" {
-			index = "logs-web-t"
+			index, id = "logs-web-t", "T+0+0"
 		}
-		same(t, f.Texts(index), map[string]string{"id": c.want})
+		same(t, f.Texts(index), map[string]string{id: c.want})
 	}
 }
 
