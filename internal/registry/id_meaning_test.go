@@ -1,6 +1,7 @@
 package registry_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,8 +10,10 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/tenancytest"
 	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/registry/serde"
 )
 
 func TestAnImportedIDKeepsItsMeaning(t *testing.T) {
@@ -90,12 +93,12 @@ func TestAProtobufSchemaThatIsStoredWithItsMapsFirst(t *testing.T) {
 	}
 }
 
-func TestAmbiguousProtobufIndexesAreReported(t *testing.T) {
+func TestAmbiguousProtobufIndexesAreRefused(t *testing.T) {
 	t.Parallel()
 	c := kafkatest.Start(t)
 	log := new(tenancytest.Log)
 	i := start(t, c, func(cfg *registry.Config) { cfg.Log = log.Logger() })
-	const messages, tags = "message Refunded {} message Paid {} ", "map<string, string> tags = 1; "
+	const messages, tags = "message Refunded { int32 refunded = 1; } message Paid { int32 paid = 1; } ", "map<string, string> tags = 1; "
 	for id, order := range []struct {
 		body      string
 		index     byte // of Refunded, in zigzag encoding
@@ -108,17 +111,40 @@ func TestAmbiguousProtobufIndexesAreReported(t *testing.T) {
 		if warned := log.Has("WARN", "Order.Refunded"); warned != order.ambiguous {
 			t.Errorf("%s: the registry has warned: %t", order.body, warned)
 		}
-		converter, err := convert.Protobuf.New(connect.Config{}.With("schema.registry.url", i.url), connect.ForValue)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var finding connect.Loss
-		converter.(connect.Lossy).OnLoss(func(l connect.Loss) { finding = l })
-		if _, err := converter.Decode("t", nil, []byte{0, 0, 0, 0, byte(id + 1), 4, 0, order.index}); err != nil {
-			t.Fatal(err)
-		}
-		if noted := finding.Expected && strings.Contains(finding.Text, "Order.Refunded"); noted != order.ambiguous {
-			t.Errorf("%s: the converter has reported %+v", order.body, finding)
+		record := []byte{0, 0, 0, 0, byte(id + 1), 4, 0, order.index, 8, 100}
+		for setting, want := range map[string]string{"": "protobuf.index.counts.maps", "true": "refunded", "false": "paid"} {
+			if !order.ambiguous {
+				want = "refunded"
+			}
+			for reader, got := range messageOf(t, i.url, setting, record) {
+				if !strings.Contains(got, want) {
+					t.Errorf("%s: with the setting %q, %s reads %s; want %s", order.body, setting, reader, got, want)
+				}
+			}
 		}
 	}
+}
+
+// messageOf returns the fields or the error that each reader of message indexes gives for a record.
+func messageOf(t *testing.T, url, countsMaps string, record []byte) map[string]string {
+	t.Helper()
+	settings := connect.Config{}.With("schema.registry.url", url, "protobuf.index.counts.maps", countsMaps)
+	converter, errConverter := convert.Protobuf.New(settings, connect.ForValue)
+	schemas, errSchemas := serde.Dial(settings.Map())
+	if err := errors.Join(errConverter, errSchemas); err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]string{}
+	if d, err := converter.Decode("t", nil, record); err == nil {
+		got["the converter"] = d.Value.String()
+	} else if got["the converter"] = err.Error(); !errors.Is(err, connect.ErrFatal) {
+		t.Errorf("errors.tolerance would skip the record: %v", err)
+	}
+	text, err := schemas.DecodeJSON(t.Context(), record)
+	if got["serde"] = string(text); err != nil {
+		got["serde"] = err.Error()
+	}
+	opened := decode.New(t.Context(), schemas.ParseID).Read(decode.ValuePart, record, nil)
+	got["consume and SQL"] = fmt.Sprint(string(opened.Bytes), opened.Doubt)
+	return got
 }

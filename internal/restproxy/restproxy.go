@@ -25,16 +25,18 @@ import (
 	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/registry/serde"
 )
 
 // Config configures a proxy. Only Kafka has no default.
 type Config struct {
-	Kafka    []kgo.Opt  // reaches the cluster
-	Producer []kgo.Opt  // of the client that writes, on top of Kafka
-	Consumer []kgo.Opt  // of each consumer instance, on top of Kafka
-	Registry *sr.Client // the schema registry; nil for none
-	ID       string     // is a part of the names that consumer instances get
-	URLs     []string   // how clients reach the proxy, one for each scheme; none: as the client came
+	Kafka    []kgo.Opt       // reaches the cluster
+	Producer []kgo.Opt       // of the client that writes, on top of Kafka
+	Consumer []kgo.Opt       // of each consumer instance, on top of Kafka
+	Registry *sr.Client      // the schema registry; nil for none
+	Serde    *serde.Registry // has the settings with which records are decoded; nil for the defaults
+	ID       string          // is a part of the names that consumer instances get
+	URLs     []string        // how clients reach the proxy, one for each scheme; none: as the client came
 	Limits   Limits
 	Log      *slog.Logger
 
@@ -119,7 +121,7 @@ func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{cfg: cfg, instances: new(atomic.Int64), memory: front.NewMemory(2*cfg.Limits.Memory, nil)}
 	p.streams, p.endStreams = context.WithCancel(context.Background())
 	if cfg.Registry != nil {
-		p.schemas = newSchemas(cfg.Registry)
+		p.schemas = newSchemas(cfg.Registry, cfg.Serde)
 	}
 	if err := p.poolTenants(); err != nil {
 		return nil, err

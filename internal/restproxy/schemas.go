@@ -42,8 +42,11 @@ type schemaName struct {
 	format  format
 }
 
-func newSchemas(client *sr.Client) *schemas {
-	return &schemas{client: client, serde: serde.With(client), found: make(map[schemaName]*registered)}
+func newSchemas(client *sr.Client, settings *serde.Registry) *schemas {
+	if settings == nil {
+		settings = serde.With(client)
+	}
+	return &schemas{client: client, serde: settings.Through(client), found: make(map[schemaName]*registered)}
 }
 
 // remember returns what find returned for the same name before.

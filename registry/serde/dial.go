@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/registry/protobuf"
 )
 
 // Dial makes a client of the registry that properties of Confluent's clients name. It connects to nothing yet.
@@ -20,6 +21,7 @@ import (
 //	bearer.auth.token                  a token to log in with instead
 //	auto.register.schemas              false: schemas have to be registered already, as with LookUp
 //	normalize.schemas                  true: as with Normalize
+//	protobuf.index.counts.maps         whether producers count maps in the index of a nested message; unset, an ambiguous index is an error
 //	key.subject.name.strategy,
 //	value.subject.name.strategy        TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy, as with Subjects
 //
@@ -50,6 +52,16 @@ func Dial(properties map[string]string) (*Registry, error) {
 		return nil, errors.New("use.latest.version is not supported: records are written with their own schema; auto.register.schemas=false makes sure that it is a registered one")
 	}
 	r.lookUp = !register
+	if text := properties[protobuf.CountingKey]; text != "" {
+		counts, err := config.ParseBool(text)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", protobuf.CountingKey, err)
+		}
+		r.counting = protobuf.SkipsMaps
+		if counts {
+			r.counting = protobuf.CountsMaps
+		}
+	}
 	if r.keys, err = strategy(properties, "key.subject.name.strategy"); err == nil {
 		r.values, err = strategy(properties, "value.subject.name.strategy")
 	}

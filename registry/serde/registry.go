@@ -39,6 +39,7 @@ type Registry struct {
 
 	lookUp, normalize bool    // for each Serde
 	keys, values      Subject // how subjects are named unless a Serde says so
+	counting          protobuf.Counting
 }
 
 // Open makes a client of the registry at some URLs, which are tried in turn. It connects to nothing yet.
@@ -49,6 +50,11 @@ func Open(urls ...string) (*Registry, error) {
 // With uses a client that was made elsewhere.
 func With(client *sr.Client) *Registry {
 	return &Registry{client: client, keys: TopicName, values: TopicName}
+}
+
+// Through returns a registry with the same settings that uses another client.
+func (r *Registry) Through(client *sr.Client) *Registry {
+	return &Registry{client: client, lookUp: r.lookUp, normalize: r.normalize, keys: r.keys, values: r.values, counting: r.counting}
 }
 
 // Client returns the client for what the registry's API has beyond schemas of records.
@@ -194,6 +200,11 @@ func (r *Registry) writer(ctx context.Context, record []byte) (c codec, index []
 			return nil, nil, nil, fmt.Errorf("the record does not say which message it is: %w", err)
 		}
 	}
+	if file, isProtobuf := c.(*protobufCodec); isProtobuf {
+		if index, err = file.schema.Resolve(index); err != nil {
+			return nil, nil, nil, err
+		}
+	}
 	return c, index, rest, nil
 }
 
@@ -271,7 +282,12 @@ func (r *Registry) Parse(ctx context.Context, s Schema) (format.Parsed, error) {
 	case JSON:
 		return jsonschema.Parse(s.Text, sources)
 	case Protobuf:
-		return protobuf.Parse(s.Text, sources)
+		file, err := protobuf.Parse(s.Text, sources)
+		if err != nil {
+			return nil, err
+		}
+		file.SetCounting(r.counting)
+		return file, nil
 	}
 	return nil, fmt.Errorf("a schema is of type AVRO, JSON or PROTOBUF, not %s", s.Type)
 }

@@ -6,11 +6,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-// The causes whose findings are only notes.
-const (
-	undeclared     = "undeclared"      // the schema asks for the loss
-	ambiguousIndex = "ambiguous index" // the records are right if their producer counts maps as the registered schema does
-)
+// undeclared is the cause whose finding is only a note, because the schema asks for the loss.
+const undeclared = "undeclared"
 
 // lossReporter implements connect.Lossy for a converter. It reports each cause once for each topic.
 type lossReporter struct {
@@ -29,7 +26,6 @@ func (l *lossReporter) lose(topic, cause, text string) {
 	defer l.mu.Unlock()
 	if key := [2]string{topic, cause}; l.report != nil && !l.reported[key] {
 		l.reported[key] = true
-		isNote := cause == undeclared || cause == ambiguousIndex
-		l.report(connect.Loss{Subject: topic, Cause: cause, Text: "Records of " + topic + " " + text, Expected: isNote})
+		l.report(connect.Loss{Subject: topic, Cause: cause, Text: "Records of " + topic + " " + text, Expected: cause == undeclared})
 	}
 }

@@ -28,7 +28,7 @@ var Protobuf = connect.ConverterClass{
 			if !ok {
 				return nil, fmt.Errorf("it is no schema of Protobuf")
 			}
-			return &protoFile{FileDescriptor: s.File(), ambiguous: s.AmbiguousIndex}, nil
+			return &protoFile{FileDescriptor: s.File(), resolve: s.Resolve}, nil
 		})
 		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
 			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c),
@@ -49,6 +49,8 @@ var (
 	protoFlat      = connect.Optional("flatten.unions", false, "Whether the fields of a union are read as fields of the message.")
 
 	protoKeys = connect.ConfigDef{protoFullNames, protoScrub, protoOptional, protoWrap, protoRaw, protoInts, protoSums, protoEmpty, protoIndex, protoFlat,
+		connect.Optional(protobuf.CountingKey, false, "Whether the producers of the topics count maps in the index of a nested message. "+
+			"Confluent's Java library does not. If the key is not set, a record whose type depends on that fails the task.", connect.NullDefault()),
 		connect.Refused("optional.for.proto2, skip.known.types", "Remove the key.", "true"),
 		connect.Refused("reference.lookup.only", "Set auto.register.schemas=false.", "false"),
 		connect.Ignored("reference.subject.name.strategy", "The schemas that are written import only types that every registry knows."),
@@ -81,17 +83,16 @@ type protoConverter struct {
 // protoFile is a schema of the registry. A record says which message of it it is.
 type protoFile struct {
 	protoreflect.FileDescriptor
-	ambiguous func(protoreflect.MessageDescriptor) bool
-	messages  sync.Map              // *protoRoot by the path of the message as text
-	bytes     atomic.Int64          // of their schemas
-	weigh     func(*connect.Schema) // counts a schema among those of all files
+	resolve  func(index []int) ([]int, error)
+	messages sync.Map              // *protoRoot by the path of the message as text
+	bytes    atomic.Int64          // of their schemas
+	weigh    func(*connect.Schema) // counts a schema among those of all files
 }
 
 // protoRoot is a message that records are, and what it is here.
 type protoRoot struct {
 	descriptor protoreflect.MessageDescriptor
 	schema     *connect.Schema
-	doubt      string // the text of a finding, if its index is ambiguous
 }
 
 // maxProtoPath is how deep in a file a message of a record may be.
@@ -116,12 +117,12 @@ func (c *protoConverter) read(topic string, idHeader, data []byte) (_ connect.Da
 	if err != nil {
 		return connect.Datum{}, fmt.Errorf("the place of the message in its schema: %w", err)
 	}
+	if path, err = file.resolve(path); err != nil { // the record is right, and the setting is missing or wrong
+		return connect.Datum{}, connect.Fatal(fmt.Errorf("%w (in a connector, the setting begins with key.converter. or value.converter.)", err))
+	}
 	root, err := file.message(path, c.options)
 	if err != nil {
 		return connect.Datum{}, err
-	}
-	if root.doubt != "" {
-		c.lose(topic, ambiguousIndex, root.doubt)
 	}
 	values := protoValues{protoOptions: &c.options, meter: newMeter(len(data))}
 	defer values.close(&err)
@@ -169,13 +170,7 @@ func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err
 		f.messages.Clear()
 		f.bytes.Store(size)
 	}
-	found := &protoRoot{descriptor: at, schema: s}
-	if f.ambiguous(at) {
-		found.doubt = fmt.Sprintf("were decoded as the nested message %s, but their producer may mean a sibling of it, because a map "+
-			"precedes it in the registered schema. Compare a record with its producer's, and see \"Nested Protobuf messages\" in "+
-			"docs/use/registry.md.", at.FullName())
-	}
-	root, _ := f.messages.LoadOrStore(key, found)
+	root, _ := f.messages.LoadOrStore(key, &protoRoot{descriptor: at, schema: s})
 	return root.(*protoRoot), nil
 }
 

@@ -214,7 +214,8 @@ func (r *registered[T]) fetch(id schemaID) (format.Parsed, error) {
 func byHeaderOrPrefix(header, data []byte, decode func(header, data []byte) (connect.Datum, error)) (connect.Datum, error) {
 	d, err := decode(header, data)
 	if err != nil && header != nil && !errors.Is(err, connect.ErrRetriable) {
-		if prefixed, failure := decode(nil, data); failure == nil || errors.Is(failure, connect.ErrRetriable) {
+		prefixed, failure := decode(nil, data)
+		if failure == nil || errors.Is(failure, connect.ErrRetriable) || errors.Is(failure, connect.ErrFatal) {
 			return prefixed, failure
 		}
 	}

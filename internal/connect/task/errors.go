@@ -104,6 +104,8 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 	outage := staged && e.stage != stagePut && errors.Is(err, connect.ErrRetriable)
 	why := "because errors.tolerance=all"
 	switch {
+	case errors.Is(err, connect.ErrFatal):
+		return err
 	case s.Errors.Tolerate && outage:
 		return fmt.Errorf("no record is skipped for an outage; errors.retry.timeout says how long a task retries: %w", err)
 	case s.Errors.Tolerate:

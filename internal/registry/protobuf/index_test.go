@@ -98,3 +98,31 @@ func TestWhichIndexesAreAmbiguous(t *testing.T) {
 		}
 	}
 }
+
+func TestResolve(t *testing.T) {
+	const a, b, tags = "message A {} ", "message B { message C {} } ", "map<string, string> tags = 1; "
+	const entry = "repeated TagsEntry tags = 1; message TagsEntry { option map_entry = true; string key = 1; string value = 2; } "
+	for _, row := range []struct {
+		body  string
+		index []int
+		want  [3]string // by Counting
+	}{
+		{tags + a + b, []int{0}, [3]string{"[0]", "[0]", "[0]"}},
+		{tags + a + b, []int{0, 0}, [3]string{"ambiguous", "[0 0]", "[0 1]"}},
+		{tags + a + b, []int{0, 1}, [3]string{"ambiguous", "[0 1]", "[0 2]"}},
+		{tags + a + b, []int{0, 1, 0}, [3]string{"ambiguous", "[0 1 0]", "[0 2 0]"}},
+		{tags + a + b, []int{0, 2}, [3]string{"[0 2]", "[0 2]", "no message"}},
+		{tags + a + b, []int{0, -1}, [3]string{"[0 -1]", "[0 -1]", "no message"}},
+		{a + tags + b, []int{0, 1}, [3]string{"ambiguous", "[0 1]", "[0 2]"}},
+		{a + b + tags, []int{0, 1, 0}, [3]string{"[0 1 0]", "[0 1 0]", "[0 1 0]"}},
+		{entry + a + b, []int{0, 1}, [3]string{"[0 1]", "[0 1]", "[0 1]"}},
+	} {
+		s := parse(t, `syntax = "proto3"; message M { `+row.body+"}")
+		for counting, want := range row.want {
+			s.SetCounting(Counting(counting))
+			if got := fmt.Sprint(s.Resolve(row.index)); !strings.Contains(got, want) {
+				t.Errorf("%v in %s with the counting %d: %s, want %s", row.index, row.body, counting, got, want)
+			}
+		}
+	}
+}

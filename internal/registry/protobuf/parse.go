@@ -28,6 +28,7 @@ type Schema struct {
 	described *descriptorpb.FileDescriptorProto
 	resolver  linker.Resolver
 	expansion int64
+	counting  Counting
 }
 
 // path is what a schema is called while it is compiled.

@@ -42,7 +42,7 @@ func IsBeside(key string) bool {
 			return true
 		}
 	}
-	return key == BackupKey ||
+	return key == BackupKey || key == "protobuf.index.counts.maps" ||
 		key == "auto.register.schemas" || key == "normalize.schemas" || key == "use.latest.version" || strings.HasSuffix(key, ".subject.name.strategy")
 }
 

@@ -224,7 +224,7 @@ func (f *restProxyFile) registry(p dial.Properties) error {
 	}
 	r, err := serde.Dial(p)
 	if err == nil {
-		f.Registry = r.Client()
+		f.Registry, f.Serde = r.Client(), r
 	}
 	return err
 }

@@ -49,8 +49,9 @@ type schema struct {
 	codec    codec
 	index    []int // of the message that Use has named
 
-	typeName string                      // see Opened.Name
-	file     protoreflect.FileDescriptor // of Protobuf, whose records each name their message
+	typeName string                           // see Opened.Name
+	file     protoreflect.FileDescriptor      // of Protobuf, whose records each name their message
+	resolve  func(index []int) ([]int, error) // of Protobuf: see protobuf.Schema.Resolve
 }
 
 func (s *schema) typeNameAt(index []int) string {
@@ -125,6 +126,9 @@ func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader)
 		if index, _, err = wireFormat.DecodeIndex(rest, format.MaxDepth); err != nil {
 			return Opened{}, fmt.Errorf("its header %s names no message: %w", part.Header(), err)
 		}
+		if index, err = s.resolve(index); err != nil {
+			return Opened{}, err
+		}
 	}
 	return d.decodeBare(s, index, b)
 }
@@ -163,6 +167,11 @@ func (d *Decoder) byPrefix(b []byte) (Opened, error) {
 	}
 	if err != nil {
 		return Opened{}, fmt.Errorf("it does not fit its schema %d: %w", id, err)
+	}
+	if s.language == format.Protobuf {
+		if index, err = s.resolve(index); err != nil {
+			return Opened{}, err
+		}
 	}
 	return d.decode(s, index, payload)
 }
@@ -227,7 +236,7 @@ func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
 	case *avroformat.Schema:
 		s.language, s.typeName = format.Avro, parsed.Name()
 	case *protobuf.Schema:
-		s.language, s.file = format.Protobuf, parsed.File()
+		s.language, s.file, s.resolve = format.Protobuf, parsed.File(), parsed.Resolve
 	case *jsonschema.Schema:
 		s.typeName = parsed.Title()
 	}
