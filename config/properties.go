@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -84,7 +85,12 @@ const maxProperties = 16 << 20
 //	\u00e9, \t, \n, \r, \f, and a backslash before any other character for the character itself
 //
 // The file is UTF-8, or UTF-16 with a byte-order mark; a file that is neither is taken for Latin-1, which is what Java reads.
-func ParseProperties(r io.Reader) (Properties, error) {
+func ParseProperties(r io.Reader) (Properties, error) { return parseProperties(r, false) }
+
+// ParseTrimmedProperties is [ParseProperties] without the white space around each value. White space that is escaped, such as \n, stays.
+func ParseTrimmedProperties(r io.Reader) (Properties, error) { return parseProperties(r, true) }
+
+func parseProperties(r io.Reader, trim bool) (Properties, error) {
 	var p Properties
 	data, err := io.ReadAll(io.LimitReader(r, maxProperties+1))
 	if err != nil {
@@ -110,7 +116,7 @@ func ParseProperties(r io.Reader) (Properties, error) {
 			i++
 			line += strings.TrimLeft(lines[i], " \t\f")
 		}
-		key, value, err := splitProperty(line)
+		key, value, err := splitProperty(line, trim)
 		if err != nil {
 			return p, fmt.Errorf("line %d: %w", start, err)
 		}
@@ -152,7 +158,7 @@ func continued(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }
 
-func splitProperty(line string) (key, value string, err error) {
+func splitProperty(line string, trim bool) (key, value string, err error) {
 	end := len(line)
 	for i := 0; i < len(line); i++ {
 		if line[i] == '\\' {
@@ -166,10 +172,24 @@ func splitProperty(line string) (key, value string, err error) {
 	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
 		rest = strings.TrimLeft(rest[1:], " \t\f")
 	}
+	if trim {
+		rest = trimUnescaped(rest)
+	}
 	if key, err = unescape(line[:end]); err == nil {
 		value, err = unescape(rest)
 	}
 	return key, value, err
+}
+
+// trimUnescaped removes the white space around a value that still has its escapes.
+func trimUnescaped(value string) string {
+	value = strings.TrimLeftFunc(value, unicode.IsSpace)
+	end := len(strings.TrimRightFunc(value, unicode.IsSpace))
+	if continued(value[:end]) { // the backslash escapes the first of the spaces
+		_, size := utf8.DecodeRuneInString(value[end:])
+		end += size
+	}
+	return value[:end]
 }
 
 func unescape(s string) (string, error) {

@@ -136,6 +136,10 @@ func AnyCase(values ...string) Option {
 	}
 }
 
+// Trimmed ignores the white space around a text. It is for a key that selects topics or fields, where a stray space would select nothing.
+// Other texts keep their white space, which may be a separator or a part of a name that is in use.
+func Trimmed() Option { return func(k *KeyInfo) { k.spell = strings.TrimSpace } }
+
 // AtLeast refuses smaller numbers; a duration is compared in milliseconds.
 func AtLeast(min int64) Option {
 	return numeric(func(n float64) bool { return n >= float64(min) }, fmt.Sprintf("Value must be at least %d", min))

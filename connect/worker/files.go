@@ -59,15 +59,11 @@ func readProperties(name string) (map[string]string, error) {
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if !startsAsJSON.Match(text) {
-		p, err := config.ParseProperties(bytes.NewReader(text))
+		p, err := config.ParseTrimmedProperties(bytes.NewReader(text))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		out := p.Map()
-		for key, value := range out {
-			out[key] = strings.TrimSpace(value)
-		}
-		return out, nil
+		return p.Map(), nil
 	}
 	out, err := readJSON(string(text))
 	if err != nil {

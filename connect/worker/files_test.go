@@ -92,3 +92,17 @@ func TestAnOpenWorkerSaysWhatItGives(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileKeepsOnlyEscapedWhiteSpace(t *testing.T) {
+	for written, want := range map[string]string{
+		`\n`: "\n", `\t  `: "\t", "secret \t": "secret", `\ a\  `: " a ", `a\\ `: `a\`, `\u0020`: " ", "a\u00a0": "a", "a, \\\n  b ": "a, b",
+	} {
+		name := filepath.Join(t.TempDir(), "sink.properties")
+		if err := os.WriteFile(name, []byte("key = "+written+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if props, err := worker.ReadFile(name); err != nil || props["key"] != want {
+			t.Errorf("%q is read as %q, want %q: %v", written, props["key"], want, err)
+		}
+	}
+}

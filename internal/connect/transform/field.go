@@ -11,7 +11,8 @@ import (
 )
 
 var (
-	extractName  = connect.Required[string]("field", "The field that replaces the whole key or value.", connect.Importance("MEDIUM"))
+	extractName = connect.Required[string]("field", "The field that replaces the whole key or value.", connect.Importance("MEDIUM"),
+		connect.Trimmed())
 	extractField = sided("ExtractField",
 		"Replaces the key or value with one of its fields.", connect.ConfigDef{extractName, replaceNull, pathSyntax}, newExtract)
 )

@@ -13,7 +13,7 @@ import (
 
 var (
 	logicalRegex = connect.Required[string]("topic.regex", "A regular expression for the whole name of a topic.",
-		connect.Check(checkRegex))
+		connect.Check(checkRegex), connect.Trimmed())
 	logicalTopic  = connect.Required[string]("topic.replacement", "The new topic; $1 is the first group.", connect.NotEmpty())
 	logicalUnique = connect.Optional("key.enforce.uniqueness", true,
 		"Whether the key gets a field with the old topic, so that equal keys of two tables stay apart.")

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	headerKey    = connect.Required[string]("name", "The header name.", connect.NotEmpty(), connect.Importance("MEDIUM"))
-	topicPattern = connect.Required[string]("pattern", "The Java regular expression that the whole topic name must match.",
+	headerKey    = connect.Required[string]("name", "The header name.", connect.NotEmpty(), connect.Importance("MEDIUM"), connect.Trimmed())
+	topicPattern = connect.Required[string]("pattern", "The Java regular expression that the whole topic name must match.", connect.Trimmed(),
 		connect.NotEmpty(), connect.Check(checkRegex), connect.Importance("MEDIUM"))
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	routeRegex = connect.Required[string]("regex", "The pattern that the whole topic name must match.", connect.Check(checkRegex))
+	routeRegex = connect.Required[string]("regex", "The pattern that the whole topic name must match.", connect.Check(checkRegex), connect.Trimmed())
 	routeTo    = connect.Required[string]("replacement", "The new topic name, in which $1 is the first group of regex.")
 
 	regexRouter = connect.TransformClass{

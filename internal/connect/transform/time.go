@@ -41,7 +41,7 @@ func timeText(ms int64) string {
 
 var (
 	timeField = connect.Optional("field", "", "The field to convert. The default is the whole key or value.",
-		connect.Importance("HIGH"))
+		connect.Importance("HIGH"), connect.Trimmed())
 	timeTarget = connect.Required[string]("target.type", "The type to convert to: Timestamp, Date, Time, unix or string.",
 		connect.OneOf("string", "unix", "Date", "Time", "Timestamp"))
 	timeFormat    = connect.Optional("format", "", "The SimpleDateFormat pattern with which strings are parsed and written.")

@@ -231,3 +231,14 @@ func FuzzPaths(f *testing.F) {
 	f.Add("a.`b.c`")
 	f.Fuzz(func(t *testing.T, path string) { _, _ = parsePath(path, true) })
 }
+
+func TestOnlySettingsThatSelectTopicsOrFieldsAreTrimmed(t *testing.T) {
+	for key, trimmed := range map[*connect.Key[string]]bool{
+		topicPattern: true, headerKey: true, extractName: true, timeField: true, routeRegex: true, logicalRegex: true,
+		insertValue: false, maskReplace: false, flattenDelimiter: false, routeTo: false, hoistName: false, logicalKeyRegex: false,
+	} {
+		if got := key.Get(connect.Config{}.With(key.Info().Name, " a ")); (got == "a") != trimmed {
+			t.Errorf("%s (%s) is read as %q", key.Info().Name, key.Info().Doc, got)
+		}
+	}
+}
