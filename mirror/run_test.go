@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/tenancytest"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
@@ -312,4 +314,35 @@ func TestProcessesShareAFile(t *testing.T) {
 	first()
 	produce(t, a, numbered("u", 100, 200)...)
 	read(t, b, "A.u", 200)
+}
+
+func TestAFlowWithinOneClusterDoesNotCopyItsCopies(t *testing.T) {
+	t.Parallel()
+	for policy, want := range map[string]string{"Default": "[A.first A.loop A.second first loop second]", "Identity": "[first loop second]"} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			c := kafkatest.Start(t)
+			c.CreateTopic("loop", 2)
+			produce(t, c, numbered("loop", 0, 2)...)
+			var log tenancytest.Log
+			begin(t, &mirror.Runner{Client: plain, Log: log.Logger(),
+				Layout: layout(t, c, c, "A->B.enabled=true\nemit.heartbeats.enabled=false\nreplication.policy.class="+policy+"ReplicationPolicy")})
+			for _, topic := range []string{"first", "second"} { // the plan for the second one has seen the copies of the others
+				c.CreateTopic(topic, 2)
+				produce(t, c, numbered(topic, 0, 2)...)
+				if policy == "Default" {
+					read(t, c, "A."+topic, 2)
+				}
+			}
+			await(t, "the warning", func() bool { return log.Has("WARN", "would copy its own copies") })
+			topics, err := kadm.NewClient(c.Client()).ListTopics(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			names := slices.DeleteFunc(topics.Names(), func(name string) bool { return strings.HasSuffix(name, "internal") })
+			if got := fmt.Sprint(names); got != want {
+				t.Errorf("the cluster has %s, want %s", got, want)
+			}
+		})
+	}
 }

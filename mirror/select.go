@@ -88,6 +88,29 @@ func (s *session) selected(ctx context.Context) (*upstream, error) {
 	return u, s.withhold(ctx, u)
 }
 
+// withholdOwnCopies keeps a flow whose aliases lead to one cluster from copying what it has written, which would never end.
+func (s *session) withholdOwnCopies(ctx context.Context, u *upstream) error {
+	transforms, _ := s.config.Lookup("transforms")
+	if s.provenance || s.policy.identity && (s.handler != nil || transforms != "") { // these may choose other names for the copies
+		return nil
+	}
+	suspects := slices.DeleteFunc(u.topics.Names(), func(name string) bool { return !s.policy.cycle(name, s.Source) })
+	if len(suspects) == 0 {
+		return nil
+	}
+	target, err := s.target.list(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range suspects {
+		// The ids of the topics count too, because clusters that were formatted from one example have the same id.
+		if target.cluster == u.cluster && target.topics.Has(name) && target.topics[name].ID == u.topics[name].ID {
+			u.withhold(name, fmt.Sprintf("%s and %s are one cluster, so the flow would copy its own copies", s.Source, s.Target))
+		}
+	}
+	return nil
+}
+
 // copies reports whether the flow's settings choose a topic.
 func (f Flow) copies(topic string, heartbeatsToo bool) bool {
 	beats := f.policy.isHeartbeats(topic) && !f.provenance

@@ -94,6 +94,9 @@ func (u *upstream) firstKey(ctx context.Context, topic string) ([]byte, error) {
 // withhold takes the topics out of a survey of the source whose copies would be merged with the state of a service in the target.
 func (s *session) withhold(ctx context.Context, u *upstream) error {
 	defer s.services.turn.take()()
+	if err := s.withholdOwnCopies(ctx, u); err != nil {
+		return err
+	}
 	for _, topics := range s.connectClusters(ctx, u) {
 		reason, err := s.ownConnect(ctx, topics)
 		if err != nil {
