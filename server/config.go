@@ -114,7 +114,7 @@ func NewConfig(properties config.Properties) (*Config, error) {
 	if err := controller.CheckTopicDefaults(topicTable(), config.Layer{Source: config.SourceStaticBroker, Values: c.values.set}); err != nil {
 		return nil, err
 	}
-	for _, read := range []func() error{c.readNode, c.readListeners, c.readQuorum, c.readDirectories, c.readOwn} {
+	for _, read := range []func() error{c.readNode, c.readListeners, c.readQuorum, c.readDirectories, c.readOwn, c.checkMechanisms} {
 		if err := read(); err != nil {
 			return nil, err
 		}

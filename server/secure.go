@@ -72,6 +72,25 @@ func (s *instance) secure(n *node) error {
 	return nil
 }
 
+// checkMechanisms refuses SASL mechanisms with which the node would not start, so that `millrace assess` finds them too.
+func (c *Config) checkMechanisms() error {
+	get := func(key string) (string, bool) {
+		if value, set := c.values.set[key]; set || strings.HasPrefix(key, "listener.name.") {
+			return value, set
+		}
+		return c.values.lookup(key)
+	}
+	for _, l := range c.Listeners {
+		if !l.logsIn() {
+			continue
+		}
+		if err := login.CheckMechanisms(login.For(l.Name, get)); err != nil {
+			return fmt.Errorf("the SASL settings of the listener %s: %w", l.Name, err)
+		}
+	}
+	return nil
+}
+
 // dialedHost returns the host by which others connect to a listener, or "" if it is not known.
 func (c *Config) dialedHost(l Listener) string {
 	for _, v := range c.Voters {

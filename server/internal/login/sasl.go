@@ -46,15 +46,8 @@ type SASL struct {
 // error names the key that is wrong.
 func NewSASL(get Get, credential func(user string, mechanism int8) *metadata.ScramCredential) (*SASL, error) {
 	s := &SASL{get: get, credential: credential, oauth: current[*oauth]{make: newOAuth}, gss: current[*acceptor]{make: newAcceptor}}
-	enabled, _ := get(enabledKey)
-	for _, m := range config.ParseList(enabled) {
-		if !slices.Contains(mechanisms, m) {
-			return nil, fmt.Errorf("%s has %s, which is not supported; the supported ones are %s",
-				enabledKey, m, strings.Join(mechanisms, ", "))
-		}
-	}
-	if len(s.Mechanisms()) == 0 {
-		return nil, fmt.Errorf("%s is empty, so no client could log in; %s are supported", enabledKey, strings.Join(mechanisms, ", "))
+	if err := CheckMechanisms(get); err != nil {
+		return nil, err
 	}
 	for _, m := range s.Mechanisms() {
 		var err error
@@ -71,6 +64,21 @@ func NewSASL(get Get, credential func(user string, mechanism int8) *metadata.Scr
 		}
 	}
 	return s, nil
+}
+
+// CheckMechanisms returns an error if the mechanisms of a listener cannot work. It reads no file.
+func CheckMechanisms(get Get) error {
+	text, _ := get(enabledKey)
+	enabled, supported := config.ParseList(text), strings.Join(mechanisms, ", ")
+	for _, m := range enabled {
+		if !slices.Contains(mechanisms, m) {
+			return fmt.Errorf("%s has %s, which is not supported; the supported ones are %s", enabledKey, m, supported)
+		}
+	}
+	if len(enabled) == 0 {
+		return fmt.Errorf("%s is empty, so no client could log in; %s are supported", enabledKey, supported)
+	}
+	return nil
 }
 
 // bearer checks the tokens of OAUTHBEARER.

@@ -40,7 +40,11 @@ var conversions = map[string]struct{ file, voters, want, blocker string }{
 	"an authorizer": {file: "authorizer.class.name=example.Own", want: "authorizer.class.name=example.Own", blocker: "example.Own"},
 	"a policy":      {file: "create.topic.policy.class.name=example.Own", blocker: "create.topic.policy.class.name"},
 	"a handler":     {file: "listener.name.a.plain.sasl.server.callback.handler.class=example.Ldap", blocker: "example.Ldap"},
-	"a conflict":    {file: "advertised.listeners=SSL://a:1", blocker: "not among the listeners"},
+	"a mechanism":   {file: "listeners=PLAINTEXT://:1,SASL_SSL://:2 sasl.enabled.mechanisms=PLAIN,AWS_MSK_IAM", blocker: "AWS_MSK_IAM"},
+	"a listener's mechanism": {file: "listeners=PLAINTEXT://:1,SASL_SSL://:2 listener.name.sasl_ssl.sasl.enabled.mechanisms=DIGEST-MD5",
+		blocker: "DIGEST-MD5"},
+	"a mechanism without a listener": {file: "sasl.enabled.mechanisms=DIGEST-MD5"},
+	"a conflict":                     {file: "advertised.listeners=SSL://a:1", blocker: "not among the listeners"},
 }
 
 func fileOf(lines string) string {
