@@ -87,3 +87,17 @@ func TestConsumeReadsSeveralTopics(t *testing.T) {
 		s.is(c[0]+": "+strings.Join(printed, " "), c[0]+": "+c[1])
 	}
 }
+
+func TestKeepGoingPassesWhatCannotBecomeARecord(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	for topic, c := range map[string]struct{ flags, stdin string }{
+		"keys":  {"-K :", "k:a\nno key\nk:b\n"},
+		"long":  {"-X max.request.size=600", "a\n" + strings.Repeat("x", 200_000) + "\nb\n"},
+		"lines": {"-i json", `{"value":"a"}` + "\n" + `{"valeu":"x"}` + "\n" + `{"value":"b"}` + "\n"},
+	} {
+		s.cluster.CreateTopic(topic, 1)
+		s.fails(1, "line 2 of stdin was not written to "+topic, c.stdin, strings.Fields("produce --keep-going "+topic+" "+c.flags)...)
+		s.is(s.run("", "consume", topic), "a\nb\n")
+	}
+}

@@ -23,12 +23,13 @@ type Input struct {
 	whole     bool // each file is one record
 	MaxBytes  int  // bytes of a line or file; more cannot be a record
 
-	parse   func(text []byte) (*kgo.Record, error)
-	opener  opener       // nil unless the files are documents
-	strict  bool         // parse may refuse a value of a document, so it gets them all before the first is written
-	escaped bool         // a line is JSON, in which a byte of the record may take six
-	hint    bool         // say so when the lines look like another format
-	note    func(string) // tells the user of a guess
+	parse     func(text []byte) (*kgo.Record, error)
+	opener    opener       // nil unless the files are documents
+	strict    bool         // parse may refuse a value of a document, so it gets them all before the first is written
+	escaped   bool         // a line is JSON, in which a byte of the record may take six
+	hint      bool         // say so when the lines look like another format
+	note      func(string) // tells the user of a guess
+	keepGoing bool         // what cannot become a record is a badRecord, after which next goes on
 
 	values document // of the open file, in place of in
 	open   io.ReadCloser
@@ -50,6 +51,15 @@ func (p place) String() string {
 	return fmt.Sprintf("line %d of %s", p.line, p.file)
 }
 
+// badRecord is the error of a line, a value or a file that cannot become a record, with --keep-going.
+type badRecord struct{ error }
+
+// endsInput reports whether nothing can be read after a result of next.
+func endsInput(err error) bool {
+	_, bad := err.(badRecord)
+	return err != nil && !bad
+}
+
 // next returns the next record and its place in the input, or io.EOF after the last file.
 func (i *Input) next() (*kgo.Record, place, error) {
 	for {
@@ -69,12 +79,18 @@ func (i *Input) next() (*kgo.Record, place, error) {
 		if err == io.EOF {
 			continue
 		}
+		if i.keepGoing && i.values == nil && errors.Is(err, ErrTooLong) {
+			return nil, at, badRecord{err}
+		}
 		if err != nil {
 			return nil, at, fmt.Errorf("%s: %w", at, err)
 		}
 		record, err := i.parse(text)
 		if err != nil && !i.whole && textfile.Blank(text) { // a blank line is a record only where it can be one
 			continue
+		}
+		if err != nil && i.keepGoing {
+			return nil, at, badRecord{err}
 		}
 		if err != nil {
 			return nil, at, fmt.Errorf("%s: %w", at, err)
@@ -131,7 +147,7 @@ func (i *Input) openDocument() error {
 	for _, note := range notes {
 		i.note(i.name + ": " + note)
 	}
-	if err == nil && i.strict {
+	if err == nil && i.strict && !i.keepGoing {
 		if err = i.check(values); err == nil {
 			values, _, err = i.opener(file, i.MaxBytes)
 		}
@@ -206,6 +222,9 @@ func (i *Input) Text() ([]byte, error) {
 			i.number++
 		}
 		if len(text)+len(part) > i.maxLineBytes()+1 {
+			for i.keepGoing && errors.Is(err, bufio.ErrBufferFull) { // the rest of the line is no record either
+				_, err = i.In.ReadSlice(i.Delimiter)
+			}
 			return nil, i.tooLong()
 		}
 		text = append(text, part...)

@@ -245,6 +245,7 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	}
 	in.hint = !cmd.Flags().Changed("input") && !o.hasSeparator
 	in.note = func(text string) { cmd.PrintErrln("millrace:", text) }
+	in.keepGoing = o.keepGoing
 	o.schemas.rows = o.input == "csv"
 	if in.parse, err = o.schemas.encoding(cmd, topic, in.parse); err != nil {
 		return err
@@ -478,7 +479,7 @@ func (w *writer) send(ctx context.Context, in *Input) error {
 			var some []next
 			for len(some) == 0 || len(some) < maxHanded && in.Ready() {
 				r, at, err := in.next()
-				if some = append(some, next{r, at, err}); err != nil {
+				if some = append(some, next{r, at, err}); endsInput(err) {
 					break
 				}
 			}
@@ -487,7 +488,7 @@ func (w *writer) send(ctx context.Context, in *Input) error {
 			case <-done:
 				return
 			}
-			if some[len(some)-1].err != nil {
+			if endsInput(some[len(some)-1].err) {
 				return
 			}
 		}
@@ -522,15 +523,19 @@ func (w *writer) send(ctx context.Context, in *Input) error {
 		if n.err == io.EOF {
 			return nil
 		}
-		if n.err != nil {
+		if endsInput(n.err) {
 			return n.err
 		}
-		n.record.Topic = w.topic
 		w.mu.Lock()
 		w.read++
 		w.last = n.at
 		w.mu.Unlock()
 		at := n.at
+		if n.err != nil {
+			w.settle(nil, at, n.err)
+			continue
+		}
+		n.record.Topic = w.topic
 		if w.check != nil {
 			w.settle(n.record, at, w.check(n.record))
 			continue
