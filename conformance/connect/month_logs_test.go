@@ -29,7 +29,7 @@ func TestAMonthOfLogs(t *testing.T) {
 	m := &logsMonth{upMonth: startUpMonth(t, "logs-shop-out"), dir: t.TempDir(), lines: 20}
 	if testrun.Long() {
 		m.search, m.lines = startSearch(t), 200
-		m.target = []string{"--to", m.search.url}
+		m.target = []string{"--to", m.search.url, "--retention", "30d"}
 	} else {
 		m.mock = elasticmock.New(t, 1)
 		m.target = []string{"--to", m.mock.URL, "--no-template"}

@@ -105,6 +105,11 @@ func TestLogsReachAnIndex(t *testing.T) {
 	add := "logs add --url " + url + " --to " + index.URL
 	run(1, "did you mean nginx?", add+" ngnix a.log")
 	run(1, "batch.size", add+" nginx a.log --set batch.size=many")
+	run(2, "such as 30d, or forever", add+" nginx a.log --retention 30")
+	bare := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }))
+	defer bare.Close()
+	run(1, "Nothing was created. Give --retention", "logs add json none.log --name bare --url "+url+" --to "+bare.URL)
+	run(0, "deletes documents after 7 days", "logs add json none.log --name bare --retention 7d --url "+url+" --to "+bare.URL)
 	run(0, "Would configure 2 connectors", add+" nginx b.log --dry-run")
 	run(0, "Following 1 file into topic logs-nginx. Documents go to the data stream logs-nginx.access-default.", add+" nginx a.log")
 	run(1, "Would write 3 files", "connect from-logstash old.conf --name web --dry-run")

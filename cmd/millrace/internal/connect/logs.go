@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -77,6 +78,7 @@ func completeRecipes(_ *cobra.Command, args []string, _ string) (names []string,
 type logsAdder struct {
 	Setup
 	to, name, pipeline, zone string
+	retention                string
 	settings                 []string
 	noTemplate               bool
 }
@@ -88,8 +90,8 @@ func logsAddCommand() *cobra.Command {
 		Long: `Add creates a source for the inputs and a sink with the pipeline of the recipe. An input is a file, a glob, a directory with
 *.log files, or tcp:PORT, udp:PORT, http:PORT or beats:PORT. A port is bound to 127.0.0.1 only, unless it has a host before it.
 
-If the search cluster has no index template for the data stream, add creates one. If you run it again with the same name, it adds inputs and
-keeps the pipeline.`,
+If the search cluster has no index template for the data stream, add creates one, and then needs --retention. If you run it again
+with the same name, it adds inputs and keeps the pipeline.`,
 		Example: `  millrace logs add nginx /var/log/nginx/access.log --to http://localhost:9200
   millrace logs add syslog udp:0.0.0.0:5514 --to https://USER:PASSWORD@search:9200
   millrace logs add java '/srv/shop/logs/*.log' --name shop --pipeline shop.conf --to http://localhost:9200`,
@@ -103,9 +105,26 @@ keeps the pipeline.`,
 	f.StringVar(&a.zone, "timezone", "", "the time `ZONE` for timestamps without one (default: that of this machine)")
 	f.StringArrayVar(&a.settings, "set", nil, "a setting of the sink as `KEY=VALUE`, such as connection.api.key=…")
 	f.BoolVar(&a.noTemplate, "no-template", false, "do not check or create the index template")
+	f.StringVar(&a.retention, "retention", "", "the `DAYS` after which documents are deleted, such as 30d, or forever; for a new index template")
+	command.Exclusive(cmd, "retention", "no-template")
 	a.Flags(cmd)
 	command.DryRunFlag(cmd)
 	return cmd
+}
+
+// parseRetention reads the value of --retention.
+func parseRetention(text string) (elastic.Retention, error) {
+	switch number, inDays := strings.CutSuffix(text, "d"); {
+	case text == "":
+		return 0, nil
+	case text == "forever":
+		return elastic.Forever, nil
+	case inDays:
+		if days, err := strconv.ParseUint(number, 10, 16); err == nil && days > 0 {
+			return elastic.Retention(days), nil
+		}
+	}
+	return 0, command.Usagef("--retention is %q; it is a number of days, such as 30d, or forever", text)
 }
 
 func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) error {
@@ -118,6 +137,10 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	}
 	if err := logstash.CheckZone(a.zone); err != nil {
 		return command.Usagef("--timezone: %v", err)
+	}
+	keep, err := parseRetention(a.retention)
+	if err != nil {
+		return err
 	}
 	guessed, zoneNote := logstash.GuessZone()
 	plan, err := r.Plan(cmp.Or(a.name, r.Name), places, a.to, cmp.Or(a.zone, guessed))
@@ -154,7 +177,10 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	}
 	var sentences []string
 	if !a.noTemplate {
-		if sentences, err = elastic.PrepareStreams(cmd.Context(), plan.Sink, "millrace-"+plan.Topic, plan.Stream, plan.StreamPattern); err != nil {
+		sentences, err = elastic.PrepareStreams(cmd.Context(), plan.Sink, "millrace-"+plan.Topic, plan.Stream, plan.StreamPattern, keep)
+		if errors.Is(err, elastic.ErrNoRetention) {
+			return fmt.Errorf("%w\nNothing was created. Give --retention 30d to delete them after 30 days, or --retention forever", err)
+		} else if err != nil {
 			return fmt.Errorf("cannot use the cluster of --to: %w\nNothing was created. %s", err, adviceFor(err))
 		}
 	}
