@@ -114,6 +114,12 @@ func (w *Worker) readOffsets(ctx context.Context) error {
 }
 
 func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, props map[string]string) error {
+	a := &api{r.w}
+	if predecessor := plugin.Predecessor.Get(common); predecessor != "" {
+		if err := a.checkPredecessor(r.life, r.unit.Connector, predecessor, props); err != nil {
+			return err
+		}
+	}
 	if topic := strings.TrimSpace(plugin.DeadTopic.Get(common)); topic != "" {
 		create := func(ctx context.Context, topic string) error { return r.createQueue(ctx, topic, common, props) }
 		if err := create(r.life, topic); err != nil {
@@ -137,7 +143,6 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	s.Errors.Approved = r.approvedSkips()
 	s.KeySchemas = r.w.keySchemas(r.unit.Connector)
-	a := &api{r.w}
 	known := jdbc.Worker{Feeds: a.feeds, History: r.topicHistory(props), Subscription: subscription{a, r.unit.Connector, props}}
 	return s.Run(jdbc.WithWorker(r.life, known), r.control)
 }

@@ -92,8 +92,13 @@ func (c *conversion) sink(number int, from *feed, target string, severalFeeds, a
 		props["consumer.override.group.id"] = from.group
 		c.note(from.place, false, "kafka: the sink continues the group %s. Stop Logstash before you create it.", from.group)
 	} else if from.group != "" {
-		c.note(from.place, false, "kafka: each output has a group of its own. Unless you give it the offsets of the group %s, it begins at the %s offsets.",
-			from.group, props["consumer.override.auto.offset.reset"])
+		otherwise := "it begins at the earliest offsets"
+		if props["consumer.override.auto.offset.reset"] != "earliest" {
+			props["predecessor.group.id"] = from.group
+			otherwise = "it does not start"
+		}
+		c.note(from.place, false, "kafka: each output has a group of its own. Unless you give it the offsets of the group %s, %s.",
+			from.group, otherwise)
 		c.Commands = append(c.Commands, from.copyOffsets(name))
 	}
 	return &connector{props, fmt.Sprintf("%s, %s -> %s", from.summary, c.filterCount(), target)}

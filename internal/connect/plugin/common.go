@@ -65,6 +65,10 @@ var (
 		"How a topic is identified in document ids, file names and row keys that are derived from offsets. With id it is NAME~ID, so that "+
 			"several clusters can write to one store.",
 		low, group("Common", 15, "SHORT", "Identity of topics"), valid("name", "id"))
+	Predecessor = connect.Optional("predecessor.group.id", "",
+		"A consumer group that the sink continues. If that group has offsets in the sink's topics, the sink does not start "+
+			"until its own group has some.",
+		low, group("Common", 16, "MEDIUM", "Predecessor group"), connect.Trimmed())
 	DeadTopic = connect.Optional("errors.deadletterqueue.topic.name", "", "The dead-letter queue topic for records that could not be "+
 		"handled; by default there is none.", group("Error Handling", 6, "MEDIUM", "Dead Letter Queue Topic Name"))
 	DeadReplicas = connect.Optional[int16]("errors.deadletterqueue.topic.replication.factor", 3,
@@ -99,7 +103,7 @@ var (
 	common = connect.ConfigDef{Name, Class, ClassVersion, TasksMax, TasksEnforce, KeyConverter, KeyVersion, ValueConverter, ValueVersion,
 		HeadConverter, HeadVersion, Transforms, Predicates, ReloadAction,
 		RetryTimeout, RetryDelay, Tolerance, LogErrors, LogRecords}
-	sinkKeys   = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart, TopicsIdentity}
+	sinkKeys   = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart, TopicsIdentity, Predecessor}
 	sourceKeys = connect.ConfigDef{CreationGroups, ExactlyOnce, Boundary, BoundaryTime, OffsetsTopic, Restart}
 )
 
