@@ -52,8 +52,11 @@ type entry int
 func (e entry) name() string { return fmt.Sprint("entry-", int(e)) }
 func (e entry) value() int64 { return 1e9 + int64(e) }
 
-func newLedger(t *testing.T, brokers []string) *ledger {
-	l := &ledger{t: t, options: []kgo.Opt{
+func newLedger(t *testing.T, brokers []string) *ledger { return openLedger(t, brokers, 0) }
+
+// openLedger continues a ledger that has some entries. It aborts the transaction that the previous producer has left open.
+func openLedger(t *testing.T, brokers []string, entries int) *ledger {
+	l := &ledger{t: t, entries: entries, options: []kgo.Opt{
 		kgo.SeedBrokers(brokers...), kgo.MetadataMinAge(20 * time.Millisecond), kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.RequestRetries(1e6), kgo.RetryTimeout(ledgerTimeout),
 	}}
@@ -88,11 +91,14 @@ func (l *ledger) extend() {
 }
 
 // check fails the test if an entry is lost or changed. It waits for a broker whose metadata is behind.
-func (l *ledger) check() {
+func (l *ledger) check(exceptKinds ...string) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), ledgerTimeout)
 	defer cancel()
 	for e := range entry(l.entries) {
 		for _, kind := range ledgerKinds {
+			if slices.Contains(exceptKinds, kind.name) {
+				continue
+			}
 			var last error
 			for err := kind.verify(l, ctx, e); err != nil; err = kind.verify(l, ctx, e) {
 				if ctx.Err() != nil {
