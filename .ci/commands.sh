@@ -50,7 +50,7 @@ any_of() {
   tr ' ' '|' <<<"$*"
 }
 
-# last_release_tested runs conformance tests of the last release on today's binary, so editing today's tests cannot hide a break.
+# last_release_tested runs conformance tests of the last release on today's binary, so editing today's manual cannot hide a break.
 last_release_tested() {
   local old
   old=$(mktemp -d -p "$scratch")
@@ -243,13 +243,12 @@ check_out() {
   download go -C "$2" mod download
 }
 
-# need_release [COMMIT] builds a release once, by default the last one, and sets $released to its binary.
+# need_release builds the last release once, and sets $released to its binary.
 need_release() {
-  local commit=${1:-$LAST_RELEASE}
-  released=$(cached "release-$commit")/millrace
+  released=$(cached "release-$LAST_RELEASE")/millrace
   [ ! -x "$released" ] || return 0
-  check_out "$commit" "$scratch/$commit"
-  go -C "$scratch/$commit" build -buildvcs=false -o "$released.$$" ./cmd/millrace
+  check_out "$LAST_RELEASE" "$scratch/$LAST_RELEASE"
+  go -C "$scratch/$LAST_RELEASE" build -buildvcs=false -o "$released.$$" ./cmd/millrace
   mv "$released.$$" "$released" # an interrupted build stays out of the cache
 }
 

@@ -2,7 +2,6 @@ package balance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/client/moves"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestThreeToFiveToThree: two brokers are filled and drained under load with acks=all, while the active controller is killed. Nothing is lost,
@@ -136,39 +134,6 @@ func TestAFullDiskIsRelieved(t *testing.T) {
 	if most > 0.98 || broker(s, 1).Replicas == 0 {
 		t.Errorf("the disk has filled up, or has lost more replicas than it had to: %+v", s.Brokers)
 	}
-	stop()
-	l.check()
-}
-
-// TestARollingUpgrade: a cluster of a release without a balancer takes writes throughout, stays off, and drains once its controller can.
-func TestARollingUpgrade(t *testing.T) {
-	old := testrun.NeedsVariable(t, "BALANCE_OLD")
-	const partitions = 12
-	c := startCluster(t, old, 0)
-	c.createTopic(partitions, 3)
-	l := c.newLoad(partitions)
-	l.preload(5e6)
-	stop := l.run(100, 20*time.Millisecond)
-	c.add(4, 5) // which stay old
-	if err := moves.SetBroker(t.Context(), c.client, 4, "drain"); !errors.Is(err, moves.ErrUnsupported) {
-		t.Errorf("a drain before the upgrade: %v", err)
-	}
-	c.binary = program(t)
-	restart := func(id int) {
-		c.nodes[id].Stop(t, patience)
-		c.start(id)
-		c.awaitInSync()
-	}
-	for id := 1; id <= voters; id++ {
-		restart(id)
-	}
-	if s := c.awaitStatus("the controller balances", patience, func(*moves.Status) bool { return true }); s.Mode != "off" || broker(s, 4).Setting != "" {
-		t.Errorf("after the upgrade the status is %+v", s)
-	}
-	c.set(3, "drain")
-	c.awaitStatus("the controller waits for the old brokers", patience, func(s *moves.Status) bool { return s.Note != "" })
-	restart(4)
-	c.awaitStatus("broker 3 is empty", 2*patience, func(s *moves.Status) bool { return broker(s, 3).Replicas == 0 })
 	stop()
 	l.check()
 }

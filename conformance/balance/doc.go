@@ -11,7 +11,6 @@
 //	BALANCE_PARTITIONS  of TestNoHeartbeatWaitsForADecision
 //	BALANCE_QUIET=1   the machine is idle: latencies and the least rate are judged, and the default intervals hold
 //	BALANCE_BINARY    the binary to test, if it is built already
-//	BALANCE_OLD       a binary of a release without a balancer, for TestARollingUpgrade
 //
 // On a quiet machine:
 //

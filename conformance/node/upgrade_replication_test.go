@@ -225,18 +225,12 @@ func (r *replication) startLink() {
 		in.run("link create "+from.name+" --set link.refresh.ms=500 "+flags, "--from", from.saslAddr,
 			"--config", writeProperties(r.t, from.login("")))
 	}
-	ready := "copying"
-	if strings.Contains(r.west.run("link create --help"), "--standby") {
-		create(r.west, r.east, "--standby")
-		create(r.east, r.west, "--standby --set link.standby.active=true")
-		ready = "Ready for a failover"
-	} else { // 0.6.0 has no standby mode
-		create(r.west, r.east, "--topics .* --groups .* --sync acls,quotas")
-	}
+	create(r.west, r.east, "--standby")
+	create(r.east, r.west, "--standby --set link.standby.active=true")
 	r.upgrade = func() {}
 	r.check = func() error {
 		status, err := r.west.try("link status east")
-		if err != nil || !strings.Contains(status, ready) || strings.Contains(status, "unknown:") {
+		if err != nil || !strings.Contains(status, "Ready for a failover") || strings.Contains(status, "unknown:") {
 			return errors.Join(err, errors.New(status))
 		}
 		_, err = r.west.try("link verify east")
