@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/broker"
+	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/fetcher"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -46,10 +47,9 @@ func (s *instance) connect(n *node) error {
 		n.remotes.Wait()
 		return nil
 	})
-	type enter = func(context.Context, net.Conn, peer.Endpoint) (net.Conn, time.Time, error)
-	pool := func(over peer.Network, enter enter, dial time.Duration, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
-		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: over, Locate: locate, Enter: enter,
-			DialTimeout: dial, Lend: n.budget.Lend, Log: s.log})
+	pool := func(o peer.Options) *peer.Pool {
+		o.NodeID, o.ClusterID, o.Lend, o.Log = s.cfg.NodeID, s.clusterID, n.budget.Lend, s.log
+		p := peer.New(o)
 		s.onClose("the connections to other nodes", func(context.Context) error {
 			p.Close()
 			return nil
@@ -57,8 +57,9 @@ func (s *instance) connect(n *node) error {
 		return p
 	}
 	n.others = newControllers(s)
-	n.controllers = pool(s.network, toControllers, s.controllerTimeout(), n.others.at)
-	n.brokers = pool(s.brokerNetwork(n), toBrokers, 0, func(id int32) (peer.Endpoint, bool) {
+	n.controllers = pool(peer.Options{Network: s.network, Enter: toControllers, Admit: controller.AdmitController,
+		DialTimeout: s.controllerTimeout(), Locate: n.others.at})
+	n.brokers = pool(peer.Options{Network: s.brokerNetwork(n), Enter: toBrokers, Locate: func(id int32) (peer.Endpoint, bool) {
 		b := n.loader.Image().Broker(id)
 		if b == nil {
 			return peer.Endpoint{}, false
@@ -68,7 +69,7 @@ func (s *instance) connect(n *node) error {
 			e, ok = openEndpoint(b)
 		}
 		return peer.Endpoint{Host: e.Host, Port: int(e.Port)}, ok
-	})
+	}})
 	n.remotes.Call = n.brokers.Call
 	return nil
 }

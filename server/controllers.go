@@ -328,6 +328,9 @@ func (d deciding) Decide(ctx context.Context, caller controller.Caller, request 
 	if r, ok := request.(*wire.DescribeClusterRequest); ok {
 		return d.findings.Decide(ctx, caller, r)
 	}
+	if refusal := d.RefuseOldBroker(request); refusal != nil {
+		return refusal, -1, nil
+	}
 	update, ok := request.(*wire.UpdateFeaturesRequest)
 	if ok && !update.ValidateOnly && d.quorum.KRaftVersion() < 1 && slices.ContainsFunc(update.FeatureUpdates, func(u wire.UpdateFeaturesRequestFeatureUpdates) bool {
 		return u.Feature == "kraft.version" && u.MaxVersionLevel == 1

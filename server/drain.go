@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // How a node leaves its cluster for good: Drain, wait until Replicas is 0, Retire. The node asks the controller itself, so it needs no login.
@@ -154,22 +151,8 @@ func (s *instance) removeVote(ctx context.Context) error {
 	}
 	request := wire.NewRemoveRaftVoterRequest()
 	request.ClusterID, request.VoterID, request.VoterDirectoryID = &s.clusterID, me, n.dirs.metadata
-	return retireAt(ctx, n.askController, leader, n.quorum.Membership().IDs, request)
-}
-
-// retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now. A leader
-// before metadata.TieredCopiesLevel skips that condition. Under such a leader the voters with the lowest ids stay, so that enough remain
-// whichever others retire.
-func retireAt(ctx context.Context, ask quorum.CallFunc, leader int32, voters []int32, request *wire.RemoveRaftVoterRequest) error {
-	level, err := api.ProbeLevel(ctx, ask, leader)
-	if err != nil {
-		return err
-	}
-	if level < metadata.TieredCopiesLevel && slices.Index(voters, request.VoterID) < leastVoters {
-		return kafka.PolicyViolation.Errorf("node %d leads with a release that does not check how many voters remain", leader)
-	}
-	request.LeastVoters = leastVoters
-	answer, err := ask(ctx, leader, request)
+	request.LeastVoters = leastVoters // only the leader knows of the other voters that retire now
+	answer, err := n.askController(ctx, leader, request)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,8 @@ func directoryOf(id int32) kafka.DirectoryID { return kafka.DirectoryID{0: byte(
 // join registers the next broker, with the features that the cluster has.
 func (p *played) join() {
 	var versions wire.ApiVersionsResponse
-	if err := p.conn.Call(&wire.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}, &versions, 4, patience); err != nil {
+	const probe = "millrace-feature-probe" // the response has millrace.version too, without which a broker is refused
+	if err := p.conn.Call(&wire.ApiVersionsRequest{ClientSoftwareName: probe, ClientSoftwareVersion: "1"}, &versions, 4, patience); err != nil {
 		p.t.Fatal(err)
 	}
 	id := int32(len(p.epochs) + 1)

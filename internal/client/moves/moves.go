@@ -79,38 +79,9 @@ func Read(ctx context.Context, client *kgo.Client) (*Status, error) {
 		return nil, err
 	}
 	if response.Balance == nil {
-		response.Balance = throughOthers(ctx, client)
-	}
-	if response.Balance == nil {
 		return &Status{Moving: reassignments(&response)}, nil
 	}
 	return statusOf(response.Balance), nil
-}
-
-// othersAsked is how many brokers throughOthers asks. Against Apache Kafka all of them are asked in vain, each time.
-const othersAsked = 8
-
-// throughOthers asks for the status through several brokers, and returns nil if none has it. During an upgrade, a broker of an earlier release
-// drops the private tags that it forwards.
-func throughOthers(ctx context.Context, client *kgo.Client) *wire.ListPartitionReassignmentsResponseBalance {
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
-	defer cancel()
-	brokers, _ := listBrokers(ctx, client)
-	if len(brokers) < 2 {
-		return nil
-	}
-	for _, a := range askEach(ctx, client, brokers[:min(len(brokers), othersAsked)], func() kmsg.Request {
-		request := kmsg.NewPtrListPartitionReassignmentsRequest()
-		request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{} // none: the status has them all
-		askForMore(&request.UnknownTags)
-		return request
-	}) {
-		var response wire.ListPartitionReassignmentsResponse
-		if a.err == nil && withTags(&response, a.response) == nil && response.Balance != nil {
-			return response.Balance
-		}
-	}
-	return nil
 }
 
 // askForMore sets the private tag with which all three requests of this package ask for the private parts of their responses.

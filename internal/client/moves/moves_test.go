@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// The requests are tested against a cluster in server/internal/nodetest, and against an earlier release in conformance/balance.
+// The requests are tested against a cluster in server/internal/nodetest.
 
 func TestTheReassignmentsOfAnotherKafka(t *testing.T) {
 	answer := kmsg.NewPtrListPartitionReassignmentsResponse()

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
 // ApiVersions, versions 0 to 5: what is served here, and which features there are. From version 3 on clients name
@@ -16,9 +17,6 @@ import (
 
 // softwareName is what a client may call itself and its version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
-
-// featureProbe is the software name with which a node asks another for its levels of metadata.MillraceFeature. Clients do not see them.
-const featureProbe = "millrace-feature-probe"
 
 func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
 	response := wire.NewApiVersionsResponse()
@@ -41,7 +39,7 @@ func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
 		}
 		response.SupportedFeatures = append(response.SupportedFeatures, wire.ApiVersionsResponseSupportedFeatures{Name: name, MinVersion: levels.Min, MaxVersion: levels.Max})
 	}
-	if request.ClientSoftwareName == featureProbe {
+	if request.ClientSoftwareName == peer.FeatureProbe { // clients do not see this feature
 		levels := metadata.BrokerFeatures()[metadata.MillraceFeature]
 		response.SupportedFeatures = append(response.SupportedFeatures,
 			wire.ApiVersionsResponseSupportedFeatures{Name: metadata.MillraceFeature, MinVersion: levels.Min, MaxVersion: levels.Max})

@@ -53,13 +53,11 @@ func (c *call) checkCordoned(kind int8, key string, value *string) error {
 
 func alterConfigs(c *call, request *wire.AlterConfigsRequest) wire.Message {
 	var refused []wire.AlterConfigsResponseResponses
-	checkProtection := c.protectionChecker()
 	right := *request
 	right.Resources = slices.DeleteFunc(slices.Clone(request.Resources), func(r wire.AlterConfigsRequestResources) bool {
 		for _, k := range r.Configs {
 			err := cmp.Or(c.checkCordoned(r.ResourceType, k.Name, k.Value), c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value),
-				checkProtection(r.ResourceType, r.ResourceName, k.Name),
-				c.checkTiering(r.ResourceType, r.ResourceName, k.Name, k.Value), c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
+				c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
 			if err != nil {
 				refused = append(refused, wire.AlterConfigsResponseResponses{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 				return true
@@ -79,7 +77,6 @@ func alterConfigs(c *call, request *wire.AlterConfigsRequest) wire.Message {
 
 func incrementalAlterConfigs(c *call, request *wire.IncrementalAlterConfigsRequest) wire.Message {
 	var refused []wire.IncrementalAlterConfigsResponseResponses
-	checkProtection := c.protectionChecker()
 	right := *request
 	right.Resources = nil
 	for _, r := range request.Resources {
@@ -87,8 +84,7 @@ func incrementalAlterConfigs(c *call, request *wire.IncrementalAlterConfigsReque
 		for _, k := range r.Configs {
 			if k.ConfigOperation != 1 { // which deletes
 				err = cmp.Or(err, c.checkCordoned(r.ResourceType, k.Name, k.Value),
-					checkProtection(r.ResourceType, r.ResourceName, k.Name),
-					c.checkTiering(r.ResourceType, r.ResourceName, k.Name, k.Value), c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
+					c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
 			}
 			err = cmp.Or(err, c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value))
 		}

@@ -62,11 +62,6 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 	case c.t.o.Links == nil:
 		return kafka.InvalidRequest.Errorf("links are changed through a broker, which checks the source")
 	}
-	if c.image.Feature(metadata.MillraceFeature) == 0 {
-		if err := c.checkControllers(); err != nil {
-			return err
-		}
-	}
 	trial := &wire.IncrementalAlterConfigsRequest{Resources: []wire.IncrementalAlterConfigsRequestResources{*r}, ValidateOnly: true}
 	answer := forward(c, trial, refuseIncrementalConfigs).(*wire.IncrementalAlterConfigsResponse).Responses[0]
 	if answer.ErrorCode != kafka.None {
@@ -79,11 +74,6 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 	wanted := controller.AlteredLinkConfigs(old, r.Configs)
 	if err := cmp.Or(c.checkGrants(old), c.checkGrants(wanted)); err != nil {
 		return err
-	}
-	if config.IsTrue(wanted[controller.LinkTiered]) && !config.IsTrue(old[controller.LinkTiered]) {
-		if err := c.checkVoters(c.t.voters(), tieredCopies); err != nil {
-			return err
-		}
 	}
 	if linkproto.Syncs(wanted, linkproto.SyncACLs) && !linkproto.Syncs(old, linkproto.SyncACLs) && c.t.o.Authorizer == nil {
 		return kafka.InvalidConfig.Errorf("%s has %s, but in this cluster %s", linkproto.SyncKey, linkproto.SyncACLs, noAuthorizer)
@@ -104,82 +94,6 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 		r.Configs = append(slices.Clip(r.Configs), wire.IncrementalAlterConfigsRequestConfigs{Name: kafka.LinkClusterID, Value: &id})
 	}
 	return cmp.Or(err, c.checkGrants(c.t.o.Image().Link(r.ResourceName))) // a slow source gives others time to create the link
-}
-
-// checkControllers refuses the first link of a cluster while a voter runs a release without links, whose snapshots would lose the states
-// of the copies. Only brokers register their features, so it asks the other voters about a link: older releases do not know the type.
-func (c *call) checkControllers() error {
-	request := &wire.DescribeConfigsRequest{Resources: []wire.DescribeConfigsRequestResources{{ResourceType: int8(kafka.ResourceLink)}}}
-	for _, id := range c.t.voters() {
-		if b := c.image.Broker(id); b != nil && b.Features[metadata.MillraceFeature].Max > 0 {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
-		response, err := c.t.o.AskController(ctx, id, request)
-		cancel()
-		if err != nil {
-			return kafka.UnsupportedVersion.Errorf("the first link needs all controllers, and node %d does not answer: %v", id, err)
-		}
-		if results := response.(*wire.DescribeConfigsResponse).Results; len(results) != 1 || results[0].ErrorCode == kafka.InvalidRequest {
-			return kafka.UnsupportedVersion.Errorf("node %d runs a release without links; upgrade it first", id)
-		}
-	}
-	return nil
-}
-
-// levelNeed is a change that needs a level of metadata.MillraceFeature, with the words for its refusal.
-type levelNeed struct {
-	level        int16
-	change, harm string
-}
-
-var (
-	tieredCopies = levelNeed{metadata.TieredCopiesLevel, "the first tiered copy", "without tiered copies"}
-	tierPeriods  = levelNeed{metadata.SafeguardsLevel, "the first topic that is tiered again", "that cannot read its metadata"}
-)
-
-// checkTiering checks a setting that may make a topic the first tiered copy, or the first that is tiered again.
-func (c *call) checkTiering(kind int8, name, key string, value *string) error {
-	tiers := kafka.ResourceType(kind) == kafka.ResourceTopic && key == "remote.storage.enable" && value != nil && config.IsTrue(*value)
-	if !tiers {
-		return nil
-	}
-	need := tieredCopies
-	if c.image.WasTiered(name) {
-		need = tierPeriods
-	} else if c.image.LinkOf(name) == "" {
-		return nil
-	}
-	if !c.allowedConfigs(OpAlterConfigs, kafka.ResourceTopic, name) { // the controller refuses that
-		return nil
-	}
-	return c.checkVoters(c.t.voters(), need)
-}
-
-// checkVoters refuses a change that finalizes a level while a voter could not replay that record, and would stop. The
-// controller checks the voters that are brokers too.
-func (c *call) checkVoters(voters []int32, need levelNeed) error {
-	if c.image.Feature(metadata.MillraceFeature) >= need.level {
-		return nil
-	}
-	if c.t.o.AskController == nil {
-		return kafka.InvalidRequest.Errorf("send this to a broker: it checks the controllers for %s", need.change)
-	}
-	ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
-	defer cancel()
-	for _, id := range voters {
-		if c.image.Broker(id) != nil {
-			continue
-		}
-		level, err := ProbeLevel(ctx, c.t.o.AskController, id)
-		if err != nil {
-			return kafka.UnsupportedVersion.Errorf("%s needs all controllers, and node %d does not answer: %v", need.change, id, err)
-		}
-		if level < need.level {
-			return kafka.UnsupportedVersion.Errorf("node %d runs a release %s; upgrade it first", id, need.harm)
-		}
-	}
-	return nil
 }
 
 // ofLink resolves the keys of a link, with those that exclude topics, and without the marks of rules.

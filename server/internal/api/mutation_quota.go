@@ -42,9 +42,6 @@ func within[T any](c *call, strictFrom int16, topics []T, partitions func(*T) in
 }
 
 func createTopicsWithin(c *call, request *wire.CreateTopicsRequest) wire.Message {
-	if err := c.checkProtectedCreation(request); err != nil {
-		return refuseCreation(request, kafka.CodeOf(err), kafka.MessageOf(err))
-	}
 	if request.ValidateOnly {
 		return createTopics(c, request)
 	}

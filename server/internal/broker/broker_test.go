@@ -77,7 +77,9 @@ func (c *fakeController) decide(request wire.Message, version int16) (wire.Messa
 		if caughtUp && c.image.Broker(r.BrokerID).Fenced {
 			c.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: r.BrokerID, BrokerEpoch: c.epoch, Fenced: -1})
 		}
-		return &wire.BrokerHeartbeatResponse{IsFenced: !caughtUp, IsCaughtUp: caughtUp}, nil
+		return &wire.BrokerHeartbeatResponse{IsFenced: !caughtUp, IsCaughtUp: caughtUp, Leases: true, LeaseMs: 2000}, nil
+	case *wire.TicketRequest:
+		return &wire.TicketResponse{}, nil
 	case *wire.AllocateProducerIdsRequest:
 		c.nextID += 1000
 		return &wire.AllocateProducerIdsResponse{ProducerIDStart: c.nextID - 1000, ProducerIDLen: 1000}, nil

@@ -9,13 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-const (
-	// assumedSession is the term of a lease under a controller of a release that grants none: the default of broker.session.timeout.ms.
-	assumedSession = 2 * time.Second
-	// suspectTerm is what is left of a lease after a heartbeat has failed: a controller fences a broker that soon when the connection to it
-	// has closed. An election explains a failed heartbeat better, and then the lease keeps its term.
-	suspectTerm = 500 * time.Millisecond
-)
+// suspectTerm is what is left of a lease after a heartbeat has failed: a controller fences a broker that soon when the connection to it
+// has closed. An election explains a failed heartbeat better, and then the lease keeps its term.
+const suspectTerm = 500 * time.Millisecond
 
 // leased is the lease of a broker. Broker.mu guards all but ends and term.
 type leased struct {
@@ -28,8 +24,6 @@ type leased struct {
 	epoch    int32     // of the quorum at that time
 	// suspectAt is when the lease ends because heartbeats have failed since; zero if none has.
 	suspectAt time.Time
-	// tickets says that the controller grants leases, and so issues tickets.
-	tickets bool
 	// confirmed is the newest image that the broker got while the controller heard it.
 	confirmed *metadata.Image
 }
@@ -89,15 +83,12 @@ func (b *Broker) afterHeartbeat(request *wire.BrokerHeartbeatRequest, sent time.
 	case r.ErrorCode != kafka.None:
 		l.EndBy(sent)
 	default:
-		l.lastSent, l.epoch, l.suspectAt, l.tickets = sent, epoch, time.Time{}, r.Leases
+		l.lastSent, l.epoch, l.suspectAt = sent, epoch, time.Time{}
 		b.announced = offset
-		switch {
-		case r.IsFenced || request.WantShutDown:
+		if r.IsFenced || request.WantShutDown {
 			l.EndBy(sent)
-		case r.Leases:
+		} else {
 			l.Grant(sent, time.Duration(r.LeaseMs)*time.Millisecond, offset)
-		default:
-			l.Grant(sent, max(assumedSession, 4*interval), offset)
 		}
 	}
 	b.publishLease(now)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,13 +10,9 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// underBoth runs a test in a bubble, under a controller of this release and under one without leases and tickets.
-func underBoth(t *testing.T, test func(t *testing.T, l *link)) {
-	for _, old := range []bool{false, true} {
-		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { test(t, newLink(t, old)) })
-		})
-	}
+// withLink runs a test in a bubble.
+func withLink(t *testing.T, test func(t *testing.T, l *link)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newLink(t)) })
 }
 
 // currentAfter lets time pass, and checks the lease.
@@ -39,7 +34,7 @@ func TestALeaseEndsWithTheSession(t *testing.T) {
 	if b, _, _ := newTestBroker(t); b.Current() {
 		t.Error("a broker that has just started has a lease")
 	}
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.currentAfter(0, true, "when the broker is ready")
 		l.currentAfter(time.Minute, true, "while heartbeats are answered")
 		l.disturb(silence)
@@ -62,7 +57,7 @@ func TestALeaseEndsWithTheSession(t *testing.T) {
 func notController(context.Context, wire.Message, func()) error { return kafka.NotController }
 
 func TestAnElectionCostsNoLease(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		for range 3 {
 			l.disturb(notController)
 			l.currentAfter(260*time.Millisecond-time.Since(l.lastSent()), true, "a heartbeat has failed")
@@ -85,7 +80,7 @@ func TestAnElectionCostsNoLease(t *testing.T) {
 func TestALeaseDoesNotOutliveItsFencingByTheNextController(t *testing.T) {
 	for _, heard := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			l := newLink(t, false)
+			l := newLink(t)
 			l.currentAfter(time.Second, true, "before the election")
 			l.disturb(func(_ context.Context, _ wire.Message, deliver func()) error {
 				if heard { // only the response is lost
@@ -119,7 +114,7 @@ func TestALeaseDoesNotOutliveItsFencingByTheNextController(t *testing.T) {
 func TestALeaseDoesNotOutliveItsFencingAtAnyHeartbeatInterval(t *testing.T) {
 	for _, interval := range []time.Duration{250 * time.Millisecond, 2 * time.Second, 4 * time.Second, 9 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			l := newLinkWith(t, false, interval, map[string]string{"broker.session.timeout.ms": "18000"})
+			l := newLinkWith(t, interval, map[string]string{"broker.session.timeout.ms": "18000"})
 			l.currentAfter(time.Minute, true, "while heartbeats are answered")
 			l.disturb(notController)
 			l.deafen(true)
@@ -148,7 +143,7 @@ func (l *link) lastSent() time.Time {
 
 // The controller may have fenced the broker for its closed connection before the election began.
 func TestALateElectionRevivesNoLease(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.disturb(notController)
 		l.currentAfter(suspectTerm, false, "heartbeats fail")
 		l.epoch.Add(1)
@@ -163,7 +158,7 @@ func TestALateElectionRevivesNoLease(t *testing.T) {
 }
 
 func TestALeaseIsNotRenewedWhileMetadataIsBehind(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.deafen(true)
 		l.recreate()
 		l.currentAfter(2*time.Second, false, "heartbeats are answered, and no metadata comes")
@@ -175,7 +170,7 @@ func TestALeaseIsNotRenewedWhileMetadataIsBehind(t *testing.T) {
 // The process is paused after the controller has answered, and reads the response when the session is over.
 func TestALeaseCountsFromTheRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink(t, false)
+		l := newLink(t)
 		l.disturb(silence)
 		sent := time.Now()
 		time.Sleep(5 * time.Second)

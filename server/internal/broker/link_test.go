@@ -20,8 +20,6 @@ type link struct {
 	b      *Broker
 	c      *controller.Controller
 	loader *metadata.Loader
-	// old makes the controller one of a release without leases and tickets.
-	old bool
 	// epoch is the highest epoch of the quorum that the broker has heard of.
 	epoch atomic.Int32
 
@@ -33,13 +31,13 @@ type link struct {
 	deaf    bool // the broker gets no metadata
 }
 
-func newLink(t *testing.T, old bool) *link {
-	return newLinkWith(t, old, 250*time.Millisecond, nil)
+func newLink(t *testing.T) *link {
+	return newLinkWith(t, 250*time.Millisecond, nil)
 }
 
 // newLinkWith is newLink with the broker's heartbeat interval and the controller's settings.
-func newLinkWith(t *testing.T, old bool, interval time.Duration, settings map[string]string) *link {
-	l := &link{t: t, old: old, proposals: make(chan func(), 100)}
+func newLinkWith(t *testing.T, interval time.Duration, settings map[string]string) *link {
+	l := &link{t: t, proposals: make(chan func(), 100)}
 	l.b = New(Options{
 		NodeID: 1, ClusterID: "c", Incarnation: kafka.NewUUID(), Controller: l, Log: slog.New(slog.DiscardHandler), Failed: func(err error) { t.Error(err) },
 		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "h", Port: 9092}}, Features: metadata.KafkaFeatures(),
@@ -123,9 +121,6 @@ func (l *link) Decide(ctx context.Context, caller controller.Caller, request wir
 	if err != nil {
 		return nil, -1, err
 	}
-	if _, asks := request.(*wire.TicketRequest); l.old && (asks || caller.Ticket != nil) {
-		l.t.Errorf("%s comes to an old controller with a ticket, or for one", request.Info().Name)
-	}
 	l.mu.Lock()
 	trouble := l.trouble
 	l.mu.Unlock()
@@ -134,11 +129,7 @@ func (l *link) Decide(ctx context.Context, caller controller.Caller, request wir
 			return nil, -1, err
 		}
 	}
-	response, offset, err := l.c.Decide(ctx, caller, request, version)
-	if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && l.old {
-		r.Leases, r.LeaseMs = false, 0
-	}
-	return response, offset, err
+	return l.c.Decide(ctx, caller, request, version)
 }
 
 // recreate deletes the topic t if it exists, and creates it, as through another broker.

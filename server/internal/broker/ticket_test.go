@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +22,7 @@ func (l *link) deleteT(ctx context.Context) kafka.ErrorCode {
 
 func TestADeletionThatTheNetworkKeptSparesTheNewTopic(t *testing.T) {
 	for _, delay := range []time.Duration{0, 10 * time.Second} {
-		underBoth(t, func(t *testing.T, l *link) {
+		withLink(t, func(t *testing.T, l *link) {
 			l.recreate()
 			kept := make(chan func(), 1)
 			l.disturb(func(ctx context.Context, request wire.Message, deliver func()) error {
@@ -49,7 +48,7 @@ func TestADeletionThatTheNetworkKeptSparesTheNewTopic(t *testing.T) {
 
 // The client has stopped waiting without closing its connection, and the broker tries until the cut heals.
 func TestADeletionThatTheBrokerRetriesSparesTheNewTopic(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.recreate()
 		l.deafen(true)
 		l.disturb(func(context.Context, wire.Message, func()) error { return kafka.NotController })
@@ -69,7 +68,7 @@ func TestADeletionThatTheBrokerRetriesSparesTheNewTopic(t *testing.T) {
 func TestALateCreationDoesNotBringADeletedTopicBack(t *testing.T) {
 	for _, retried := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			l, healed := newLink(t, false), make(chan struct{})
+			l, healed := newLink(t), make(chan struct{})
 			l.deafen(retried)
 			l.disturb(func(_ context.Context, request wire.Message, _ func()) error {
 				if retried {
@@ -104,7 +103,7 @@ func TestALateCreationDoesNotBringADeletedTopicBack(t *testing.T) {
 
 // The request has waited in the socket of a paused broker, which gets the new metadata before it reads the request.
 func TestADeletionThatWaitedForTheBrokerSparesTheNewTopic(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.recreate()
 		l.disturb(func(ctx context.Context, request wire.Message, deliver func()) error {
 			if _, ok := request.(*wire.BrokerHeartbeatRequest); ok {
@@ -121,7 +120,7 @@ func TestADeletionThatWaitedForTheBrokerSparesTheNewTopic(t *testing.T) {
 }
 
 func TestATopicThatTheBrokerHasNotSeenYetCanBeDeleted(t *testing.T) {
-	underBoth(t, func(t *testing.T, l *link) {
+	withLink(t, func(t *testing.T, l *link) {
 		l.deafen(true)
 		l.recreate()
 		if code := l.deleteT(t.Context()); code != kafka.None || l.exists() {
@@ -132,7 +131,7 @@ func TestATopicThatTheBrokerHasNotSeenYetCanBeDeleted(t *testing.T) {
 
 func TestARequestWhoseTicketExpiredIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, sent := newLink(t, false), 0
+		l, sent := newLink(t), 0
 		l.recreate()
 		l.disturb(func(_ context.Context, request wire.Message, _ func()) error {
 			if _, ok := request.(*wire.DeleteTopicsRequest); ok {
@@ -146,48 +145,4 @@ func TestARequestWhoseTicketExpiredIsSentAgain(t *testing.T) {
 			t.Errorf("%s after %d attempts", code, sent)
 		}
 	})
-}
-
-// A client cannot tell that its names went to an old controller as ids.
-func TestDeletionsByIDAnswerAsThoseByName(t *testing.T) {
-	name, other := "t", "other"
-	for i, topics := range []func(id kafka.TopicID) []wire.DeleteTopicsRequestTopics{
-		func(kafka.TopicID) []wire.DeleteTopicsRequestTopics {
-			return []wire.DeleteTopicsRequestTopics{{Name: &other}, {Name: &name}}
-		},
-		func(kafka.TopicID) []wire.DeleteTopicsRequestTopics {
-			return []wire.DeleteTopicsRequestTopics{{Name: &name}, {Name: &name}}
-		},
-		func(id kafka.TopicID) []wire.DeleteTopicsRequestTopics {
-			return []wire.DeleteTopicsRequestTopics{{Name: &name}, {TopicID: id}}
-		},
-		func(id kafka.TopicID) []wire.DeleteTopicsRequestTopics {
-			return []wire.DeleteTopicsRequestTopics{{Name: &name, TopicID: id}, {}}
-		},
-	} {
-		for _, gone := range []bool{false, true} {
-			var answers []string
-			underBoth(t, func(t *testing.T, l *link) {
-				l.recreate()
-				id := l.loader.Image().Topic(name).ID
-				if l.deafen(gone); gone {
-					l.c.Handle(t.Context(), controller.Caller{}, &wire.DeleteTopicsRequest{TopicNames: []string{name}}, 5)
-				}
-				response, err := l.b.Forward(t.Context(), controller.Caller{}, &wire.DeleteTopicsRequest{Topics: topics(id)}, 6)
-				if err != nil {
-					t.Fatal(err)
-				}
-				results := response.(*wire.DeleteTopicsResponse).Responses
-				for i := range results {
-					if r := &results[i]; r.TopicID == id { // which differs from run to run
-						r.TopicID, r.ErrorMessage = kafka.TopicID{15: 1}, nil
-					}
-				}
-				answers = append(answers, fmt.Sprintf("%q", response.AppendTo(nil, 6)))
-			})
-			if answers[0] != answers[1] {
-				t.Errorf("request %d, topic gone %v:\n%s by name,\n%s by id", i, gone, answers[0], answers[1])
-			}
-		}
-	}
 }

@@ -203,7 +203,7 @@ func missingNote(brokers []int32, waits bool) string {
 	if waits {
 		return fmt.Sprintf("the controller waits for the load reports of these brokers: %s", strings.Join(names, ", "))
 	}
-	return fmt.Sprintf("only drains are carried out, because these brokers send no load reports, as earlier releases do not: %s", strings.Join(names, ", "))
+	return fmt.Sprintf("only drains are carried out, because these brokers send no load reports: %s", strings.Join(names, ", "))
 }
 
 // balancerStatus returns the balancer's status for a ListPartitionReassignments response. It scans all partitions, so it releases

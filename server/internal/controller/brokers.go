@@ -161,7 +161,7 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 			return kafka.UnsupportedVersion.Errorf("it does not support level %d of %s", level, name)
 		}
 	}
-	return v.checkSupportsLinkSync(ranges[metadata.MillraceFeature])
+	return nil
 }
 
 // endIncarnation returns the records that remove a restarted broker's previous incarnation from its leaderships, and from the ISR

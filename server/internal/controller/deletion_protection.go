@@ -7,7 +7,6 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // protectionKey declares the topic config deletion.protection.enable. DescribeConfigs lists it only where it is set, so that a tool
@@ -27,11 +26,9 @@ func (v *view) checkDeletable(topic string) error {
 	return nil
 }
 
-// checkProtection validates the records that change a topic against its deletion protection. It refuses to add the config while a
-// broker's release would ignore it, with the error code that such a release returns. (The broker that forwards the request checks
-// the controller-only nodes.)
+// checkProtection validates the records that change a topic against its deletion protection.
 //
-// It also refuses kafka.TopicLinkRestart for a protected topic. That config restarts the replication of a topic that a cluster link
+// It refuses kafka.TopicLinkRestart for a protected topic. That config restarts the replication of a topic that a cluster link
 // copies from another cluster, which deletes the topic if it was recreated there.
 func (a *policyAdmission) checkProtection(topic string, records []record) error {
 	const key = topicpolicy.DeletionProtection
@@ -39,15 +36,9 @@ func (a *policyAdmission) checkProtection(topic string, records []record) error 
 		return nil
 	}
 	_, after := a.effectOf(topic, records)
-	_, had := a.v.image.Config(kafka.ResourceTopic, topic)[key]
 	protected := config.IsTrue(after.Setting(key))
 	if protected && config.IsTrue(after.Setting(kafka.TopicLinkRestart)) {
 		return kafka.PolicyViolation.Errorf("%s deletes all records, and %s", kafka.TopicLinkRestart, topicpolicy.ProtectedText(topic))
-	}
-	if setsConfig(records, key) && (protected || !had) {
-		if err := a.v.checkBrokersSupport(key, metadata.DeletionProtectionLevel); err != nil {
-			return kafka.InvalidConfig.Errorf("%s", *kafka.MessageOf(err))
-		}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 func TestDeletionProtection(t *testing.T) {
 	const key, refusal = topicpolicy.DeletionProtection, "orders has deletion.protection.enable=true"
 	k := tierCluster{newCluster(t, 1, nil)}
-	k.joinAt(1, metadata.DeletionProtectionLevel)
+	k.joinAt(1, metadata.OwnLevel)
 	create := func(name string, configs ...wire.CreateTopicsRequestConfigs) string {
 		return k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{
 			{Name: name, NumPartitions: 1, ReplicationFactor: 1, Configs: configs}}})
@@ -29,12 +29,7 @@ func TestDeletionProtection(t *testing.T) {
 		{ResourceType: int8(kafka.ResourceTopic), ResourceName: "orders"}}})
 	k.says(remove(byName), refusal)
 
-	// A broker that is rolled back registers. The protection stays and can be removed, but none is added.
-	k.joinAt(2, metadata.SafeguardsLevel)
-	k.says(remove(byName), refusal)
-	k.says(create("new", protected), "broker 2 runs a release without "+key)
 	k.set(key, "false")
-	k.says(k.set(key, "true"), "INVALID_CONFIG")
 	remove(byName)
 	for topic := range k.log.committed.Topics() {
 		t.Errorf("%s exists", topic.Name)
@@ -43,7 +38,7 @@ func TestDeletionProtection(t *testing.T) {
 
 func TestAProtectedCopyIsNotRestarted(t *testing.T) {
 	k := tierCluster{newCluster(t, 1, nil)}
-	k.joinAt(1, metadata.DeletionProtectionLevel)
+	k.joinAt(1, metadata.OwnLevel)
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	k.report("orders", 7, 1, "delete")
 	k.set(topicpolicy.DeletionProtection, "true")

@@ -101,18 +101,12 @@ func (v *view) featureLevel(feature string) int16 {
 }
 
 // finalizeLevel returns the record that raises Millrace's own feature flag millrace.version to a level, or nothing if the flag has
-// reached that level. It fails if a broker does not support the level. The parameter deficiency completes that error's message,
-// "broker N runs a release ...". Controller-only nodes are not checked here: the broker that forwards the request checks them.
-func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
+// reached that level. Every running node supports a level up to metadata.MinPeerLevel.
+func (v *view) finalizeLevel(level int16) []record {
 	if v.image.Feature(metadata.MillraceFeature) >= level {
-		return nil, nil
+		return nil
 	}
-	for b := range v.image.Brokers() {
-		if b.Features[metadata.MillraceFeature].Max < level {
-			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release %s; upgrade it first", b.ID, deficiency)
-		}
-	}
-	return []record{{&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: level}, 0}}, nil
+	return []record{{&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: level}, 0}}
 }
 
 // checkUpdate checks one update. release is the metadata.version that the cluster will have.

@@ -59,15 +59,9 @@ func (v *view) fullPartitionRecord(t *metadata.Topic, number int32, state metada
 
 // newCopy returns the state of a copy that starts from an empty log now. earlier is the copy that it replaces, if
 // any. The link generation, which distinguishes successive copies of a partition, comes from the clock: a copy that
-// is deleted and created again has the same topic id, and the metadata keeps nothing of the deleted one. The
-// generation stays 0 while any broker does not support it.
+// is deleted and created again has the same topic id, and the metadata keeps nothing of the deleted one.
 func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 	c := metadata.LinkCopy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
-	for b := range v.image.Brokers() {
-		if b.Features[metadata.MillraceFeature].Max < metadata.LinkGenerationsLevel {
-			return c
-		}
-	}
 	c.Generation = max(c.CompleteMs, earlier.Generation+1)
 	return c
 }

@@ -96,27 +96,3 @@ func (v *view) linkRecordsForDeletedTopic(topic string) (records []record) {
 	}
 	return records
 }
-
-// checkBrokersSupport rejects the config key while any broker runs a release below the given feature level, which would ignore it. In
-// the case of link.sync, such a broker would also let a caller without ALTER on the cluster change the link's source.
-func (v *view) checkBrokersSupport(key string, level int16) error {
-	for b := range v.image.Brokers() {
-		if b.Features[metadata.MillraceFeature].Max < level {
-			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, key)
-		}
-	}
-	return nil
-}
-
-// checkSupportsLinkSync rejects the registration of a broker whose release does not support link.sync, while any link has that config.
-func (v *view) checkSupportsLinkSync(supported metadata.FeatureRange) error {
-	if supported.Max >= metadata.LinkSyncLevel {
-		return nil
-	}
-	for name := range v.image.ConfigResources(kafka.ResourceLink) {
-		if v.image.Link(name)[linkproto.SyncKey] != "" {
-			return kafka.UnsupportedVersion.Errorf("it runs a release without %s, which the link %s has", linkproto.SyncKey, name)
-		}
-	}
-	return nil
-}

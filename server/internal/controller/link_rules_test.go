@@ -269,30 +269,10 @@ func TestALinkWithManyRules(t *testing.T) {
 	}
 }
 
-func TestRulesNeedBrokersThatCopyThem(t *testing.T) {
-	for level := range int16(metadata.LinkSyncLevel - 1) {
-		k := ruleCluster(t)
-		r := k.registration(2, 1, "")
-		r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: level + 1})
-		if said := k.answer(r); !strings.Contains(said, "UNSUPPORTED_VERSION") {
-			t.Errorf("a broker of level %d registers beside a link that copies rules: %s", level+1, said)
-		}
-		k.setKey(kafka.ResourceLink, "far", linkproto.SyncKey, "")
-		k.answer(r)
-		if said := k.setKey(kafka.ResourceLink, "far", linkproto.SyncKey, "acls"); !strings.Contains(said, "broker 2 runs a release without") {
-			t.Errorf("level %d: %s", level+1, said)
-		}
-	}
-}
-
 func TestTheModesOfALinkAreChecked(t *testing.T) {
 	k := tierCluster{ruleCluster(t)}
 	set := func(key, value string) string { return k.setKey(kafka.ResourceLink, "far", key, value) }
 	k.says(set(linkproto.ActiveKey, "true"), "needs link.standby")
 	set(linkproto.StandbyKey, "true")
 	k.says(set(linkproto.HoldKey, "orders"), "cannot be set with link.standby")
-	set(linkproto.StandbyKey, "")
-	k.joinAt(2, metadata.LinkStandbyLevel-1)
-	k.says(set(linkproto.StandbyKey, "true"), "broker 2 runs a release without link.standby")
-	k.says(set(linkproto.HoldKey, "orders"), "broker 2 runs a release without link.sync.hold")
 }

@@ -39,10 +39,7 @@ func (v *view) alterCopyTiering(t *metadata.Topic, old, wanted map[string]string
 	case mayHaveOwnRecords(t, old):
 		return nil, invalid("%s was linked back, and may need a cut; tier it after `millrace link restart` or its promotion", t.Name)
 	}
-	records, err := v.allowTieredCopies()
-	if err != nil {
-		return nil, err
-	}
+	records := v.finalizeLevel(metadata.TieredCopiesLevel)
 	for i, p := range t.Partitions {
 		c := p.LinkCopy()
 		if c.Tiered = true; c.Generation == 0 {
@@ -58,12 +55,6 @@ func (v *view) alterCopyTiering(t *metadata.Topic, old, wanted map[string]string
 func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 	since, err := config.ParseInt64(settings[kafka.TopicLinkSince])
 	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LinkCopy().Generation < since })
-}
-
-// allowTieredCopies returns the record that raises millrace.version to the level that tiered copies need, or nothing if it is
-// already there.
-func (v *view) allowTieredCopies() ([]record, error) {
-	return v.finalizeLevel(metadata.TieredCopiesLevel, "without tiered copies")
 }
 
 // tierIfRequested enables tiered storage in the configs of a new copy, if its link has link.tiered and the other configs allow it.
@@ -88,6 +79,12 @@ func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 		return kafka.InvalidConfig.Errorf("%s: %v", linkproto.TieredUnfit, err)
 	}
 	return nil
+}
+
+// allowTieredCopies returns the record that raises millrace.version to the level that tiered copies need, or nothing if it is
+// already there.
+func (v *view) allowTieredCopies() ([]record, error) {
+	return v.finalizeLevel(metadata.TieredCopiesLevel), nil
 }
 
 // topicTieredWhileLinked returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredCopiesLevel. It

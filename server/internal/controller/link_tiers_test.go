@@ -15,7 +15,7 @@ type tierCluster struct{ *cluster }
 
 func newTierCluster(t *testing.T) tierCluster {
 	k := tierCluster{newCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"})}
-	k.joinAt(1, metadata.TieredCopiesLevel)
+	k.joinAt(1, metadata.OwnLevel)
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	return k
 }
@@ -94,7 +94,6 @@ func TestCopiesThatCannotBeTiered(t *testing.T) {
 	for want, prepare := range map[string]func(k tierCluster){
 		"when the cut has ended": func(k tierCluster) { k.set(kafka.TopicLinkCut, "3") },
 		"only supports topics":   func(k tierCluster) { k.report("orders", 7, 1, "compact") },
-		"broker 2 runs":          func(k tierCluster) { k.joinAt(2, metadata.LinkSyncLevel) },
 		"was linked back": func(k tierCluster) {
 			k.answer(&wire.DeleteTopicsRequest{Topics: []wire.DeleteTopicsRequestTopics{{Name: new("orders")}}})
 			own := wire.CreateTopicsRequestTopics{Name: "orders", NumPartitions: 1, ReplicationFactor: 1}
@@ -102,10 +101,12 @@ func TestCopiesThatCannotBeTiered(t *testing.T) {
 			k.set(kafka.TopicLink, "far")
 		},
 		"an earlier release has begun": func(k tierCluster) {
-			k.joinAt(2, 1)
-			k.set(kafka.TopicLinkRestart, "true")
-			k.report("orders", 8, 1, "delete")
-			k.answer(&wire.UnregisterBrokerRequest{BrokerID: 2})
+			topic := k.log.committed.Topic("orders")
+			withoutGeneration := topic.Partitions[0].Record(topic.ID, 0)
+			metadata.LinkCopy{}.WriteToRecord(&withoutGeneration)
+			k.lose()
+			k.commitDirectly(&withoutGeneration)
+			k.elect()
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -140,7 +141,7 @@ func TestALinkTiersNewCopies(t *testing.T) {
 
 	k := newTierCluster(t)
 	k.setKey(kafka.ResourceLink, "far", LinkTiered, "true")
-	k.says(k.joinAt(2, metadata.LinkSyncLevel), "UNSUPPORTED_VERSION")
+	k.says(k.joinAt(2, metadata.LinksLevel), "UNSUPPORTED_VERSION")
 	k.report("orders", 7, 2, "delete")
 	k.report("prices", 8, 2, "compact")
 	k.tiered("orders", true)

@@ -63,23 +63,9 @@ func (v *view) alterLink(name string, wanted map[string]string, requestKeys []st
 	if err := v.checkLink(name, old, wanted, requestKeys); err != nil {
 		return nil, err
 	}
-	var records []record
-	if v.image.Feature(metadata.MillraceFeature) == 0 {
-		for b := range v.image.Brokers() {
-			if b.Features[metadata.MillraceFeature].Max < 1 {
-				return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release without links; upgrade it, or unregister it if it is gone", b.ID)
-			}
-		}
-		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.MillraceFeature, FeatureLevel: 1}, 0})
-	}
-	// Finalize the feature level for tiered copies now: the forwarding broker has just checked that the controllers support it, and
-	// the first tiered topic may be created much later.
-	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) {
-		level, err := v.allowTieredCopies()
-		if err != nil {
-			return nil, err
-		}
-		records = append(records, level...)
+	records := v.finalizeLevel(metadata.LinksLevel)
+	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) { // the link creates tiered topics without a further change
+		records = append(records, v.finalizeLevel(metadata.TieredCopiesLevel)...)
 	}
 	records = append(records, configChanges(kafka.ResourceLink, name, old, wanted)...)
 	if slices.Contains(requestKeys, kafka.LinkPaused) {
@@ -147,11 +133,6 @@ func (v *view) checkLink(name string, old, wanted map[string]string, requestKeys
 	if err := v.checkStandbyAndHold(old, wanted); err != nil {
 		return err
 	}
-	if sync := wanted[linkproto.SyncKey]; sync != "" && sync != old[linkproto.SyncKey] {
-		if err := v.checkBrokersSupport(linkproto.SyncKey, metadata.LinkSyncLevel); err != nil {
-			return err
-		}
-	}
 	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) && !v.staticBool("remote.log.storage.system.enable", false) {
 		return kafka.InvalidConfig.Errorf("%s needs remote.log.storage.system.enable=true on the nodes", LinkTiered)
 	}
@@ -162,8 +143,7 @@ func (v *view) checkLink(name string, old, wanted map[string]string, requestKeys
 }
 
 // checkStandbyAndHold validates two features of a link. In standby mode, the source cluster decides the ACLs. The config link.sync.hold
-// exempts topics from the replication of ACLs. The function rejects combinations that contradict each other, and configs that a broker
-// does not support.
+// exempts topics from the replication of ACLs. The function rejects combinations that contradict each other.
 func (v *view) checkStandbyAndHold(old, wanted map[string]string) error {
 	switch hold := wanted[linkproto.HoldKey]; {
 	case linkproto.IsStandby(wanted) && hold != "":
@@ -171,12 +151,8 @@ func (v *view) checkStandbyAndHold(old, wanted map[string]string) error {
 			linkproto.HoldKey, linkproto.StandbyKey)
 	case !linkproto.IsStandby(wanted) && wanted[linkproto.LocalKey] != "":
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.LocalKey, linkproto.StandbyKey)
-	case linkproto.IsStandby(wanted) && !linkproto.IsStandby(old):
-		return v.checkBrokersSupport(linkproto.StandbyKey, metadata.LinkStandbyLevel)
 	case !linkproto.IsStandby(wanted) && config.IsTrue(wanted[linkproto.ActiveKey]) && !config.IsTrue(old[linkproto.ActiveKey]):
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.ActiveKey, linkproto.StandbyKey)
-	case hold != "" && hold != old[linkproto.HoldKey]:
-		return v.checkBrokersSupport(linkproto.HoldKey, metadata.LinkStandbyLevel)
 	}
 	return nil
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// joinWithLinks is join for a broker of a release with links.
+// joinWithLinks is join for a broker that supports every level of millrace.version.
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
 	r.Features = append(r.Features,
-		wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.LinkStandbyLevel})
+		wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.OwnLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }
@@ -41,7 +41,7 @@ func (k *cluster) setKey(kind kafka.ResourceType, name, key, value string) strin
 		{ResourceType: int8(kind), ResourceName: name, Configs: []wire.IncrementalAlterConfigsRequestConfigs{operation}}}})
 }
 
-func TestLinksNeedBrokersThatHaveThem(t *testing.T) {
+func TestTheFirstLinkFinalizesALevel(t *testing.T) {
 	k := newCluster(t, 1, nil)
 	says := func(got, want string) {
 		t.Helper()
@@ -50,9 +50,6 @@ func TestLinksNeedBrokersThatHaveThem(t *testing.T) {
 		}
 	}
 	k.joinWithLinks(1)
-	k.join(2, 1, "")
-	says(k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1"), "broker 2 runs a release without links")
-	k.answer(&wire.UnregisterBrokerRequest{BrokerID: 2})
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	says(k.answer(k.registration(2, 1, "")), "UNSUPPORTED_VERSION")
 
@@ -234,12 +231,5 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "far")
 	if stored() != (metadata.LinkCopy{Generation: earlier}) {
 		t.Errorf("after a promotion and a link back: %+v", stored())
-	}
-
-	old := k.registration(2, 1, "")
-	old.Features = append(old.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: 1})
-	k.answer(old)
-	if userRestarts(); stored().Generation != 0 {
-		t.Errorf("with a broker that stores no generation: %+v", stored())
 	}
 }

@@ -24,7 +24,7 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 	switch {
 	case v.image.WasTiered(topic) && isTiered(wanted):
 		wanted[metadata.TierPeriodKey] = strconv.FormatInt(metadata.TierPeriod(old)+1, 10)
-		return v.finalizeLevel(metadata.SafeguardsLevel, "that would lose records if "+topic+" were tiered again")
+		return v.finalizeLevel(metadata.TierPeriodsLevel), nil
 	case metadata.ShowsTiering(old) && !metadata.ShowsTiering(wanted):
 		return []record{{&wire.ConfigRecord{
 			ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker,
@@ -35,7 +35,7 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 }
 
 // topicWithTieringReenabled returns the name of a tiered topic that is past its first period, and so needs
-// metadata.SafeguardsLevel. It returns "" if there is none.
+// metadata.TierPeriodsLevel. It returns "" if there is none.
 func (v *view) topicWithTieringReenabled() string {
 	for t := range v.image.Topics() {
 		if settings := v.image.Config(kafka.ResourceTopic, t.Name); isTiered(settings) && metadata.TierPeriod(settings) > 0 {

@@ -16,7 +16,7 @@ const (
 // onceTiered has the topic orders, whose tiered storage was turned on and off.
 func onceTiered(t *testing.T) tierCluster {
 	k := tierCluster{newCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"})}
-	k.joinAt(1, metadata.SafeguardsLevel)
+	k.joinAt(1, metadata.OwnLevel)
 	k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1, ReplicationFactor: 1}}})
 	k.set(tierEnable, "true")
 	k.set(deleteOnDisable, "true")
@@ -37,10 +37,10 @@ func TestEachTimeATopicIsTieredAgainBeginsAPeriod(t *testing.T) {
 	k := onceTiered(t)
 	k.inPeriod("", 0) // an earlier release can still take over
 	k.set(tierEnable, "true")
-	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.inPeriod("1", metadata.TierPeriodsLevel)
 	k.set("retention.ms", "5")
 	k.says(k.set(metadata.TierPeriodKey, "0"), "no such setting")
-	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.inPeriod("1", metadata.TierPeriodsLevel)
 	k.says(k.answer(&wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{
 		{Feature: metadata.MillraceFeature, UpgradeType: safeDowngrade}}}), "orders was tiered again")
 	k.says(k.joinAt(2, metadata.TieredCopiesLevel), "UNSUPPORTED_VERSION")
@@ -48,9 +48,9 @@ func TestEachTimeATopicIsTieredAgainBeginsAPeriod(t *testing.T) {
 	k.set(tierEnable, "false")
 	k.answer(&wire.AlterConfigsRequest{Resources: []wire.AlterConfigsRequestResources{
 		{ResourceType: int8(kafka.ResourceTopic), ResourceName: "orders"}}}) // it replaces all settings
-	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.inPeriod("1", metadata.TierPeriodsLevel)
 	k.set(tierEnable, "true")
-	k.inPeriod("2", metadata.SafeguardsLevel)
+	k.inPeriod("2", metadata.TierPeriodsLevel)
 }
 
 func TestTheControllerRemembersThatATopicWasTiered(t *testing.T) {
@@ -58,13 +58,13 @@ func TestTheControllerRemembersThatATopicWasTiered(t *testing.T) {
 	k.set(deleteOnDisable, "false")
 	k.inPeriod("", 0) // an earlier release refuses to change a topic with that key
 	k.set(tierEnable, "true")
-	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.inPeriod("1", metadata.TierPeriodsLevel)
 }
 
-// An earlier release supports the level of tiered copies, and would look for the objects in the directory of the first period.
-func TestATopicIsNotTieredAgainBesideAnEarlierRelease(t *testing.T) {
+// After a restart of all nodes, a broker that has not returned yet is registered with the level of its former release.
+func TestAStoredRegistrationOfAnOldReleaseBlocksNoLevel(t *testing.T) {
 	k := onceTiered(t)
 	k.joinAt(2, metadata.TieredCopiesLevel)
-	k.says(k.set(tierEnable, "true"), "broker 2 runs a release that would lose records if orders were tiered again")
-	k.inPeriod("", 0)
+	k.set(tierEnable, "true")
+	k.inPeriod("1", metadata.TierPeriodsLevel)
 }

@@ -63,7 +63,7 @@ func KafkaFeatures() map[string]FeatureRange {
 // BrokerFeatures returns the feature levels that a broker registers with: KafkaFeatures, and Millrace's own feature, MillraceFeature.
 func BrokerFeatures() map[string]FeatureRange {
 	ranges := KafkaFeatures()
-	ranges[MillraceFeature] = FeatureRange{0, LogComparisonLevel}
+	ranges[MillraceFeature] = FeatureRange{0, OwnLevel}
 	return ranges
 }
 

@@ -38,37 +38,6 @@ const (
 	LinkBecomingReadOnly
 )
 
-// MillraceFeature is Millrace's own feature flag. It is finalized at level 1 when a cluster gets its first link. That keeps brokers of
-// earlier releases from registering, which would treat the copies as ordinary partitions.
-const MillraceFeature = "millrace.version"
-
-// LinkGenerationsLevel is the level of MillraceFeature with which a broker registers if it marks each log with its link generation, which
-// identifies one copy of a linked partition (LinkCopy.Generation). The level is never finalized, so that a broker can be rolled back.
-const LinkGenerationsLevel = 2
-
-// LinkSyncLevel is the level of MillraceFeature with which a broker registers if it can copy ACLs and quotas. The level is never finalized,
-// because the link stores what it has copied in its own settings (link_rules.go), which earlier releases preserve. The controller
-// requires it of all brokers while a link has link.sync.
-const LinkSyncLevel = 3
-
-// TieredCopiesLevel is the level of MillraceFeature that is finalized when a linked topic is first tiered, or link.tiered is first set.
-// That keeps nodes out of the cluster that would not find the segments of such a topic in object storage.
-const TieredCopiesLevel = 4
-
-// SafeguardsLevel is the level of MillraceFeature with which a broker registers if it has the safeguards against data loss: it never
-// destroys a replica's records because of what a single node reports. Among other things, such a broker stores its incarnations, and
-// uses a new directory in object storage each time that a topic's tiered storage is enabled again (TierPeriodKey). The level is
-// finalized only with a change that an earlier release would handle wrongly, so that a cluster can be rolled back until then.
-const SafeguardsLevel = 5
-
-// LinkStandbyLevel is the level of MillraceFeature with which a broker registers if it knows link.standby and link.sync.hold. It is never
-// finalized. The controller requires it of all brokers when one of these settings is set.
-const LinkStandbyLevel = 6
-
-// DeletionProtectionLevel is the level of MillraceFeature of a node that enforces deletion.protection.enable. It is never finalized, so
-// that a node can be rolled back. All nodes need it when the setting is added.
-const DeletionProtectionLevel = 7
-
 // ProducerIDBase returns the number that a cluster adds to the producer ids that it allocates. Every cluster counts from 0, and a
 // producer that moves here from the source of a link keeps its id. If two producers had the same id, a partition would discard the
 // batches of one as duplicates of the other's.

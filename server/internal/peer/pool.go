@@ -40,6 +40,9 @@ type Options struct {
 	// Enter does on a new connection what the other node asks for before requests: the TLS handshake and the login. until is when the
 	// login runs out, zero for never: from then on another connection takes its place. nil: nothing is asked for.
 	Enter func(ctx context.Context, nc net.Conn, at Endpoint) (inside net.Conn, until time.Time, err error)
+	// Admit decides whether a new connection is used. It gets the features that the other node supports, with those that it hides from
+	// clients. nil admits every node.
+	Admit func(features []wire.ApiVersionsResponseSupportedFeatures) error
 	// ClientID is "node-N" unless set. DialTimeout bounds a connection attempt, the login and the agreement on versions included: 2 s unless set.
 	ClientID    string
 	DialTimeout time.Duration
@@ -280,6 +283,7 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 	}
 	c := newConn(nc, p.clientID)
 	c.socket, c.until = socket, until
+	admit := p.probeFeatures(ctx, c)
 	request := wire.NewApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace", "1"
 	if p.o.ClusterID != "" && node >= 0 { // below 0 it is not known which node listens there
@@ -293,6 +297,9 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 		// A name may lead to the former address of a node for a while, where another one listens by now.
 		p.forget(at.Host)
 		kind, err = wrongNode, p.identify(ctx, c)
+	}
+	if err == nil {
+		kind, err = admit()
 	}
 	if err != nil {
 		c.close(err)

@@ -18,15 +18,17 @@ const (
 	noAnswer obstacle = iota
 	noLogin
 	wrongNode
+	notAdmitted
 )
 
 var obstacles = [...]struct {
 	message string
 	timeout time.Duration
 }{
-	noAnswer:  {"cannot connect to another node; retrying. Check that it is running, and the network to it", streak.GracePeriod},
-	noLogin:   {"authentication with another node failed; check the SASL credentials and TLS certificates of both", 0},
-	wrongNode: {"a wrong node answers at another node's address; check advertised.listeners and the voters", 0},
+	noAnswer:    {"cannot connect to another node; retrying. Check that it is running, and the network to it", streak.GracePeriod},
+	noLogin:     {"authentication with another node failed; check the SASL credentials and TLS certificates of both", 0},
+	wrongNode:   {"a wrong node answers at another node's address; check advertised.listeners and the voters", 0},
+	notAdmitted: {"this node refuses to connect to another node, whose release is not supported", 0},
 }
 
 // Failure is the last attempt to connect to a node.
@@ -34,7 +36,7 @@ type Failure struct {
 	Node int32
 	At   Endpoint
 	Err  error
-	// Rejected says that a process answered, but authentication failed or it is another node.
+	// Rejected says that a process answered, but authentication failed, it is another node, or Options.Admit refused it.
 	Rejected bool
 }
 
