@@ -24,9 +24,9 @@ type wishes struct {
 	Writer     string           `json:"writer,omitempty"` // the transactional id
 	Active     []taskID         `json:"active,omitempty"`
 	Kept       map[taskID]int64 `json:"kept,omitempty"`
-	Layout     string           `json:"layout,omitempty"`     // see layoutHash; empty up to 0.5.0
+	Layout     string           `json:"layout,omitempty"`     // see layoutHash
 	Orders     bool             `json:"orders,omitempty"`     // it can take part in the protocol of reorder.go
-	SendsToken bool             `json:"sendsToken,omitempty"` // see routes.Token
+	SendsToken bool             `json:"sendsToken,omitempty"` // always true; a leader of release 0.9.0 chooses no routes.Token without it
 }
 
 // orders is what the leader tells a member.
@@ -46,22 +46,16 @@ type routes struct {
 	Hosts  map[taskID]string `json:"hosts,omitempty"`
 	Stores map[string]int    `json:"stores,omitempty"` // their subtopologies in the leader's version
 	// Token is the secret that a scan requires, so that only members of the group can list a store. The leader chooses it. It is empty
-	// while the group has a member of release 0.6.0, which scans without one.
+	// until the instance has joined.
 	Token string `json:"token,omitempty"`
 }
 
 // permitsScan reports whether a caller with a token may list a store.
 func (r routes) permitsScan(token string) bool {
-	if r.Token == "" {
-		return r.Stores != nil // otherwise the instance has not joined yet, or its leader has release 0.5.0
-	}
-	return subtle.ConstantTimeCompare([]byte(token), []byte(r.Token)) == 1
+	return r.Token != "" && subtle.ConstantTimeCompare([]byte(token), []byte(r.Token)) == 1
 }
 
 func (r routes) hostOf(store string, id taskID) string {
-	if r.Stores == nil { // from a leader of release 0.5.0
-		return r.Hosts[id]
-	}
 	if group, known := r.Stores[store]; known {
 		return r.Hosts[taskID{group, id.partition}]
 	}
@@ -137,7 +131,7 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 			topics[t] = struct{}{}
 		}
 		p.said[m.MemberID] = says
-		if b.sharesWork(says, meta.Topics) {
+		if says.Layout == b.w.layout { // a member of another version gets no tasks until the leader has that version
 			p.members = append(p.members, member{m.MemberID, says.Process, says.Active, says.Kept})
 		}
 		if says.Writer != "" {
@@ -147,31 +141,12 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 	return p, topics, nil
 }
 
-// sharesWork reports whether a member can run the tasks of the leader's version. The other members wait until one of them is the leader.
-func (b balancer) sharesWork(says wishes, topics []string) bool {
-	if says.Layout != "" {
-		return says.Layout == b.w.layout
-	}
-	// Release 0.5.0 does not know the cuts of a checkpoint, and would process records again.
-	return len(b.w.watermarks) == 0 && slices.Equal(slices.Sorted(slices.Values(topics)), slices.Sorted(maps.Keys(b.w.sources)))
-}
-
 // partition is one rebalance at the leader.
 type partition struct {
 	w       *worker
 	members []member          // those that get tasks
 	said    map[string]wishes // by all members
 	writers []string
-}
-
-// token returns a new routes.Token.
-func (p *partition) token() string {
-	for _, says := range p.said {
-		if says.Layout != "" && !says.SendsToken {
-			return ""
-		}
-	}
-	return rand.Text()
 }
 
 type plan []kmsg.SyncGroupRequestGroupAssignment
@@ -196,7 +171,7 @@ func (p *partition) Balance(counts map[string]int32) kgo.IntoSyncAssignment {
 	}
 	p.w.endWriters(p.writers)
 	shares := assign(p.members, tasks, func(t taskID) bool { return p.w.stateful[t.group] }, p.w.config.Standbys)
-	o := orders{routes: routes{map[taskID]string{}, map[string]int{}, p.token()}, Writers: p.writers, Ordered: true, Layout: p.w.layout}
+	o := orders{routes: routes{map[taskID]string{}, map[string]int{}, rand.Text()}, Writers: p.writers, Ordered: true, Layout: p.w.layout}
 	for _, s := range p.w.top.logged() {
 		o.Stores[s.name] = s.nodes[0].group
 	}
