@@ -22,7 +22,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// Status is the health of a cluster, as `cluster status --json` prints it.
+// Status is the health of a cluster, as `cluster status --output json` prints it.
 type Status struct {
 	ID              string      `json:"id"`
 	Leader          int32       `json:"leader"` // of the metadata quorum, -1 for none

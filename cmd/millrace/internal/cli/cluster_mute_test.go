@@ -23,7 +23,7 @@ func TestAMuteKeepsAFindingOutOfExitCodes(t *testing.T) {
 	expect("doctor", 1, "error    settings    default.replication.factor is 2", "["+code+subject+"]", "→ Start the other brokers")
 	expect("cluster status", 0, "error    "+code+subject+"\n")
 	expect("cluster status --check", 1, code)
-	expect("cluster status --check=error --json", 1, `"findings":[{"code":"`+code)
+	expect("cluster status --check=error --output json", 1, `"findings":[{"code":"`+code)
 
 	expect("cluster mute "+code+" --for 2d", 0, "It covers 1 finding")
 	s.until("muted until", "doctor")

@@ -38,7 +38,7 @@ func TestUpWithThreeNodes(t *testing.T) {
 	}
 	Agree(t, strings.Split(bootstrap, ",")...)
 	var status health.Status
-	code, text, said := millrace(t, "cluster", "status", "--json", "--bootstrap-server", bootstrap)
+	code, text, said := millrace(t, "cluster", "status", "--output", "json", "--bootstrap-server", bootstrap)
 	if err := json.Unmarshal([]byte(text), &status); code != 0 || err != nil {
 		t.Fatalf("code %d, %q, %q: %v", code, text, said, err)
 	}

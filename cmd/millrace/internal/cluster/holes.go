@@ -18,7 +18,7 @@ func (s *Status) printHoles(w io.Writer) {
 	}
 	t.Print(w)
 	if more := len(s.TierHoles) - shownPartitions; more > 0 {
-		fmt.Fprintf(w, "and %d more; --json has them all\n", more)
+		fmt.Fprintf(w, "and %d more; --output json has them all\n", more)
 	}
 	fmt.Fprint(w, "Consumers get an error for these offsets. Put the objects back; the leader finds them within a minute.\n")
 }

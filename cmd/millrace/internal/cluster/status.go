@@ -49,12 +49,11 @@ A controller whose disk was replaced runs, but is not a voter until it is added 
 without --check.`,
 		Example: `  millrace cluster status
   millrace cluster status --check
-  millrace cluster status --json | jq .underReplicated`,
+  millrace cluster status --output json | jq .underReplicated`,
 		Args: command.Arguments(0, 0, "no argument"),
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.Flags().BoolVar(&out.JSON, "json", false, "the same as --output json")
 	cmd.Flags().Var(&check, "check", "exit with 1 if a finding has this severity or a higher one: unknown, warning or error")
 	cmd.Flags().Lookup("check").NoOptDefVal = finding.Unknown.String()
 	cmd.RegisterFlagCompletionFunc("check", cobra.FixedCompletions([]string{"unknown", "warning", "error"}, cobra.ShellCompDirectiveNoFileComp))
@@ -89,7 +88,7 @@ without --check.`,
 	return cmd
 }
 
-// wholeStatus is what `cluster status --json` prints.
+// wholeStatus is what `cluster status --output json` prints.
 type wholeStatus struct {
 	*Status
 	Findings []finding.Finding `json:"findings"`
@@ -227,7 +226,7 @@ func (s *Status) printPartitions(w io.Writer, what string, all []statusPartition
 	}
 	t.Print(w)
 	if more := len(all) - shownPartitions; more > 0 {
-		fmt.Fprintf(w, "and %d more; --json has them all\n", more)
+		fmt.Fprintf(w, "and %d more; --output json has them all\n", more)
 	}
 }
 
