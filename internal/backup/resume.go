@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -41,7 +40,6 @@ func (w *writer) open(ctx context.Context) error {
 	if err := w.checkThin(); err != nil {
 		return err
 	}
-	w.warned = new(sync.Map)
 	own := &w.settings.Writer
 	own.Identity, own.Started, own.Topics, own.Exclude, own.Thin = w.identity, w.started, w.Topics, w.Exclude, w.Thin
 	own.Keep, own.Proves = 0, 0 < w.Prove && w.Prove <= w.Keep

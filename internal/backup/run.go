@@ -30,7 +30,6 @@ const (
 type writer struct {
 	Options
 	patterns patterns
-	warned   *sync.Map // the topics that selects has logged; nil until the selection is final
 	source   source
 	now      func() time.Time
 	sleep    func(context.Context, time.Duration) error

@@ -9,18 +9,7 @@ import (
 )
 
 // selects follows the options that the writer inherits when it opens the backup. It may run on any goroutine.
-func (w *writer) selects(topic string) bool {
-	if w.patterns.selects(topic) {
-		return true
-	}
-	if w.warned != nil && w.patterns.onlyFormerly(topic) {
-		if _, again := w.warned.LoadOrStore(topic, true); !again {
-			w.Log.Warn("a topic is not backed up, although --topics matched it in earlier releases, in which a dot in a name matched "+
-				"any character. To back up the topic, add its name to --topics", "topic", topic)
-		}
-	}
-	return false
-}
+func (w *writer) selects(topic string) bool { return w.patterns.selects(topic) }
 
 // inherit takes from the last run the options that this one does not give.
 func (w *writer) inherit(last format.Writer) (err error) {
