@@ -15,13 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/pipeline"
 )
 
-// MachineZone returns the name of this machine's time zone, its offset if it has no name, or "" if it is UTC.
-func MachineZone() string {
-	zone, _ := GuessZone()
-	return zone
-}
-
-// GuessZone returns [MachineZone], and a warning if the zone has no name.
+// GuessZone returns the name of this machine's time zone, or "" if it is UTC. For a zone without a name, it returns the offset and a warning.
 func GuessZone() (zone, warning string) {
 	tz, set := os.LookupEnv("TZ")
 	if !set {

@@ -73,9 +73,7 @@ func In(within []string) connect.TransformClass {
 	}
 }
 
-// FromConfig compiles the pipeline that the settings of the transform describe.
-func FromConfig(c connect.Config) (*Pipeline, error) { return fromConfig(c, nil, false) }
-
+// fromConfig compiles the pipeline that the settings of the transform describe.
 func fromConfig(c connect.Config, within []string, ofTask bool) (*Pipeline, error) {
 	tree, err := Parse(keyName.Get(c), keyText.Get(c))
 	if err != nil {

@@ -20,12 +20,8 @@ type Filter struct {
 	slow      *scan.Meter // from when the present record turned out to take long; nil: it has not
 }
 
-// NewFilter prepares what stands behind where. Its errors are those of Prepare. The time and the memory of the budget are for each record.
-func NewFilter(ctx context.Context, cfg Config, topic, text string) (*Filter, error) {
-	return NewTableFilter(ctx, cfg, syntax.Table{Topic: topic}, text)
-}
-
-// NewTableFilter is NewFilter for a topic with options, such as the schema of its values.
+// NewTableFilter prepares the condition of a WHERE clause for a topic. Its errors are those of Prepare. The time and the memory of the
+// budget are for each record.
 func NewTableFilter(ctx context.Context, cfg Config, table syntax.Table, text string) (*Filter, error) {
 	condition, err := syntax.ParseCondition(text)
 	if err != nil {

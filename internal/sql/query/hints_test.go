@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 //go:embed testdata/hints.txt
@@ -37,7 +38,7 @@ func TestEachHintLeadsToAnAnswer(t *testing.T) {
 		refused, hint, followed, rows := lines[0], lines[1], lines[2], lines[3]
 		var err error
 		if condition, isSearch := strings.CutPrefix(refused, "search "); isSearch {
-			_, err = query.NewFilter(t.Context(), m.Config, "o", condition)
+			_, err = query.NewTableFilter(t.Context(), m.Config, syntax.Table{Topic: "o"}, condition)
 		} else {
 			_, err = m.try(t.Context(), refused)
 		}
