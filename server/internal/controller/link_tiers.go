@@ -81,12 +81,6 @@ func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	return nil
 }
 
-// allowTieredCopies returns the record that raises millrace.version to the level that tiered copies need, or nothing if it is
-// already there.
-func (v *view) allowTieredCopies() ([]record, error) {
-	return v.finalizeLevel(metadata.TieredCopiesLevel), nil
-}
-
 // topicTieredWhileLinked returns the name of a topic that was tiered while it was linked, and so needs metadata.TieredCopiesLevel. It
 // returns "" if there is none.
 func (v *view) topicTieredWhileLinked() string {

@@ -268,8 +268,7 @@ func (v *view) createCopy(source *wire.CreateTopicsRequestTopics, factor int16, 
 	if err != nil || !isTiered(settings) {
 		return v.markAsCopies(records, false), err
 	}
-	first, err := v.allowTieredCopies()
-	return append(first, v.markAsCopies(records, true)...), err
+	return append(v.finalizeLevel(metadata.TieredCopiesLevel), v.markAsCopies(records, true)...), nil
 }
 
 func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTopics, restart bool,
