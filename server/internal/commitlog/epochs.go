@@ -264,5 +264,6 @@ func (l *Log) correctEpochs(h *hotState, generation uint32, batchEpochs []EpochE
 	all.dropBelowStart()
 	all.changed = true
 	h.epochs = all
+	l.lastEpoch.Store(all.latest())
 	l.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", l.tp, "dir", l.dir)
 }

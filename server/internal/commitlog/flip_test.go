@@ -285,6 +285,18 @@ func TestFlippedBitInEpochFile(t *testing.T) {
 			t.Errorf("Check: %+v", r)
 		}
 		for _, clean := range []bool{true, false} {
+			for i, e := range batchEpochs { // each on a log that nothing has read yet
+				o := testOptions(disk.CrashClone(vfs.CrashOptions{All: true}), c)
+				o.Clean, o.DurableFloor = clean, end
+				fresh, err := Open(o, t0)
+				if err != nil {
+					t.Fatalf("clean %v: %v", clean, err)
+				}
+				if epoch, end := fresh.EndOffsetForEpoch(e.Epoch); !later && (epoch != e.Epoch || end != int64(9*(i+1))) {
+					t.Errorf("clean %v: a follower in epoch %d is told that epoch %d ends at %d", clean, e.Epoch, epoch, end)
+				}
+				mustClose(t, fresh)
+			}
 			disk := disk.CrashClone(vfs.CrashOptions{All: true})
 			o := testOptions(disk, c)
 			o.Clean, o.DurableFloor = clean, end

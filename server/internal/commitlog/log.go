@@ -182,6 +182,15 @@ type hotState struct {
 	dirSeq, dirSynced uint32
 	newDirUnsynced    bool // the directory is new, and its entry in the parent directory is not durable yet
 
+	// endAtLoad is the log end offset when the log was loaded. The leader epochs before it may come from the epoch file.
+	endAtLoad int64
+	// epochBeyondEnd says that the file had an epoch that begins after endAtLoad. A lost tail leaves such an entry, but so does a wrong
+	// digit, after which the last batches would count as part of the preceding epoch.
+	epochBeyondEnd bool
+	// checkedEpochEnds has the offsets at which those epochs were compared with the batches, so that a follower which catches up does
+	// not cause that read with each fetch (epoch_end.go). It is guarded by Log.viewMu.
+	checkedEpochEnds map[int64]bool
+
 	// failedSnapshots has the offsets of the producer snapshots whose fsync has failed (syncSnapshot). It is guarded by Log.viewMu.
 	failedSnapshots map[int64]bool
 

@@ -60,6 +60,7 @@ func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 		}
 	}
 	h.epochs.truncateEnd(end)
+	h.endAtLoad, h.epochBeyondEnd = end, len(file) > 0 && file[len(file)-1].Start > end
 	if usable && !clean {
 		if err := l.loadFirstEpochs(h); err != nil {
 			return err

@@ -362,18 +362,6 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 	return nil
 }
 
-// EndOffsetForEpoch returns the largest known epoch that is not above the requested one, and its end offset. For the latest epoch
-// that is the log end offset. It returns -1 and -1 if that is not known.
-func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
-	h, err := l.ensureLoadedWithRetry()
-	if err != nil {
-		return -1, -1
-	}
-	l.viewMu.Lock()
-	defer l.viewMu.Unlock()
-	return h.epochs.endOf(epoch, l.end.Load())
-}
-
 // EpochAt returns the leader epoch of the record at offset; at the log end offset that is the latest epoch. It returns -1 if the
 // offset precedes all known epochs.
 func (l *Log) EpochAt(offset int64) int32 {
