@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transport"
@@ -31,6 +32,7 @@ const (
 
 // replay is the work of one request.
 type replay struct {
+	life      context.Context // of the worker
 	connector string
 	queue     string
 	to        string // for all records; "": where each came from
@@ -38,6 +40,8 @@ type replay struct {
 	admin     *kadm.Client
 	producer  *live.Writer
 	sinkGroup string
+	sharers   []string // the other connectors that name the queue
+	expired   bool     // retention has deleted dead letters that no replay has read
 	topics    map[string]replayTopic
 }
 
@@ -58,7 +62,7 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	if err != nil {
 		return out, badRequest("%v", err)
 	}
-	r := &replay{connector: connector, queue: strings.TrimSpace(plugin.DeadTopic.Get(common)), to: ask.Topic,
+	r := &replay{life: a.ctx, connector: connector, queue: strings.TrimSpace(plugin.DeadTopic.Get(common)), to: ask.Topic,
 		sinkGroup: groupOf(connector, props), topics: map[string]replayTopic{}}
 	switch {
 	case class.Sink == nil || r.queue == "":
@@ -69,6 +73,11 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	if topics := topicsOf(props); len(topics) == 1 {
 		r.single = topics[0]
 	}
+	r.sharers = a.sharersOf(r.queue, connector)
+	if err := a.replays.begin(connector); err != nil {
+		return out, err
+	}
+	defer a.replays.end(connector)
 	if r.admin, err = a.clients.admin(under(props, "admin.override.")); err != nil {
 		return out, err
 	}
@@ -80,6 +89,7 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	if err != nil || len(from) == 0 {
 		return out, err
 	}
+	advice := a.ledgerOf(connector).replayAdvice()
 	producer, release, err := a.clients.producer(under(props, "producer.override."))
 	if err != nil {
 		return out, err
@@ -91,7 +101,27 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 		return out, err
 	}
 	defer client.Close()
-	return out, r.run(ctx, client, from, &out)
+	if err := r.run(ctx, client, from, &out); err != nil || out.More || r.expired {
+		return out, err
+	}
+	if later, err := r.positions(ctx, &rest.Replayed{}); err == nil && len(later) == 0 {
+		_ = a.ledgerOf(connector).clearAdvice(ctx, advice) // the records are replayed, and `connect dismiss` clears what stays
+	}
+	return out, nil
+}
+
+// sharersOf returns the connectors, except one, that name a dead-letter queue.
+func (a *api) sharersOf(queue, except string) (names []string) {
+	for name, props := range a.storedProps() {
+		if expanded, err := a.expand(props); err == nil {
+			props = expanded
+		}
+		if name != except && connectors.DeadLetterTopic(props) == queue {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // scanClient returns a client for a scan.Tail, with the settings of a sink's consumer.
@@ -142,6 +172,7 @@ func (r *replay) positions(ctx context.Context, out *rest.Replayed) ([]scan.Rang
 			at = o.At
 		}
 		if start, found := starts.Lookup(r.queue, end.Partition); found {
+			r.expired = r.expired || start.Offset > at
 			at = max(at, start.Offset)
 		}
 		if until := min(out.Until[end.Partition], end.Offset); at < until {
@@ -171,10 +202,18 @@ func (r *replay) run(ctx context.Context, client *kgo.Client, ranges []scan.Rang
 			if len(step) > replayStep {
 				step, next = step[:replayStep], step[replayStep].Offset
 			}
-			n, err := r.putBack(ctx, step, out)
-			if err == nil {
-				err = r.commit(ctx, p.Partition, next)
+			if err := ctx.Err(); err != nil {
+				return err
 			}
+			// A caller that disconnects does not end a step, because the next replay would repeat what was written but not committed.
+			whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), replayStuck)
+			stop := context.AfterFunc(r.life, cancel)
+			n, err := r.putBack(whole, step, out)
+			if err == nil {
+				err = r.commit(whole, p.Partition, next)
+			}
+			stop()
+			cancel()
 			replayed, p.Records = replayed+n, p.Records[len(step):]
 			if err != nil || len(p.Records) == 0 {
 				return err
@@ -248,11 +287,15 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 			}
 		}
 	}
+	if at < 0 && r.to == "" && len(r.sharers) > 0 {
+		return nil, false, badRequest("the record at offset %d of %s-%d does not name its connector, and %s also uses this dead-letter queue: "+
+			"name a topic, which then gets all such records", dead.Offset, dead.Topic, dead.Partition, strings.Join(r.sharers, ", "))
+	}
 	if r.to != "" {
 		back.Topic, partition = r.to, -1
 	}
 	if back.Topic == "" {
-		return nil, false, badRequest("the record at offset %d of %s-%d does not say which topic it came from, as errors.deadletterqueue.context.headers.enable was off: name a topic",
+		return nil, false, badRequest("the record at offset %d of %s-%d does not say which topic it came from: name a topic",
 			dead.Offset, dead.Topic, dead.Partition)
 	}
 	to, known := r.topics[back.Topic]

@@ -114,6 +114,8 @@ type Worker struct {
 	ending  map[store.Unit]time.Time // since when the leader waits for tasks that are not configured any more; the loop owns it
 	resweep *time.Timer              // looks at them again
 
+	replays replayTurns
+
 	runsMu  sync.Mutex
 	runs    map[herder.Unit]*run
 	history map[herder.Unit]*history

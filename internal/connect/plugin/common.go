@@ -75,7 +75,7 @@ var (
 		"The replication factor of that topic, when it has to be created.",
 		group("Error Handling", 7, "MEDIUM", "Dead Letter Queue Topic Replication Factor"))
 	DeadHeaders = connect.Optional("errors.deadletterqueue.context.headers.enable", false,
-		"Whether headers that begin with __connect.errors. say what was wrong.", group("Error Handling", 8, "MEDIUM", "Enable Error Context Headers"))
+		"Whether headers that begin with __connect.errors. also have the error.", group("Error Handling", 8, "MEDIUM", "Enable Error Context Headers"))
 	CreationGroups = connect.Optional[[]string]("topic.creation.groups", nil,
 		"Names for groups of topics that are created with settings of their own.", low, group("Topic Creation", 1, "LONG", "Topic Creation Groups"),
 		connect.Check(distinct))

@@ -19,6 +19,9 @@ func (s *server) replay(r *request) error {
 	if _, _, err := s.get(r.PathValue("c")); err != nil {
 		return err
 	}
+	if here, err := s.settle(r, s.w.Leader()); here == nil { // one worker runs all replays, so that it can keep them apart
+		return err
+	}
 	var ask Replay
 	if len(r.body) > 0 {
 		if err := r.decode(&ask); err != nil {

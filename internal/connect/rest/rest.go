@@ -65,6 +65,8 @@ type Worker interface {
 	Explain(connector string) Explanation
 	// Others returns the URLs of the other workers that have parts of a connector.
 	Others(connector string) []string
+	// Leader has the status 200 if this worker leads, and otherwise says where to forward a request.
+	Leader() herder.Outcome
 	// Replay puts records of a dead-letter queue back.
 	Replay(ctx context.Context, connector string, ask Replay) (Replayed, error)
 	// BadRecords returns the records on which the tasks of a sink have failed.

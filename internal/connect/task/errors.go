@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -31,7 +32,7 @@ type Errors struct {
 // DeadLetters is the topic that takes the records that a sink could not handle.
 type DeadLetters struct {
 	Topic   string
-	Headers bool // says in headers what was wrong
+	Headers bool // adds headers with the error
 	Writer  *live.Writer
 	Hide    func(string) string // removes the secrets of the connector from an error; may be nil
 }
@@ -128,12 +129,17 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 
 // send puts the record, as it was read, into the dead-letter queue, and calls done when it is there.
 func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause error, done func(error)) {
-	out := &kgo.Record{Topic: d.Topic, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp, Partition: -1}
+	out := &kgo.Record{Topic: d.Topic, Key: r.Key, Value: r.Value, Headers: slices.Clone(r.Headers), Timestamp: r.Timestamp, Partition: -1}
+	stage, class := stagePut, "org.apache.kafka.connect.runtime.WorkerSinkTask"
+	if e, ok := errors.AsType[*stageError](cause); ok {
+		stage, class, cause = e.stage, e.class, e.err
+	}
+	// A replay needs these headers to find its own records and their topics. They quote nothing of the record or the error.
+	headers := [][2]string{
+		{"topic", r.Topic}, {"partition", strconv.Itoa(int(r.Partition))}, {"offset", strconv.FormatInt(r.Offset, 10)},
+		{"connector.name", s.Connector}, {"task.id", strconv.Itoa(s.Task)}, {"stage", stage},
+	}
 	if d.Headers {
-		stage, class := stagePut, "org.apache.kafka.connect.runtime.WorkerSinkTask"
-		if e, ok := errors.AsType[*stageError](cause); ok {
-			stage, class, cause = e.stage, e.class, e.err
-		}
 		exception := "org.apache.kafka.connect.errors.DataException"
 		if errors.Is(cause, connect.ErrRetriable) {
 			exception = "org.apache.kafka.connect.errors.RetriableException"
@@ -143,14 +149,12 @@ func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause er
 		if p, ok := errors.AsType[*PanicError](cause); ok {
 			trace += string(p.Stack)
 		}
-		out.Headers = append([]kgo.RecordHeader(nil), r.Headers...)
-		for _, h := range [][2]string{
-			{"topic", r.Topic}, {"partition", strconv.Itoa(int(r.Partition))}, {"offset", strconv.FormatInt(r.Offset, 10)},
-			{"connector.name", s.Connector}, {"task.id", strconv.Itoa(s.Task)}, {"stage", stage}, {"class.name", class},
-			{"exception.class.name", exception}, {"exception.message", message}, {"exception.stacktrace", trace},
-		} {
-			out.Headers = append(out.Headers, kgo.RecordHeader{Key: "__connect.errors." + h[0], Value: []byte(h[1])})
-		}
+		headers = append(headers, [][2]string{
+			{"class.name", class}, {"exception.class.name", exception}, {"exception.message", message}, {"exception.stacktrace", trace},
+		}...)
+	}
+	for _, h := range headers {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: "__connect.errors." + h[0], Value: []byte(h[1])})
 	}
 	s.Stats.DeadLetters.Add(1)
 	s.Health.sent.Add(1)
