@@ -108,6 +108,7 @@ func (s *instance) serve(n *node, controllers bool) {
 		GroupConfigs: config.NewTable(controller.GroupKeys()...), ClientMetricsConfigs: config.NewTable(controller.ClientMetricsKeys()...), Static: s.cfg.Static(), Log: s.log,
 		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: s.version, Started: n.started, Findings: n.findings}
 	options.LogLevel = s.logLevel
+	options.PlainPassword = func(user string) string { return s.plainPassword(n, user) }
 	options.Metrics = n.metrics.WritePage
 	if n.authorizer != nil {
 		options.Authorizer = n.authorizer

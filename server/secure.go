@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -110,6 +111,25 @@ func (s *instance) withJAASFile(n *node, listener string) login.Get {
 			"sasl.jaas.config", "listener", listener, "err", err)
 	}
 	return login.WithFile(login.For(listener, s.setting(n), "ssl.client.auth"), listener, file, s.log)
+}
+
+// plainPassword says where the settings of the listeners have a PLAIN password of a user, or returns "".
+func (s *instance) plainPassword(n *node, user string) string {
+	var places []string
+	for _, k := range s.sockets {
+		if k.sasl == nil || !k.sasl.PlainUser(user) {
+			continue
+		}
+		get := login.For(k.cfg.Name, s.setting(n))
+		_, ofMechanism := get("plain.sasl.jaas.config")
+		if _, ofListener := get("sasl.jaas.config"); ofMechanism || ofListener {
+			places = append(places, "the brokers' sasl.jaas.config for the listener "+k.cfg.Name)
+		} else {
+			file, _ := jaas.KafkaProperties().File() // it was read at the start
+			places = append(places, "the brokers' JAAS file "+file.Path)
+		}
+	}
+	return strings.Join(slices.Compact(places), " and in ")
 }
 
 // ownMachine reports whether a host to bind is reached from this machine alone.

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -41,4 +42,14 @@ func AlterCredentials(ctx context.Context, admin *kadm.Client, deletions []kadm.
 		}
 	}
 	return faults.Explain(err)
+}
+
+// FilePassword returns a warning if a file of the brokers also has a password of a user, which no change of a SCRAM credential ends.
+// It returns "" otherwise. Only Millrace reports that, in its message about a user that the request has named.
+func FilePassword(u kadm.DescribedUserSCRAM) string {
+	at := strings.Index(u.ErrMessage, "the PLAIN password of "+u.User+" still works")
+	if at < 0 {
+		return ""
+	}
+	return u.ErrMessage[at:] + "; with `up --secure`, change it in client.properties of the data directory and restart"
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -50,6 +51,16 @@ func describeUserScramCredentials(c *call, request *wire.DescribeUserScramCreden
 		if to := &response.Results[i]; to.ErrorCode == kafka.None && len(to.CredentialInfos) == 0 {
 			err := kafka.ResourceNotFound.Errorf("the user %q has no SCRAM credential", to.User)
 			to.ErrorCode, to.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
+		}
+	}
+	// Whoever changes or deletes a credential must learn that it is not the user's only one. Kafka's clients ignore a message without an error.
+	for i := 0; len(request.Users) > 0 && c.t.o.PlainPassword != nil && i < len(response.Results); i++ {
+		to := &response.Results[i]
+		if place := c.t.o.PlainPassword(to.User); place != "" && to.ErrorCode != kafka.DuplicateResource {
+			to.ErrorMessage = new(fmt.Sprintf("the PLAIN password of %s still works. It is in %s", to.User, place))
+			if to.ErrorCode != kafka.None {
+				to.ErrorMessage = new(fmt.Sprintf("the user %q has no SCRAM credential, but %s", to.User, *to.ErrorMessage))
+			}
 		}
 	}
 	return response

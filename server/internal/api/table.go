@@ -96,6 +96,8 @@ type Options struct {
 	TopicConfigs, BrokerConfigs, GroupConfigs, ClientMetricsConfigs, LinkConfigs *config.Table
 	// Static is the properties file.
 	Static map[string]string
+	// PlainPassword says where the node has a PLAIN password of a user, or returns "". It may be nil.
+	PlainPassword func(user string) string
 	// AutoAdvertised says that a listener tells each client the address it came in on (advertised.listeners=auto).
 	AutoAdvertised func(listener string) bool
 

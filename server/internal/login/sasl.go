@@ -176,6 +176,15 @@ func (s *SASL) Begin(mechanism string) Exchange {
 	return newScram(s, mechanism)
 }
 
+// PlainUser reports whether the listener's settings have a password of a user for PLAIN.
+func (s *SASL) PlainUser(user string) bool {
+	if !slices.Contains(s.Mechanisms(), plain) {
+		return false
+	}
+	passwords, _ := s.passwords() // invalid settings admit nobody
+	return passwords[user] != ""
+}
+
 // Password reports whether a user logs in by a password, with PLAIN or SCRAM, whatever protocol brought the two here.
 func (s *SASL) Password(user, password string) bool {
 	for _, mechanism := range s.Mechanisms() {

@@ -98,7 +98,7 @@ func userAddCommand() *cobra.Command {
 			cmd.PrintErrln("The user existed, and this has replaced its password. Clients need the new one for their next connection.")
 			warnOfTokens(cmd, cl, args[0])
 		}
-		warnOfPlain(cmd, &c, args[0])
+		warnOfPlain(cmd, &c, args[0], before[args[0]])
 		if file != "" {
 			cmd.PrintErrf("Its client properties, with the password, are in %s.\n", file)
 		} else if !stdin {
@@ -157,7 +157,7 @@ func userRemoveCommand() *cobra.Command {
 			return err
 		}
 		if u := users[args[0]]; u.Err != nil {
-			warnOfPlain(cmd, &c, args[0])
+			warnOfPlain(cmd, &c, args[0], u)
 			if errors.Is(u.Err, kerr.ResourceNotFound) {
 				return fmt.Errorf("there is no user %s", args[0])
 			}
@@ -169,7 +169,7 @@ func userRemoveCommand() *cobra.Command {
 			}
 			return command.Would(cmd, "remove the user %s", args[0])
 		}
-		if err := yes.Ask(cmd, "Remove the user %s? Clients can no longer log in with it.", args[0]); err != nil {
+		if err := yes.Ask(cmd, "Remove the user %s? Clients can no longer log in with its SCRAM password.", args[0]); err != nil {
 			return err
 		}
 		for _, info := range users[args[0]].CredInfos {
@@ -178,7 +178,7 @@ func userRemoveCommand() *cobra.Command {
 			}
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. The brokers close its SCRAM connections at their next request.\n", args[0])
-		warnOfPlain(cmd, &c, args[0])
+		warnOfPlain(cmd, &c, args[0], users[args[0]])
 		warnOfTokens(cmd, cl, args[0])
 		sayWhatRemains(cmd, cl, args[0])
 		return nil
@@ -186,8 +186,12 @@ func userRemoveCommand() *cobra.Command {
 	return cmd
 }
 
-// warnOfPlain warns if the command itself has authenticated as the user with PLAIN. Other PLAIN users are unknown to clients.
-func warnOfPlain(cmd *cobra.Command, c *command.Connection, user string) {
+// warnOfPlain warns if the user also has a PLAIN password. Of Apache Kafka that is known only if the command has authenticated with it.
+func warnOfPlain(cmd *cobra.Command, c *command.Connection, user string, described kadm.DescribedUserSCRAM) {
+	if warning := access.FilePassword(described); warning != "" {
+		cmd.PrintErrf("millrace: %s\n", warning)
+		return
+	}
 	read, err := c.Read()
 	if err != nil || !strings.EqualFold(read.Properties["sasl.mechanism"], "PLAIN") {
 		return
