@@ -113,10 +113,25 @@ func (l *Link) Status(ctx context.Context, topics ...string) (*Status, error) {
 		return nil, err
 	}
 	s, err := l.status(ctx, reports)
-	if err == nil && len(topics) > 0 {
+	if err != nil {
+		return nil, err
+	}
+	for i := range s.Topics {
+		s.Topics[i].forgetStaleLag()
+	}
+	if len(topics) > 0 {
 		err = s.limit(topics)
 	}
 	return s, err
+}
+
+// forgetStaleLag makes the lag of a paused copy unknown. Its leader knows the end of the source only as of the pause.
+func (t *Topic) forgetStaleLag() {
+	for i, p := range t.Partitions {
+		if p.State == Paused {
+			t.Behind, t.Partitions[i].Behind, t.Partitions[i].SourceEnd = nil, nil, nil
+		}
+	}
 }
 
 func (l *Link) status(ctx context.Context, reports []*report) (*Status, error) {

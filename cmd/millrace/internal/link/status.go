@@ -28,6 +28,7 @@ func statusCommand() *cobra.Command {
 		Long: `Status shows the linked topics of a link, or of all links. With names of topics it shows their partitions and groups.
 
 BEHIND is how many offsets the source has beyond those that consumers can read here, and how long ago that lag was zero.
+It is "-" if that is unknown, as for a paused copy, which does not ask the source.
 
 For a link in standby mode, status without topics also compares the clusters. It says whether a failover is possible and what it would
 lose, and exits with 1 if the standby is not ready. What cannot be compared is "unknown", and does not change the exit code.`,
