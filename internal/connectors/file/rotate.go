@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/rotation"
 )
 
@@ -34,11 +35,15 @@ func (s *source) find() error {
 		if !s.said {
 			s.said = true
 			s.Event("the file does not exist; the task waits for it", "file", s.name)
+			s.Report(connect.Report{Findings: []string{"The file " + s.name + " does not exist. The task waits for it."}})
 		}
 		return io.EOF
 	}
 	if err != nil {
 		return err
+	}
+	if s.said {
+		s.Report(connect.Report{})
 	}
 	s.said = false
 	fits := s.fits(f)
