@@ -21,6 +21,8 @@ const (
 type session struct {
 	name  string
 	until time.Time
+	// authorization is the header with the name and the password of a session of Passwords.
+	authorization string
 
 	mu     sync.Mutex // held while the provider is asked: a refresh token may be good for one use only
 	proof  oauth.Proof

@@ -1,4 +1,4 @@
-// Package signon signs browsers on to the console by OpenID Connect, and keeps their sessions.
+// Package signon signs browsers on to the console by OpenID Connect or by a password (password.go), and keeps their sessions.
 //
 //	GET any page ─▶ provider ─▶ GET /signon/callback ─▶ the page, with the cookie of a session
 //

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/console"
+	"github.com/millrace-io/millrace/internal/console/signon"
 	"github.com/millrace-io/millrace/internal/console/ui"
 	"github.com/millrace-io/millrace/internal/front"
 )
@@ -112,6 +114,16 @@ func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
 	return f, err
 }
 
+// WithSignIn moves the login of a console's server, if it has one, behind a sign-in page.
+func WithSignIn(server front.Config, publicURL string, console http.Handler) (front.Config, http.Handler) {
+	login := server.Login
+	if login == nil {
+		return server, console
+	}
+	server.Login = nil
+	return server, signon.NewPasswords(login, server, publicURL, console)
+}
+
 // serveConsole runs a console until the command ends.
 func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err error) {
 	if len(f.inert) > 0 {
@@ -136,7 +148,12 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 		return err
 	}
 	defer gate.Close()
-	web := front.New(front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}, c.Handler())
+	server := front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}
+	handler := c.Handler()
+	if f.SignOn == nil { // with single sign-on, passwords are for scripts
+		server, handler = WithSignIn(server, f.URL, handler)
+	}
+	web := front.New(server, handler)
 	web.OnClose(c.EndStreams)
 	for _, cluster := range enrolled {
 		reports := enrol("console", cluster, f.settings, front.Checks(f.listeners, f.required() || f.SignOn != nil, f.skipped()), log)

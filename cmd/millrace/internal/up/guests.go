@@ -108,7 +108,7 @@ func (all *doors) serve(nodes func() []*server.Server, memory *front.Memory) {
 	for _, g := range upGuests {
 		if d := all.of[g.flag]; d != nil {
 			d.memory, d.guarded = all.memory, g.guarded
-			d.gate = all.openGate(g.flag)
+			d.gate, d.signIn = all.openGate(g.flag), g.flag == "console"
 			d.serve(all.log, all.protected(g.flag, g.open(all, d)))
 		}
 	}
@@ -195,6 +195,7 @@ type door struct {
 	gate     *tenancy.Gate // nil without security
 	memory   *front.Memory
 	guarded  bool
+	signIn   bool          // browsers get a sign-in page, whose sessions outlast an idle guest
 	server   *front.Server // nil until the node has started
 	open     func(context.Context) (guest, error)
 	rest     time.Duration
@@ -236,18 +237,23 @@ func (d *door) serve(log command.Logger, open func(context.Context) (guest, erro
 	if d.gate != nil {
 		login = d.gate.Login()
 	}
-	d.server = front.New(front.Config{Name: d.what, Login: login, JSON: true, Guarded: d.guarded, Places: guestPlaces(), Memory: d.memory, Refuse: serve.RefuseGuest, Log: log},
-		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			handler, err := d.enter(r.Context())
-			if err != nil {
-				log.Error("an embedded service failed to start, so `millrace up` answers a request for that service with HTTP 503; the "+
-					"next request tries again", "service", d.what, "err", err)
-				front.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s failed to start: %v", d.what, err))
-				return
-			}
-			defer d.exit(log)
-			handler.ServeHTTP(w, r)
-		}))
+	server := front.Config{Name: d.what, Login: login, JSON: true, Guarded: d.guarded, Places: guestPlaces(), Memory: d.memory,
+		Refuse: serve.RefuseGuest, Log: log}
+	var entrance http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		handler, err := d.enter(r.Context())
+		if err != nil {
+			log.Error("an embedded service failed to start, so `millrace up` answers a request for that service with HTTP 503; the "+
+				"next request tries again", "service", d.what, "err", err)
+			front.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s failed to start: %v", d.what, err))
+			return
+		}
+		defer d.exit(log)
+		handler.ServeHTTP(w, r)
+	})
+	if d.signIn {
+		server, entrance = serve.WithSignIn(server, "", entrance)
+	}
+	d.server = front.New(server, entrance)
 	d.server.Serve(d.listener, d.tls)
 }
 
