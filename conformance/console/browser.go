@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,7 +44,7 @@ func profile(t testing.TB) string {
 	return dir
 }
 
-// open starts a browser for a console.
+// open starts a browser for a console. If the address has a name and a password, it signs in with them.
 func open(t testing.TB, base string) *tab {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
@@ -78,7 +79,33 @@ func open(t testing.TB, base string) *tab {
 		stop()
 		<-read
 	})
-	return &tab{TB: t, ctx: ctx, base: base, patience: patience}
+	p := &tab{TB: t, ctx: ctx, base: base, patience: patience}
+	if address, err := url.Parse(base); err == nil && address.User != nil {
+		user := address.User
+		address.User = nil
+		p.base = address.String()
+		password, _ := user.Password()
+		p.visit("/")
+		p.signIn(user.Username(), password)
+		p.loaded("Sign out")
+	}
+	return p
+}
+
+// signIn sends the form of the sign-in page with the keyboard.
+func (p *tab) signIn(name, password string) {
+	p.Helper()
+	p.fill("User name", name)
+	p.keys("\t" + password + "\r")
+}
+
+// loaded waits for a text of a document that may still have to replace the current one.
+func (p *tab) loaded(text string) {
+	p.Helper()
+	testrun.Await(p, p.patience, "a page with "+text, func() bool {
+		there, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("document.body.innerText.includes("+quote(text)+")"))
+		return err == nil && there
+	})
 }
 
 // tools are functions for the expressions below. While a dialog is open, they look only inside it.

@@ -25,7 +25,7 @@ func TestALinkIsCreatedVerifiedAndPromoted(t *testing.T) {
 	p.click("Create link")
 	p.see("copying", "a topic of this name exists here")
 	p.click("Pause invoices")
-	p.see("paused")
+	p.see("paused", "unknown")
 	p.pictures("links")
 	p.click("Verify orders")
 	p.see("in 1 partition are the same")

@@ -42,6 +42,10 @@ func TestAbortedRecordsAreMarkedAndNotExported(t *testing.T) {
 	}
 	p := open(t, web)
 	p.visit("/topics/orders")
+	p.see("paid", "1 record")
+	p.gone("cancelled")
+	p.click("More")
+	p.choose("Transactions", "all records")
 	p.see("paid", "not committed")
 	marked := until[string](p, "the marked rows", `[...document.querySelectorAll('td .warn')].map(e => e.closest('tr').textContent).join()`)
 	if !strings.Contains(marked, "cancelled") || strings.Contains(marked, "paid") {

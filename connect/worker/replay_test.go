@@ -113,7 +113,8 @@ func TestSinksShareADeadLetterQueue(t *testing.T) {
 	for _, sink := range []string{"a", "b"} {
 		c.CreateTopic(sink, 1)
 		write(&kgo.Record{Topic: sink, Value: []byte("v")})
-		n.put(sink, map[string]string{"connector.class": class.Class, "topics": sink, "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dead"})
+		n.put(sink, map[string]string{"connector.class": class.Class, "topics": sink, "errors.tolerance": "all",
+			"errors.deadletterqueue.topic.name": "dead"})
 		await(t, "the advice to replay", func() bool { return advised(sink) })
 	}
 	reader := c.Client(kgo.ConsumeTopics("dead"))

@@ -3,10 +3,12 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/access"
@@ -20,10 +22,10 @@ func (c *Console) accessRoutes() []route {
 		answers("POST /api/acls", manageCluster, c.createACLs),
 		answers("DELETE /api/acls", manageCluster, c.deleteACLs),
 		answers("GET /api/users", viewCluster, c.listUsers),
-		answers("PUT /api/users/{user}", manageCluster, c.putUser),
-		answers("DELETE /api/users/{user}", manageCluster, c.deleteUser),
+		answers("PUT /api/users/{user}", manageCluster, c.putUser).on(c.userBasis),
+		answers("DELETE /api/users/{user}", manageCluster, c.deleteUser).on(c.userBasis),
 		answers("GET /api/quotas", viewCluster, c.listQuotas),
-		answers("PUT /api/quotas", manageCluster, c.putQuota),
+		answers("PUT /api/quotas", manageCluster, c.putQuota).on(c.quotaBasis),
 	}
 }
 
@@ -158,6 +160,38 @@ func (c *Console) listUsers(r *call) (any, error) {
 	return map[string]any{"users": list}, nil
 }
 
+// userView is what a cluster knows of a user.
+type userView struct {
+	Mechanisms []string `json:"mechanisms"`
+	warned              // of a password in a file
+}
+
+// userBasis cannot include the password, of which brokers reveal nothing.
+func (c *Console) userBasis(r *call) (basis, error) {
+	name := r.PathValue("user")
+	users, err := c.admin.DescribeUserSCRAMs(r.ctx, name)
+	if err != nil {
+		return basis{}, err
+	}
+	u := users[name]
+	if u.Err != nil && !errors.Is(u.Err, kerr.ResourceNotFound) {
+		return basis{}, withMessage(u.Err, u.ErrMessage)
+	}
+	v := userView{[]string{}, filePassword(u)}
+	for _, by := range u.CredInfos {
+		v.Mechanisms = append(v.Mechanisms, by.Mechanism.String())
+	}
+	slices.Sort(v.Mechanisms)
+	return basis{what: "The user " + name, shown: v, fixed: v.Mechanisms, absent: len(v.Mechanisms) == 0}, nil
+}
+
+func filePassword(u kadm.DescribedUserSCRAM) (w warned) {
+	if text := access.FilePassword(u); text != "" {
+		w.Warnings = []string{text}
+	}
+	return w
+}
+
 // putUser makes a user, or gives one another password.
 func (c *Console) putUser(r *call) (any, error) {
 	var ask struct {
@@ -169,7 +203,9 @@ func (c *Console) putUser(r *call) (any, error) {
 	if ask.Password == "" {
 		return nil, errInvalid.with("The password is empty.")
 	}
-	return done{}, access.SetPassword(r.ctx, c.admin, r.PathValue("user"), ask.Password, mechanisms...)
+	name := r.PathValue("user")
+	users, _ := c.admin.DescribeUserSCRAMs(r.ctx, name) // only for the warning
+	return filePassword(users[name]), access.SetPassword(r.ctx, c.admin, name, ask.Password, mechanisms...)
 }
 
 func (c *Console) deleteUser(r *call) (any, error) {
@@ -186,7 +222,7 @@ func (c *Console) deleteUser(r *call) (any, error) {
 			return nil, err
 		}
 	}
-	return done{}, nil
+	return filePassword(users[name]), nil
 }
 
 // quotaLine is what holds for some clients.
@@ -201,6 +237,25 @@ type quotaPart struct {
 }
 
 func (c *Console) listQuotas(r *call) (any, error) {
+	list, err := c.quotas(r)
+	return map[string][]quotaLine{"quotas": list}, err
+}
+
+// quotaBasis has all limits of the entity that a request names.
+func (c *Console) quotaBasis(r *call) (basis, error) {
+	var ask quotaLine
+	if err := r.decode(&ask); err != nil {
+		return basis{}, err
+	}
+	list, err := c.quotas(r)
+	values := map[string]*float64{}
+	if i := slices.IndexFunc(list, func(q quotaLine) bool { return q.owner() == ask.owner() }); i >= 0 {
+		values = list[i].Values
+	}
+	return basis{what: "The quota of this entity", shown: values, fixed: values, absent: len(values) == 0}, err
+}
+
+func (c *Console) quotas(r *call) ([]quotaLine, error) {
 	all, err := access.Quotas(r.ctx, c.client)
 	if err != nil {
 		return nil, err
@@ -217,12 +272,12 @@ func (c *Console) listQuotas(r *call) (any, error) {
 		list = append(list, line)
 	}
 	slices.SortFunc(list, func(a, b quotaLine) int { return strings.Compare(a.owner(), b.owner()) })
-	return map[string]any{"quotas": list}, nil
+	return list, nil
 }
 
 func (q *quotaLine) owner() string {
 	var b strings.Builder
-	for _, part := range q.Entity {
+	for _, part := range slices.SortedFunc(slices.Values(q.Entity), func(a, b quotaPart) int { return strings.Compare(b.Type, a.Type) }) {
 		b.WriteString(part.Type + "=")
 		if part.Name != nil {
 			b.WriteString("=" + *part.Name)

@@ -16,7 +16,7 @@ import (
 // loggedFields are the fields of a request that the log of changes may have. Passwords, records and schemas are not among them.
 var loggedFields = []string{
 	"name", "partition", "partitions", "replicas", "total", "reset", "topics", "to", "acls", "entity", "values", "compatibility",
-	"force", "ignoreMembers", "cut", "topic", "format",
+	"force", "ignoreMembers", "cut", "topic", "format", "offsets", "subject",
 }
 
 // settingFields hold settings. Of brokers and connectors only the names are logged, since any value may be a secret.
@@ -24,7 +24,7 @@ var settingFields = []string{"set", "configs", "config"}
 
 // audit logs a request for a change or an export with its outcome, and any denial.
 func (c *Console) audit(r *http.Request, to route, p *permit, err error) {
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || strings.Contains(to.pattern, previewPath)
 	denied := err != nil && c.problem(err).status == http.StatusForbidden
 	if reads && !denied {
 		return

@@ -3,9 +3,11 @@ package console
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 
+	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/moves"
 )
 
@@ -43,6 +45,10 @@ type balanceBroker struct {
 	Bytes    int64  `json:"bytes"`
 }
 
+func newBalanceBroker(b moves.Broker) balanceBroker {
+	return balanceBroker{b.ID, b.Setting, b.Registered && !b.Fenced, b.Replicas, b.Leaders, b.Bytes}
+}
+
 // balance returns nil for a cluster without a balancer.
 func (c *Console) balance(ctx context.Context) (*balanceView, error) {
 	s, err := moves.Read(ctx, c.client)
@@ -52,7 +58,7 @@ func (c *Console) balance(ctx context.Context) (*balanceView, error) {
 	v := &balanceView{Mode: s.Mode, BytesPerSecond: s.BytesPerSecond, Note: s.Note, Moving: replicaMoves(s.Moving), Waiting: replicaMoves(s.Waiting),
 		Planned: s.Planned, Blocked: s.Blocked, BytesLeft: s.BytesLeft, LeftMs: s.Left.Milliseconds(), Brokers: []balanceBroker{}}
 	for _, b := range s.Brokers {
-		v.Brokers = append(v.Brokers, balanceBroker{b.ID, b.Setting, b.Registered && !b.Fenced, b.Replicas, b.Leaders, b.Bytes})
+		v.Brokers = append(v.Brokers, newBalanceBroker(b))
 	}
 	return v, nil
 }
@@ -78,4 +84,51 @@ func (c *Console) demote(r *call) (any, error) {
 		return nil, errInvalid.with("No broker can be demoted, because %v.", err)
 	}
 	return map[string]bool{"demoted": !cancel}, err
+}
+
+// balanced returns the balancer's status, and in it the broker that the path names.
+func (c *Console) balanced(r *call) (*moves.Status, *moves.Broker, error) {
+	id, err := strconv.ParseInt(r.PathValue("id"), 10, 32)
+	if err != nil {
+		return nil, nil, errInvalid.with("%q is not the id of a broker.", r.PathValue("id"))
+	}
+	s, err := moves.Read(r.ctx, c.client)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !s.Supported:
+		return nil, nil, errInvalid.with("No broker can be drained or demoted, because %v.", moves.ErrUnsupported)
+	case s.Broker(int32(id)) == nil:
+		return nil, nil, errNotFound.with("The cluster has no broker %d.", id)
+	}
+	return s, s.Broker(int32(id)), nil
+}
+
+// brokerBasis has the setting balance.broker, which a demotion and a drain replace.
+func (c *Console) brokerBasis(r *call) (basis, error) {
+	_, b, err := c.balanced(r)
+	if err != nil {
+		return basis{}, err
+	}
+	return basis{what: fmt.Sprint("The role of broker ", b.ID), shown: newBalanceBroker(*b), fixed: b.Setting}, nil
+}
+
+// drain has the balancer move all replicas off a broker. DELETE ends that.
+func (c *Console) drain(r *call) (any, error) {
+	s, b, err := c.balanced(r)
+	if err != nil {
+		return nil, err
+	}
+	next := balance.Drain
+	switch {
+	case r.Method != http.MethodDelete:
+	case b.Setting != balance.Drain.String():
+		return nil, errInvalid.with("Broker %d is not being drained.", b.ID)
+	case s.Mode == balance.Off.String():
+		next = balance.Open
+	default:
+		next = balance.Fill
+	}
+	defer c.changed()
+	return done{}, moves.SetBroker(r.ctx, c.client, b.ID, next.String())
 }

@@ -21,11 +21,11 @@ import (
 func (c *Console) configRoutes() []route {
 	return []route{
 		answers("GET /api/brokers/{id}/configs", viewCluster, c.brokerConfigs),
-		answers("PATCH /api/brokers/{id}/configs", manageCluster, c.changeBrokerConfigs),
+		answers("PATCH /api/brokers/{id}/configs", manageCluster, c.changeBrokerConfigs).on(c.configBasis(c.brokerOwner)),
 		answers("GET /api/topics/{topic}/configs", viewTopic, c.topicConfigs),
-		answers("PATCH /api/topics/{topic}/configs", manageTopic, c.changeTopicConfigs),
+		answers("PATCH /api/topics/{topic}/configs", manageTopic, c.changeTopicConfigs).on(c.configBasis(c.topicOwner)),
 		answers("GET /api/groups/{group}/configs", viewGroup, c.groupConfigs),
-		answers("PATCH /api/groups/{group}/configs", manageGroup, c.changeGroupConfigs),
+		answers("PATCH /api/groups/{group}/configs", manageGroup, c.changeGroupConfigs).on(c.configBasis(groupOwner)),
 	}
 }
 
@@ -98,6 +98,11 @@ func (c *Console) brokerConfigs(r *call) (any, error)       { return c.showConfi
 func (c *Console) changeBrokerConfigs(r *call) (any, error) { return c.changeConfigs(r, c.brokerOwner) }
 
 func (c *Console) showConfigs(r *call, of func(*call) (owner, error)) (any, error) {
+	list, err := c.readConfigs(r, of)
+	return map[string][]configLine{"configs": list}, err
+}
+
+func (c *Console) readConfigs(r *call, of func(*call) (owner, error)) ([]configLine, error) {
 	o, err := of(r)
 	if err != nil {
 		return nil, err
@@ -114,7 +119,7 @@ func (c *Console) showConfigs(r *call, of func(*call) (owner, error)) (any, erro
 		}
 		list = append(list, line)
 	}
-	return map[string]any{"configs": list}, nil
+	return list, nil
 }
 
 func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
@@ -142,12 +147,32 @@ func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 	return line
 }
 
-func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, error) {
-	var ask struct {
-		Set    settingMap `json:"set"`
-		Reset  []string   `json:"reset"`
-		DryRun bool       `json:"dryRun"`
+// configChange is the body of a PATCH of settings.
+type configChange struct {
+	Set    settingMap `json:"set"`
+	Reset  []string   `json:"reset"`
+	DryRun bool       `json:"dryRun"`
+}
+
+// configBasis has the settings that a request names, so a change of another setting is no conflict.
+func (c *Console) configBasis(of func(*call) (owner, error)) basisReader {
+	return func(r *call) (basis, error) {
+		var ask configChange
+		if err := r.decode(&ask); err != nil {
+			return basis{}, err
+		}
+		list, err := c.readConfigs(r, of)
+		list = slices.DeleteFunc(list, func(line configLine) bool {
+			_, set := ask.Set[line.Name]
+			return !set && !slices.Contains(ask.Reset, line.Name)
+		})
+		slices.SortFunc(list, func(a, b configLine) int { return strings.Compare(a.Name, b.Name) })
+		return basis{what: "The setting", shown: list, fixed: list}, err
 	}
+}
+
+func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, error) {
+	var ask configChange
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}

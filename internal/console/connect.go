@@ -3,13 +3,11 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/client/connectors"
 	connectapi "github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/redact"
 )
@@ -22,20 +20,25 @@ func (c *Console) connectRoutes() []route {
 		answers("GET /api/connect/{cluster}/connectors", anyRight, c.withWorker(listConnectors)),
 		answers("GET /api/connect/{cluster}/connectors/{connector}", viewConnector, c.withWorker(showConnector)),
 		answers("GET /api/connect/{cluster}/connectors/{connector}/explain", viewConnector, c.withWorker(explainConnector)),
-		answers("DELETE /api/connect/{cluster}/connectors/{connector}", manageConnector, c.withWorker(deleteConnector)),
+		answers("DELETE /api/connect/{cluster}/connectors/{connector}", manageConnector, c.withWorker(deleteConnector)).on(c.connectorBasis),
 		answers("GET /api/connect/{cluster}/connectors/{connector}/config", viewConnector, c.withWorker(connectorConfig)),
-		answers("PUT /api/connect/{cluster}/connectors/{connector}/config", manageConnector, c.withWorker(configureConnector)),
+		answers("PUT /api/connect/{cluster}/connectors/{connector}/config", manageConnector, c.withWorker(configureConnector)).
+			on(c.connectorBasis),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/pause", operateConnector, c.withWorker(steerConnector("PUT", "pause"))),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/resume", operateConnector, c.withWorker(steerConnector("PUT", "resume"))),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/stop", operateConnector, c.withWorker(steerConnector("PUT", "stop"))),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/restart", operateConnector, c.withWorker(restartConnector)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/tasks/{task}/restart", operateConnector, c.withWorker(restartTask)),
 		answers("GET /api/connect/{cluster}/connectors/{connector}/offsets", viewConnector, c.withWorker(connectorOffsets)),
-		answers("DELETE /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(resetConnector)),
-		answers("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)),
+		answers("DELETE /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(resetConnector)).
+			on(c.offsetsBasis),
+		answers("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)).
+			on(c.offsetsBasis),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)),
 		answers("GET /api/connect/{cluster}/connectors/{connector}/skip", viewConnector, c.withWorker(badRecords)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/skip", manageConnector, c.withWorker(skipRecord)),
+		answers("POST /api/connect/{cluster}/connectors/{connector}/dismiss", manageConnector, c.withWorker(dismissFindings)).
+			on(c.dismissalBasis),
 	}
 }
 
@@ -52,8 +55,7 @@ type connectorView struct {
 	Trace  *string           `json:"trace"`
 	Tasks  []taskLine        `json:"tasks"`
 	Topics []string          `json:"topics,omitempty"`
-	Config map[string]string `json:"config,omitempty"`
-	Hidden map[string]string `json:"hidden,omitempty"` // what a page shows at first for those of Config that may have a secret
+	Config map[string]string `json:"config,omitempty"` // without what may be a secret
 }
 
 type taskLine struct {
@@ -85,16 +87,13 @@ type connectorInfo struct {
 	Type   string            `json:"type"`
 }
 
-// connector returns a connector without its configuration. Errors may have passwords in addresses, which read-only users do not see.
+// connector returns a connector without its configuration. Errors may have passwords in addresses, which it hides.
 func (r *call) connector(name string, s connectorStatus, i connectorInfo) connectorView {
 	trace := func(text string) *string {
 		if text == "" {
 			return nil
 		}
-		if !r.may(manageConnector, name) {
-			text = redact.Text(text, redact.Secrets(i.Config)...)
-		}
-		return &text
+		return new(redact.Text(text, redact.Secrets(i.Config)...))
 	}
 	v := connectorView{Name: name, Type: s.Type, Class: i.Config["connector.class"], State: strings.ToLower(s.Connector.State), Worker: s.Connector.Worker, Trace: trace(s.Connector.Trace), Tasks: []taskLine{}}
 	if v.Type == "" {
@@ -130,12 +129,20 @@ func severity(state string) int {
 // withWorker is for operations of a Connect cluster.
 func (c *Console) withWorker(do func(*call, *service) (any, error)) operation {
 	return func(r *call) (any, error) {
-		w := c.workers[r.PathValue("cluster")]
-		if w == nil {
-			return nil, errNotFound.with("There is no Connect cluster %q.", r.PathValue("cluster"))
+		w, err := c.worker(r)
+		if err != nil {
+			return nil, err
 		}
 		return do(r, w)
 	}
+}
+
+// worker returns the Connect cluster that the path names.
+func (c *Console) worker(r *call) (*service, error) {
+	if w := c.workers[r.PathValue("cluster")]; w != nil {
+		return w, nil
+	}
+	return nil, errNotFound.with("There is no Connect cluster %q.", r.PathValue("cluster"))
 }
 
 func listConnectors(r *call, w *service) (any, error) {
@@ -198,69 +205,9 @@ func showConnector(r *call, w *service) (any, error) {
 		return nil, statusErr
 	}
 	v := r.connector(name, status, info)
-	v.Hidden = withoutSecrets(r, w, info.Config)
-	if r.readOnly { // users who can change it need the secrets, since they write the whole configuration back
-		info.Config = maps.Clone(v.Hidden)
-	}
-	maps.DeleteFunc(v.Hidden, func(key, shown string) bool { return shown == info.Config[key] })
-	v.Config, v.Topics = info.Config, append([]string{}, topics[name].Topics...)
+	v.Config, v.Topics = withoutSecrets(r, w, info.Config), append([]string{}, topics[name].Topics...)
 	slices.Sort(v.Topics)
 	return v, nil
-}
-
-func connectorConfig(r *call, w *service) (any, error) {
-	config := map[string]string{}
-	err := w.call(r.ctx, "GET", pathOf("connectors", r.PathValue("connector"), "config"), nil, &config)
-	if err == nil && r.readOnly {
-		config = withoutSecrets(r, w, config)
-	}
-	return map[string]any{"config": config}, err
-}
-
-// withoutSecrets returns the configuration of a connector without what may be a secret.
-func withoutSecrets(r *call, w *service, config map[string]string) map[string]string {
-	var declared []connectors.Setting
-	if class := config["connector.class"]; class != "" {
-		err := w.call(r.ctx, "GET", pathOf("connector-plugins", class, "config"), nil, &declared)
-		if err != nil && !missing(err) { // a worker before Kafka 3.2 has none; after another error, any key may be a password
-			for name := range config {
-				declared = append(declared, connectors.Setting{Name: name, Type: "PASSWORD"})
-			}
-		}
-	}
-	return connectors.WithoutSecrets(config, declared)
-}
-
-// configureConnector makes a connector, or gives one another configuration.
-func configureConnector(r *call, w *service) (any, error) {
-	var ask struct {
-		Config settingMap `json:"config"`
-	}
-	if err := r.decode(&ask); err != nil {
-		return nil, err
-	}
-	if err := connectors.RefuseHidden(ask.Config); err != nil {
-		return nil, errInvalid.with("%v.", err)
-	}
-	answer := new(warned)
-	return answer, w.call(r.ctx, "PUT", pathOf("connectors", r.PathValue("connector"), "config"), ask.Config, answer)
-}
-
-// validateConnector has the worker validate a configuration, and returns its answer: a definition and a value for each key.
-func validateConnector(r *call, w *service) (any, error) {
-	var ask struct {
-		Config settingMap `json:"config"`
-	}
-	if err := r.decode(&ask); err != nil {
-		return nil, err
-	}
-	class := ask.Config["connector.class"]
-	if class == "" {
-		return nil, errInvalid.with("The configuration has no connector.class.")
-	}
-	var answer any
-	err := w.call(r.ctx, "PUT", pathOf("connector-plugins", class, "config", "validate"), ask.Config, &answer)
-	return answer, err
 }
 
 func listPlugins(r *call, w *service) (any, error) {

@@ -2,8 +2,11 @@ package console
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/client/rowdiff"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -17,7 +20,9 @@ type connectorExplanation struct {
 }
 
 // explainConnector passes on the sentences of the worker. A worker of Apache Kafka has none, so there they are the causes of failures.
-func explainConnector(r *call, w *service) (any, error) {
+func explainConnector(r *call, w *service) (any, error) { return explanationOf(r, w) }
+
+func explanationOf(r *call, w *service) (connectorExplanation, error) {
 	name, e := r.PathValue("connector"), connectorExplanation{Findings: []string{}, Events: []string{}}
 	err := w.call(r.ctx, "GET", pathOf("connectors", name, "explain"), nil, &e)
 	if missing(err) {
@@ -26,10 +31,13 @@ func explainConnector(r *call, w *service) (any, error) {
 			e.Findings = status.failures()
 		}
 	}
-	if err == nil && !r.may(manageConnector, name) {
+	if err == nil {
 		var config map[string]string
-		if err := w.call(r.ctx, "GET", pathOf("connectors", name, "config"), nil, &config); err != nil && !missing(err) && !forbidden(err) {
-			return nil, err
+		if permitOf(r.Request).readsStore(w) { // the worker would log a denial at each refresh of the page
+			var err error
+			if config, err = storedConfig(r, w, name); err != nil && !missing(err) && !forbidden(err) {
+				return e, err
+			}
 		}
 		known := redact.Secrets(config)
 		e.Summary = redact.Text(e.Summary, known...)
@@ -55,12 +63,46 @@ func (s connectorStatus) failures() []string {
 	return all
 }
 
-// causeOf returns the line of a stack trace that names the first cause. Java's first line mostly says only that the task has ended.
+// dismissalBasis has the lasting findings of a connector, each of which names the command that clears it.
+func (c *Console) dismissalBasis(r *call) (basis, error) {
+	w, err := c.worker(r)
+	if err != nil {
+		return basis{}, err
+	}
+	e, err := explanationOf(r, w)
+	lasting := slices.DeleteFunc(e.Findings, func(sentence string) bool {
+		return !strings.Contains(sentence, "`millrace connect dismiss ") && !strings.HasPrefix(sentence, "Further findings ")
+	})
+	slices.Sort(lasting)
+	return basis{what: "The list of findings", shown: lasting, fixed: lasting}, err
+}
+
+// dismissFindings clears the lasting findings of a connector, as `millrace connect dismiss` does.
+func dismissFindings(r *call, w *service) (any, error) {
+	name := r.PathValue("connector")
+	var answer rowdiff.Response
+	err := w.call(r.ctx, "POST", pathOf("connectors", name, "verify"), rowdiff.Request{Step: rowdiff.Dismiss, Sink: name}, &answer)
+	return map[string]int{"dismissed": answer.Dismissed}, err
+}
+
+// stackStart matches the line at which the message of a Java exception or of a Go panic ends.
+var stackStart = regexp.MustCompile(`\n(\tat |\s*\.\.\. \d+ more|goroutine \d+ )`)
+
+// causeOf returns the message of the first cause in a stack trace, in one line. Java's first line mostly says only that the task has
+// ended, and a database driver may give its reason on a later line.
 func causeOf(trace string) string {
 	const mark = "\nCaused by: "
 	if at := strings.LastIndex(trace, mark); at >= 0 {
 		trace = trace[at+len(mark):]
 	}
-	line, _, _ := strings.Cut(strings.TrimSpace(trace), "\n")
-	return strings.TrimSpace(line)
+	return shortened(strings.Join(strings.Fields(stackStart.Split(trace, 2)[0]), " "), 1000)
+}
+
+// shortened leaves out the middle of a long error, because an error ends with its cause.
+func shortened(text string, length int) string {
+	characters := []rune(text)
+	if len(characters) <= length {
+		return text
+	}
+	return string(characters[:length/3]) + " … " + string(characters[len(characters)-2*length/3:])
 }

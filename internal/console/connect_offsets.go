@@ -23,14 +23,39 @@ func connectorOffsets(r *call, w *service) (any, error) {
 	if r.readOnly { // the offset of a source may have an address with a login, or the key of a row
 		return nil, r.require(manageConnector, name)
 	}
+	list, err := readOffsets(r, w)
+	return map[string][]connectorOffset{"offsets": list}, err
+}
+
+// offsetsState is a connector in the preview of a change of its offsets.
+type offsetsState struct {
+	State   string            `json:"state"`
+	Offsets []connectorOffset `json:"offsets"`
+}
+
+func (c *Console) offsetsBasis(r *call) (basis, error) {
+	w, err := c.worker(r)
+	if err != nil {
+		return basis{}, err
+	}
+	name := r.PathValue("connector")
+	var status connectorStatus
+	if err := w.call(r.ctx, "GET", pathOf("connectors", name, "status"), nil, &status); err != nil {
+		return basis{}, err
+	}
+	list, err := readOffsets(r, w)
+	return basis{what: "The position of the connector " + name, shown: offsetsState{strings.ToLower(status.Connector.State), list}, fixed: list}, err
+}
+
+func readOffsets(r *call, w *service) ([]connectorOffset, error) {
 	var all struct{ Offsets []workerOffset }
-	err := w.call(r.ctx, "GET", pathOf("connectors", name, "offsets"), nil, &all)
+	err := w.call(r.ctx, "GET", pathOf("connectors", r.PathValue("connector"), "offsets"), nil, &all)
 	list := []connectorOffset{}
 	for _, o := range all.Offsets {
 		list = append(list, connectorOffset{string(o.Partition), string(o.Offset)})
 	}
 	slices.SortFunc(list, func(a, b connectorOffset) int { return strings.Compare(a.Partition, b.Partition) })
-	return map[string][]connectorOffset{"offsets": list}, err
+	return list, err
 }
 
 // resetConnector deletes all offsets of a stopped connector.

@@ -410,15 +410,20 @@ func TestTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for query, want := range map[string]string{"": "e d c b a", "?isolation=read_committed": "c a", "?isolation=read_committed&from=oldest": "a c", "?from=oldest&limit=2": "a b"} {
+	for query, want := range map[string]string{"": "c a", "?isolation=read_committed": "c a", "?from=oldest": "a c",
+		"?isolation=read_uncommitted": "e d c b a", "?isolation=read_uncommitted&from=oldest&limit=2": "a b"} {
 		var p page
 		if s.get("/api/topics/t/records"+query, &p); p.values() != want {
 			t.Errorf("%s: %s, want %s", query, p.values(), want)
 		}
 	}
+	s.refuses(200, "An open transaction holds back", "GET topics/t/records")
+	s.refuses(404, "not committed", "GET topics/t/records/0/2")
+	s.refuses(200, `"counted":null`, "GET topics/t?count=true")
 	if err := client.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
+	s.must(`GET topics/t?count=true => "counted":2`) // of ten offsets
 }
 
 func TestGuards(t *testing.T) {
@@ -576,9 +581,8 @@ func TestTail(t *testing.T) {
 					}
 					event.Write(b)
 				}
-				_, rest, _ := strings.Cut(event.String(), "id: ")
-				id, _, _ = strings.Cut(rest, "\n")
-				_, rest, _ = strings.Cut(event.String(), `"text":"`)
+				id, _, _ = strings.Cut(event.String()[strings.LastIndex(event.String(), "id: ")+len("id: "):], "\n")
+				_, rest, _ := strings.Cut(event.String(), `"text":"`)
 				value, _, _ = strings.Cut(rest, `"`)
 				return id, value
 			}, func() error {

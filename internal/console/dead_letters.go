@@ -99,6 +99,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 		Again   bool     `json:"again"`
 		Guess   bool     `json:"guess"`
 		DryRun  bool     `json:"dryRun"`
+		Preview string   `json:"preview"` // the id of a dry run
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -132,6 +133,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 		if !ask.DryRun {
 			j.alone = q.Group
 		}
+		how.Limit = func(s *transfer.Selection) error { return c.jobs.limit(j, ask.DryRun, ask.Preview, s) }
 		j.work = func(_ io.Writer, report func(transfer.Progress) error) (transfer.Progress, error) {
 			return q.Resend(j.ctx, how, report)
 		}

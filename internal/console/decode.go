@@ -118,7 +118,7 @@ func (c *Console) subjectFinder(r *call) decode.Finder {
 	return func(ctx context.Context, name string) (format.Parsed, error) {
 		subject, _, _ := subjects.CutVersion(name)
 		if c.registry == nil {
-			return nil, errNotFound.with("This console has no schema registry.")
+			return nil, errNoRegistry
 		}
 		if err := r.require(viewSubject, subject); err != nil {
 			return nil, err
@@ -203,7 +203,8 @@ func (c *content) is(text []byte) bool {
 	if c.text == nil && c.raw != nil && len(c.raw) <= len(text) {
 		return c.show(2*len(c.raw)).Text == string(text)
 	}
-	return bytes.Equal(c.text, text)
+	var unquoted string // a string with a schema is shown as JSON
+	return bytes.Equal(c.text, text) || c.schema != nil && json.Unmarshal(c.text, &unquoted) == nil && unquoted == string(text)
 }
 
 func contains(b, lower []byte) bool { return index(b, lower) >= 0 }

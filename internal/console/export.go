@@ -114,9 +114,7 @@ func (c *Console) exportRecords(r *call) (any, error) {
 		return nil, errInvalid.with("format is %q; it is json or csv.", ask.Format)
 	}
 	return c.newJob(r, func(j *job) error {
-		// JSON lines can be imported, which would commit aborted records.
-		committed := ask.Format != "csv" && r.URL.Query().Get("isolation") == ""
-		s, err := c.selection(j.ctx, r, ask.Records, committed)
+		s, err := c.selection(j.ctx, r, ask.Records, false)
 		j.file = topic + extension
 		j.work = func(file io.Writer, report func(transfer.Progress) error) (transfer.Progress, error) {
 			if ask.Format == "csv" {
@@ -142,6 +140,7 @@ func (c *Console) resendRecords(r *call) (any, error) {
 		Records  []string `json:"records"` // null for all that the search finds
 		KeepTime bool     `json:"keepTime"`
 		DryRun   bool     `json:"dryRun"`
+		Preview  string   `json:"preview"` // the id of a dry run
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -162,6 +161,9 @@ func (c *Console) resendRecords(r *call) (any, error) {
 		}
 		to, err := transfer.NewResender(r.ctx, s.Topic, ask.To, c.writerUnless(ask.DryRun))
 		if err != nil {
+			return err
+		}
+		if err := c.jobs.limit(j, ask.DryRun, ask.Preview, &s.Selection); err != nil {
 			return err
 		}
 		to.KeepTime = ask.KeepTime

@@ -66,7 +66,8 @@ func groupFindings(all []*group, err error, report *health.Report) (list []findi
 		text := fmt.Sprintf("group %s %s. %s", g.Name, state, strings.TrimSuffix(g.Finding.Reason, "."))
 		f := finding.New(groupCodes[g.Finding.Condition], finding.Subject("group", g.Name), text)
 		if strings.HasPrefix(g.Name, "connect-") && f.Code == finding.GroupNotRead {
-			f.Remedy = "The group is named like that of a sink connector. Resume or restart the connector; `millrace connect list` shows its state."
+			f.Remedy = "The group is named like that of a sink connector. If `millrace connect list` shows the connector, resume or restart it. " +
+				"If the connector was deleted, delete this group too."
 		}
 		list = append(list, f)
 	}
@@ -149,7 +150,8 @@ func (r *call) connectorFindings(w workerReport, report *health.Report) []findin
 		case c.Worst == "retrying":
 			code, state = finding.ConnectorStalled, "retries"
 		}
-		f := finding.New(code, finding.Subject("connector", c.Name), strings.TrimSuffix(fmt.Sprintf("connector %s %s: %.300s", c.Name, state, c.Cause), ": "))
+		text := fmt.Sprintf("connector %s %s: %s", c.Name, state, shortened(c.Cause, 300))
+		f := finding.New(code, finding.Subject("connector", c.Name), strings.TrimSuffix(text, ": "))
 		if w.judges && report.Judged && code != finding.ConnectorFailed {
 			f.Severity = finding.Note
 		}

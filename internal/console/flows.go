@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/kafka"
 )
 
@@ -20,6 +21,7 @@ type Flow struct {
 	Records        *int64        // that the source has and the target does not; nil if unknown
 	Behind         time.Duration // the age of the first of them
 	Err            error         // why the rest is unknown
+	Halt           error         // why the flow does not copy, however little it is behind; nil if it runs
 }
 
 func (f Flow) name() string { return f.Source + "->" + f.Target }
@@ -39,6 +41,7 @@ type flowLine struct {
 	Lag     *int64   `json:"lag"`
 	Delay   *float64 `json:"delay"`   // seconds
 	Problem *string  `json:"problem"` // what keeps it back
+	State   string   `json:"state"`   // copying, late, stopped or unknown
 }
 
 func (c *Console) flowRoutes() []route {
@@ -53,7 +56,7 @@ func (c *Console) listFlows(r *call) (any, error) {
 	}
 	list := []flowLine{}
 	for _, f := range all {
-		line := flowLine{Name: f.name(), Source: f.Source, Target: f.Target, Topics: f.Topics, Problem: f.problem()}
+		line := flowLine{Name: f.name(), Source: f.Source, Target: f.Target, Topics: f.Topics, Problem: f.problem(), State: f.state()}
 		if f.Err == nil {
 			line.Lag, line.Delay = f.Records, new(f.Behind.Seconds())
 		}
@@ -62,12 +65,26 @@ func (c *Console) listFlows(r *call) (any, error) {
 	return map[string]any{"flows": list}, nil
 }
 
+func (f Flow) state() string {
+	switch {
+	case f.Err != nil:
+		return "unknown"
+	case f.Halt != nil:
+		return "stopped"
+	case f.Behind >= flowLate:
+		return "late"
+	}
+	return "copying"
+}
+
 func (f Flow) problem() *string {
 	switch {
 	case errors.Is(f.Err, context.DeadlineExceeded):
 		return new(fmt.Sprintf("The flow cannot be measured: %s or %s does not answer in time.", f.Source, f.Target))
 	case f.Err != nil:
 		return new(fmt.Sprintf("The flow cannot be measured: %v.", f.Err))
+	case f.Halt != nil:
+		return new(fmt.Sprintf("The flow is %v.", f.Halt))
 	case f.Behind < flowLate:
 		return nil
 	case f.Records == nil:
@@ -117,6 +134,10 @@ func (c *Console) flowsByHeartbeats(ctx context.Context) ([]Flow, error) {
 	}
 	times := c.timestampsAt(ctx, last)
 	var flows []Flow
+	var all []*groups.Group
+	if len(beats) > 0 {
+		all, _ = groups.List(ctx, c.client, nil, nil) // without them, the age of the heartbeats shows a stop, but later
+	}
 	for _, topic := range beats.Names() {
 		f := Flow{Source: strings.TrimSuffix(topic, ".heartbeats"), Target: "this cluster"}
 		if c.cfg.Name != "" {
@@ -131,6 +152,9 @@ func (c *Console) flowsByHeartbeats(ctx context.Context) ([]Flow, error) {
 			f.Behind = max(0, time.Since(at.Time))
 		} else {
 			f.Err = fmt.Errorf("%s has no heartbeat that can be read", topic)
+		}
+		if g := groups.Find(all, f.Source+"-mm2"); g != nil && g.Idle() && f.Behind > flowsFresh { // MirrorMaker 2's default group
+			f.Halt = fmt.Errorf("not running: its group %s has no members", g.Name)
 		}
 		flows = append(flows, f)
 	}

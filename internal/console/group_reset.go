@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -16,11 +18,19 @@ import (
 // resetAsk is the body of a reset.
 type resetAsk struct {
 	Topics []topicPartitions `json:"topics"` // null for all in which the group has committed, except internal ones of a streams group; a topic without partitions is all of them
-	To     string            `json:"to"`     // earliest, latest, offset, time or shift
+	To     string            `json:"to"`     // earliest, latest, offset, time, shift or offsets
 	Value  *int64            `json:"value"`  // the offset, the milliseconds since 1970, or by how many records
 	DryRun bool              `json:"dryRun"`
 	// CommittedOnly leaves out the partitions without a committed offset, as `millrace group reset` does by default.
 	CommittedOnly bool `json:"committedOnly"`
+	// Offsets replaces Topics for to=offsets, by which a page applies the offsets of its preview.
+	Offsets []partitionOffset `json:"offsets"`
+}
+
+type partitionOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
 }
 
 // resetView is the response to a reset.
@@ -39,20 +49,74 @@ type resetLine struct {
 	Clamped   bool   `json:"clamped,omitempty"` // the offset that was asked for is outside the log
 }
 
+// plannedReset is a reset that has not been committed.
+type plannedReset struct {
+	group *groups.Group
+	plan  groups.Plan
+	view  resetView
+	ids   map[string]kadm.TopicID // of the topics of the plan
+}
+
 // resetGroup sets the offsets of a group. Offsets outside the log become its start or its end.
 func (c *Console) resetGroup(r *call) (any, error) {
 	var ask resetAsk
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
+	if !ask.DryRun && r.readOnly {
+		return nil, r.require(manageGroup, r.PathValue("group"))
+	}
+	reset, err := c.prepareReset(r, ask)
+	if err != nil {
+		return nil, err
+	}
+	if ask.DryRun {
+		return reset.view, nil
+	}
+	refused, err := groups.Commit(r.ctx, c.groupAdmin(), reset.group, reset.plan.Offsets())
+	if len(refused) > 0 {
+		err = refused[0].Err
+	}
+	c.changed()
+	return reset.view, err
+}
+
+// resetBasis has the committed offsets that a reset replaces. The ends of the partitions may move meanwhile.
+func (c *Console) resetBasis(r *call) (basis, error) {
+	var ask resetAsk
+	if err := r.decode(&ask); err != nil {
+		return basis{}, err
+	}
+	reset, err := c.prepareReset(r, ask)
+	if err != nil {
+		return basis{}, err
+	}
+	before := map[string]*int64{}
+	for _, s := range reset.plan {
+		before[fmt.Sprint(s.Topic, "/", s.Partition, "/", reset.ids[s.Topic])] = s.Before
+	}
+	return basis{what: "The group " + reset.group.Name, shown: reset.view, fixed: before}, nil
+}
+
+// check validates a request, and derives its topics from its offsets.
+func (ask *resetAsk) check() error {
 	needs := ask.To == "offset" || ask.To == "time" || ask.To == "shift"
 	switch {
-	case !needs && ask.To != "earliest" && ask.To != "latest":
-		return nil, errInvalid.with("to is %q; it is earliest, latest, offset, time or shift.", ask.To)
+	case !needs && ask.To != "earliest" && ask.To != "latest" && ask.To != "offsets":
+		return errInvalid.with("to is %q; it is earliest, latest, offset, time, shift or offsets.", ask.To)
 	case needs != (ask.Value != nil):
-		return nil, errInvalid.with("value goes with offset, time and shift, and with nothing else.")
-	case !ask.DryRun && r.readOnly:
-		return nil, r.require(manageGroup, r.PathValue("group"))
+		return errInvalid.with("value goes with offset, time and shift, and with nothing else.")
+	case (ask.To == "offsets") != (ask.Offsets != nil), ask.Offsets != nil && ask.Topics != nil:
+		return errInvalid.with("offsets goes with to=offsets, and replaces topics.")
+	case ask.Offsets != nil:
+		ask.Topics = byTopic(ask.target().Offsets.Sorted())
+	}
+	return nil
+}
+
+func (c *Console) prepareReset(r *call, ask resetAsk) (*plannedReset, error) {
+	if err := ask.check(); err != nil {
+		return nil, err
 	}
 	name := r.PathValue("group")
 	g, err := c.findGroup(r.ctx, name)
@@ -74,7 +138,11 @@ func (c *Console) resetGroup(r *call) (any, error) {
 			return nil, err
 		}
 	}
-	scope, err := c.resetScope(r.ctx, ask, g)
+	m, err := c.clusterNow(r.ctx)
+	if err != nil {
+		return nil, err
+	}
+	scope, err := resetScope(m, ask, g)
 	if err != nil {
 		return nil, err
 	}
@@ -85,31 +153,17 @@ func (c *Console) resetGroup(r *call) (any, error) {
 	if len(scope) == 0 && ask.CommittedOnly {
 		return nil, errInvalid.with("The group has no committed offset in these partitions, so the reset would leave out all of them.")
 	}
-	plan, err := c.planReset(r.ctx, g, scope, ask.target())
-	v := resetView{Offsets: []resetLine{}, LeftOut: byTopic(leftOut)}
-	for _, s := range plan {
-		v.Offsets = append(v.Offsets, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After})
+	reset := &plannedReset{group: g, view: resetView{Offsets: []resetLine{}, LeftOut: byTopic(leftOut)}, ids: map[string]kadm.TopicID{}}
+	reset.plan, err = c.planReset(r.ctx, g, scope, ask.target())
+	for _, s := range reset.plan {
+		reset.ids[s.Topic] = m.Topics[s.Topic].ID
+		reset.view.Offsets = append(reset.view.Offsets, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After})
 	}
-	if err != nil || ask.DryRun {
-		return v, err
-	}
-	refused, err := groups.Commit(r.ctx, c.groupAdmin(), g, plan.Offsets())
-	if len(refused) > 0 {
-		err = refused[0].Err
-	}
-	c.changed()
-	if err != nil {
-		return nil, err
-	}
-	return v, nil
+	return reset, err
 }
 
 // resetScope returns the partitions that a request selects. Where no topics are named, internal ones are left out.
-func (c *Console) resetScope(ctx context.Context, ask resetAsk, g *groups.Group) ([]kafka.TopicPartition, error) {
-	m, err := c.clusterNow(ctx)
-	if err != nil {
-		return nil, err
-	}
+func resetScope(m kadm.Metadata, ask resetAsk, g *groups.Group) ([]kafka.TopicPartition, error) {
 	if ask.Topics == nil {
 		for _, topic := range g.Topics() {
 			if m.Topics.Has(topic) && !slices.Contains(g.Internal, topic) {
@@ -148,6 +202,13 @@ func (c *Console) planReset(ctx context.Context, g *groups.Group, scope []kafka.
 }
 
 func (ask *resetAsk) target() groups.Target {
+	if ask.To == "offsets" {
+		given := offsets.Map{}
+		for _, o := range ask.Offsets {
+			given[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.Offset
+		}
+		return groups.Target{To: offsets.Position{Kind: offsets.Start}, Offsets: given}
+	}
 	if ask.To == "shift" { // the console counts a partition without an offset as unread
 		return groups.Target{Shift: ask.Value, Uncommitted: &offsets.Position{Kind: offsets.Start}}
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -21,9 +22,9 @@ func (c *Console) groupRoutes() []route {
 		answers("GET /api/topics/{topic}/groups", viewTopic, c.groupsOfTopic),
 		answers("GET /api/groups/{group}", viewGroup, c.showGroup),
 		answers("GET /api/groups/{group}/explain", viewGroup, c.explainGroup),
-		answers("DELETE /api/groups/{group}", manageGroup, c.deleteGroup),
-		answers("POST /api/groups/{group}/reset", viewGroup, c.resetGroup), // a preview; resetGroup checks the right to reset
-		answers("DELETE /api/groups/{group}/offsets", manageGroup, c.deleteGroupOffsets),
+		answers("DELETE /api/groups/{group}", manageGroup, c.deleteGroup).on(c.groupBasis),
+		answers("POST /api/groups/{group}/reset", viewGroup, c.resetGroup).on(c.resetBasis), // resetGroup checks the right to reset
+		answers("DELETE /api/groups/{group}/offsets", manageGroup, c.deleteGroupOffsets).on(c.groupBasis),
 	}
 }
 
@@ -326,6 +327,27 @@ func byTopic(partitions []kafka.TopicPartition) []topicPartitions {
 		all = append(all, topicPartitions{topic, topics[topic]})
 	}
 	return all
+}
+
+// groupBasis has the committed offsets of a group, or those of the parameter topic. Its lag may grow meanwhile.
+func (c *Console) groupBasis(r *call) (basis, error) {
+	now, _, err := c.backlogNow(r.ctx, r.PathValue("group"))
+	if err != nil {
+		return basis{}, err
+	}
+	if err := cmp.Or(now.Err, now.OffsetsErr); err != nil {
+		return basis{}, err
+	}
+	g, committed := newGroup(now, paceLine{}), map[string]int64{}
+	if topic := r.URL.Query().Get("topic"); topic != "" {
+		g.Offsets = slices.DeleteFunc(g.Offsets, func(o offsetLine) bool { return o.Topic != topic })
+	}
+	for _, o := range g.Offsets {
+		if o.Committed != nil {
+			committed[fmt.Sprint(o.Topic, "/", o.Partition)] = *o.Committed
+		}
+	}
+	return basis{what: "The group " + g.Name, shown: g, fixed: committed}, nil
 }
 
 func (c *Console) deleteGroup(r *call) (any, error) {

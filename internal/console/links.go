@@ -17,11 +17,11 @@ func (c *Console) linkRoutes() []route {
 	return []route{
 		answers("GET /api/links", viewCluster, c.listLinks),
 		answers("POST /api/links", manageCluster, c.createLink),
-		answers("DELETE /api/links/{link}", manageCluster, c.onLink(deleteLink)),
-		answers("POST /api/links/{link}/promote", manageCluster, c.onLink(promoteCopies)),
+		answers("DELETE /api/links/{link}", manageCluster, c.onLink(deleteLink)).on(c.linkBasis),
+		answers("POST /api/links/{link}/promote", manageCluster, c.onLink(promoteCopies)).on(c.linkBasis),
 		answers("POST /api/links/{link}/pause", manageCluster, c.onLink(pauseCopies)),
-		answers("POST /api/links/{link}/resume", manageCluster, c.onLink(resumeCopies)),
-		answers("POST /api/links/{link}/restart", manageCluster, c.onLink(restartCopies)),
+		answers("POST /api/links/{link}/resume", manageCluster, c.onLink(resumeCopies)).on(c.linkBasis),
+		answers("POST /api/links/{link}/restart", manageCluster, c.onLink(restartCopies)).on(c.linkBasis),
 		answers("POST /api/links/{link}/back", manageCluster, c.onLink(linkBack)),
 		answers("POST /api/links/{link}/check", manageCluster, c.onLink(verifyCopies)),
 	}
@@ -160,6 +160,34 @@ func (r *call) decodeTopics(ask any, named *linkTopics, n need) error {
 		}
 	}
 	return nil
+}
+
+// copyDecision is what matters of a copy for a promotion, a truncation or a restart. Its lag may change meanwhile.
+type copyDecision struct {
+	Stopped bool
+	Cut     int64
+}
+
+// linkBasis has the source of a link, and the copies that the parameter topic names, or all.
+func (c *Console) linkBasis(r *call) (basis, error) {
+	l, err := links.Open(r.ctx, c.client, r.PathValue("link"))
+	if err != nil {
+		return basis{}, linkProblem(err)
+	}
+	s, err := l.Status(r.ctx, r.URL.Query()["topic"]...)
+	if err != nil {
+		return basis{}, linkProblem(err)
+	}
+	fixed := struct {
+		Source, SourceID string
+		Copies           map[string]copyDecision
+	}{s.Source, s.SourceID, map[string]copyDecision{}}
+	for _, t := range s.Topics {
+		if t.State != links.NotCopied {
+			fixed.Copies[t.Topic] = copyDecision{t.State == links.Stopped, t.Cut}
+		}
+	}
+	return basis{what: "The link " + l.Name, shown: r.visibleOf(s), fixed: fixed}, nil
 }
 
 func deleteLink(r *call, l *links.Link) (any, error) { return done{}, l.Delete(r.ctx) }

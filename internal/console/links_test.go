@@ -63,3 +63,12 @@ func TestLinks(t *testing.T) {
 		t.Errorf("the log of changes is %s", log)
 	}
 }
+
+func TestTheLagOfAPausedCopyIsUnknown(t *testing.T) {
+	t.Parallel()
+	source := kafkatest.Start(t)
+	source.CreateTopic("a", 1)
+	open(t, console.Config{Kafka: kafkatest.Start(t).KafkaOpts()}).must(
+		`POST links {"name":"l","config":{"bootstrap.servers":"`+source.Addrs()[0]+`","link.topics":"a"}}`,
+		`GET links => "state":"copying","behind":0`, "POST links/l/pause {}", `GET links => "state":"paused","behind":null`)
+}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -18,11 +19,13 @@ import (
 func (c *Console) moveRoutes() []route {
 	return []route{
 		answers("POST /api/elections", manageCluster, c.electLeaders),
-		answers("POST /api/brokers/{id}/demotion", manageCluster, c.demote),
-		answers("DELETE /api/brokers/{id}/demotion", manageCluster, c.demote),
+		answers("POST /api/brokers/{id}/demotion", manageCluster, c.demote).on(c.brokerBasis),
+		answers("DELETE /api/brokers/{id}/demotion", manageCluster, c.demote).on(c.brokerBasis),
+		answers("POST /api/brokers/{id}/drain", manageCluster, c.drain).on(c.brokerBasis),
+		answers("DELETE /api/brokers/{id}/drain", manageCluster, c.drain).on(c.brokerBasis),
 		answers("GET /api/reassignments", viewCluster, c.listMoves),
-		answers("POST /api/reassignments", manageCluster, c.move),
-		answers("DELETE /api/reassignments", manageCluster, c.stopMoves),
+		answers("POST /api/reassignments", manageCluster, c.move).on(c.moveBasis),
+		answers("DELETE /api/reassignments", manageCluster, c.stopMoves).on(c.cancellationBasis),
 	}
 }
 
@@ -118,6 +121,37 @@ func (c *Console) moves(r *call) ([]moveLine, error) {
 
 // move has partitions move to other brokers.
 func (c *Console) move(r *call) (any, error) {
+	request, err := r.newReplicas()
+	if err != nil {
+		return nil, err
+	}
+	return c.assign(r, request)
+}
+
+// moveBasis has the current replicas of the partitions. It refuses a partition that is moving, whose replicas include old and new ones.
+func (c *Console) moveBasis(r *call) (basis, error) {
+	request, err := r.newReplicas()
+	if err != nil {
+		return basis{}, err
+	}
+	moving, err := moves.Reassignments(r.ctx, c.client, nil)
+	if err != nil {
+		return basis{}, err
+	}
+	m, err := c.clusterNow(r.ctx)
+	current := []moveLine{}
+	for _, tp := range slices.SortedFunc(maps.Keys(request), offsets.Compare) {
+		if _, is := moving[tp]; is {
+			return basis{}, withMessage(kerr.ReassignmentInProgress,
+				fmt.Sprintf("Partition %d of %s is already moving. Wait for that reassignment, or cancel it.", tp.Partition, tp.Topic))
+		}
+		current = append(current, moveLine{Topic: tp.Topic, Partition: tp.Partition, Replicas: m.Topics[tp.Topic].Partitions[tp.Partition].Replicas})
+	}
+	return basis{what: "The assignment of these partitions", shown: current, fixed: current}, err
+}
+
+// newReplicas reads the body of a reassignment.
+func (r *call) newReplicas() (moves.Replicas, error) {
 	var ask struct {
 		Partitions []struct {
 			Topic     string `json:"topic"`
@@ -138,11 +172,34 @@ func (c *Console) move(r *call) (any, error) {
 		}
 		request[kafka.TopicPartition{Topic: p.Topic, Partition: *p.Partition}] = p.Replicas
 	}
-	return c.assign(r, request)
+	return request, nil
 }
 
 // stopMoves has partitions stay where they were: those that are named, or all that move.
 func (c *Console) stopMoves(r *call) (any, error) {
+	request, err := c.cancelled(r)
+	if err != nil {
+		return nil, err
+	}
+	return c.assign(r, request)
+}
+
+// cancellationBasis has those of the named reassignments that are in progress.
+func (c *Console) cancellationBasis(r *call) (basis, error) {
+	request, err := c.cancelled(r)
+	if err != nil {
+		return basis{}, err
+	}
+	moving, err := c.moves(r)
+	moving = slices.DeleteFunc(moving, func(m moveLine) bool {
+		_, named := request[kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}]
+		return !named
+	})
+	return basis{what: "The list of reassignments", shown: moving, fixed: moving}, err
+}
+
+// cancelled returns the partitions of a request that cancels reassignments.
+func (c *Console) cancelled(r *call) (moves.Replicas, error) {
 	var ask struct {
 		Partitions []struct {
 			Topic     string `json:"topic"`
@@ -168,7 +225,7 @@ func (c *Console) stopMoves(r *call) (any, error) {
 			request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = nil
 		}
 	}
-	return c.assign(r, request)
+	return request, nil
 }
 
 func (c *Console) assign(r *call, request moves.Replicas) (any, error) {

@@ -25,12 +25,15 @@ const lookOnly = "The console is read-only, for all or for your user."
 type permit struct {
 	user     front.Identity
 	access   rights.Access
-	lookOnly bool // read.only or read.only.roles has taken the changes out of the access
-	readOnly bool // the user may not manage the resource of the request
-	asked    any  // the body of the request, for the log of changes; nil until it is read
+	lookOnly bool   // read.only or read.only.roles has taken the changes out of the access
+	readOnly bool   // the user may not manage the resource of the request
+	body     []byte // of the request, which the basis of a change and its operation both decode; nil until it is read
+	asked    any    // the body of the request, for the log of changes; nil until it is read
 
 	caller *tenancy.Caller // nil unless the user is a Kafka principal
 	acls   tenancy.Permissions
+	// administersRegistry lets a Kafka principal see all subjects.
+	administersRegistry bool
 }
 
 type permitKey struct{}
@@ -63,6 +66,8 @@ func (p *permit) check(n need, name string) error {
 		return errForbidden.with("Your user has no permissions in this cluster.")
 	case p.lookOnly && n.level.Changes():
 		return errReadOnly.with(lookOnly)
+	case !p.aclsAllow(n, name) && n == viewSubject:
+		return errForbidden.with("%s is not authorized: no ACL lets it describe the topic of this schema.", p.caller)
 	case !p.aclsAllow(n, name):
 		return errForbidden.with("%s is not authorized: no ACL lets it %s %.300s.", p.caller, verbOf(n), permissionsFor(n, cmp.Or(name, "*"))[0].Resource())
 	case n.kind == rights.Cluster:
@@ -95,6 +100,7 @@ func (c *Console) guard(to route) http.HandlerFunc {
 			c.fail(w, r, err)
 			return
 		}
+		c.loadRegistryACL(r.Context(), p, to.need)
 		p.readOnly = !p.has(need{kind: to.need.kind, level: rights.Manage}, name)
 		r = r.WithContext(context.WithValue(r.Context(), permitKey{}, p))
 		switch err := p.check(to.need, name); {
@@ -105,7 +111,7 @@ func (c *Console) guard(to route) http.HandlerFunc {
 			c.serveStream(w, r, to.stream)
 		default:
 			c.serve(w, r, func(r *call) (any, error) {
-				answer, err := to.do(r)
+				answer, err := c.apply(r, to)
 				c.audit(r.Request, to, p, err)
 				return answer, err
 			})

@@ -19,6 +19,11 @@ func RoutePatterns() (patterns []string) {
 	return patterns
 }
 
+// HasPreview reports whether a route can be conditional.
+func HasPreview(pattern string) bool {
+	return slices.ContainsFunc(new(Console).apiRoutes(), func(to route) bool { return to.pattern == pattern && to.basis != nil })
+}
+
 // kindsOfUsers has a user for each level on the names shop-*, and some with rights on all. Eve has no role.
 const kindsOfUsers = `
 role.admin.users=admin, auditor
@@ -66,7 +71,13 @@ func TestEveryRouteWithEveryKindOfUser(t *testing.T) {
 	}
 	defer c.Close()
 	place := regexp.MustCompile(`\{\w+\}`)
-	for _, to := range c.apiRoutes() {
+	routes := c.apiRoutes()
+	for _, to := range routes {
+		if to.basis != nil {
+			routes = append(routes, to.preview())
+		}
+	}
+	for _, to := range routes {
 		open := http.NewServeMux() // a user that gets in does not reach the real handler
 		open.Handle(to.pattern, c.guard(answers(to.pattern, to.need, func(*call) (any, error) { return done{}, nil })))
 		method, path, _ := strings.Cut(to.pattern, " ")

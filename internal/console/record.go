@@ -117,6 +117,8 @@ func (c *Console) readRecord(r *call, partition int32, offset int64, do func(*wa
 		return scanProblem(err)
 	case len(s.Problems) > 0:
 		return errNotFound.with("%s", s.Problems[0])
+	case w.committed:
+		return errNotFound.with("Partition %d of %s has no record at offset %d, or only one that is not committed.", partition, w.topic, offset)
 	}
 	return errNotFound.with("Partition %d of %s has no record at offset %d.", partition, w.topic, offset)
 }

@@ -116,6 +116,9 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if err := commits.mark(r.ctx, v.Records); err != nil {
 		w.notes = append(w.notes, fmt.Sprintf("Records of aborted transactions could not be marked: %v.", err))
 	}
+	if len(w.held) > 0 {
+		w.notes = append(w.notes, heldNote(w.held))
+	}
 	next := cursor{back: back, at: make(map[int32]int64)}
 	for _, l := range lanes {
 		next.at[l.partition] = s.position(l)
@@ -126,6 +129,11 @@ func (c *Console) searchRecords(r *call) (any, error) {
 		v.Problems, v.Notes = append(v.Problems, w.where.Problems()...), slices.Compact(append(v.Notes, w.where.Notes()...))
 	}
 	return v, nil
+}
+
+func heldNote(partitions []int32) string {
+	return fmt.Sprintf("An open transaction holds back the newest records of these partitions: %s.",
+		strings.Trim(fmt.Sprint(slices.Sorted(slices.Values(partitions))), "[]"))
 }
 
 // searched returns the topic of a search.
@@ -186,7 +194,7 @@ func timeOf(text string, now time.Time) (ms int64, valid bool) {
 // settledLanes is lanes, and retries while partitions have no leader or a new one.
 func (c *Console) settledLanes(ctx context.Context, t kadm.TopicDetail, w *wanted, from, before string) (lanes []*lane, back bool, err error) {
 	for tries := range 4 {
-		w.away = nil
+		w.away, w.held = nil, nil
 		lanes, back, err = c.lanes(ctx, t, w, from, before)
 		code, ofBroker := errors.AsType[*kerr.Error](err)
 		if len(w.away) == 0 && !(ofBroker && code.Retriable) || tries == 3 {
@@ -269,6 +277,9 @@ func (c *Console) lanes(ctx context.Context, t kadm.TopicDetail, w *wanted, from
 		if !known || !knownEnd {
 			w.away = append(w.away, p)
 			continue
+		}
+		if end < o.ends[tp] {
+			w.held = append(w.held, p)
 		}
 		l := &lane{partition: p, start: start, end: max(start, end), next: start}
 		switch position, listed := at.at[p]; {

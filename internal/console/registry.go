@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/internal/console/example"
+	"github.com/millrace-io/millrace/internal/console/rights"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -22,16 +23,16 @@ import (
 func (c *Console) registryRoutes() []route {
 	return []route{
 		answers("GET /api/subjects", anyRight, c.withRegistry(listSubjects)),
-		answers("PUT /api/compatibility", manageSubject, c.withRegistry(setCompatibility)),
+		answers("PUT /api/compatibility", manageSubject, c.withRegistry(setCompatibility)).on(c.compatibilityBasis),
 		answers("GET /api/schemas/{id}", some(viewSubject), c.withRegistry(showSchema)),
 		answers("GET /api/subjects/{subject}", viewSubject, c.withRegistry(showSubject)),
 		answers("GET /api/subjects/{subject}/versions/{version}/example", viewSubject, c.withRegistry(showExample)),
-		answers("DELETE /api/subjects/{subject}", manageSubject, c.withRegistry(deleteSchemas)),
-		answers("PUT /api/subjects/{subject}/compatibility", manageSubject, c.withRegistry(setCompatibility)),
+		answers("DELETE /api/subjects/{subject}", manageSubject, c.withRegistry(deleteSchemas)).on(c.subjectBasis),
+		answers("PUT /api/subjects/{subject}/compatibility", manageSubject, c.withRegistry(setCompatibility)).on(c.compatibilityBasis),
 		answers("POST /api/subjects/{subject}/check", manageSubject, c.withRegistry(checkSchema)), // it can occupy the registry for long
-		answers("POST /api/subjects/{subject}/versions", manageSubject, c.withRegistry(registerSchema)),
+		answers("POST /api/subjects/{subject}/versions", manageSubject, c.withRegistry(registerSchema)).on(c.subjectBasis),
 		answers("GET /api/subjects/{subject}/versions/{version}", viewSubject, c.withRegistry(showVersion)),
-		answers("DELETE /api/subjects/{subject}/versions/{version}", manageSubject, c.withRegistry(deleteSchemas)),
+		answers("DELETE /api/subjects/{subject}/versions/{version}", manageSubject, c.withRegistry(deleteSchemas)).on(c.subjectBasis),
 	}
 }
 
@@ -94,11 +95,13 @@ type schemaAsk struct {
 	References []format.Reference `json:"references,omitempty"`
 }
 
+var errNoRegistry = errNotFound.with("This console has no schema registry.")
+
 // withRegistry is for operations that need a registry.
 func (c *Console) withRegistry(do func(*call, *registry) (any, error)) operation {
 	return func(r *call) (any, error) {
 		if c.registry == nil {
-			return nil, errNotFound.with("This console has no schema registry.")
+			return nil, errNoRegistry
 		}
 		return do(r, c.registry)
 	}
@@ -137,7 +140,8 @@ func listSubjects(r *call, g *registry) (any, error) {
 	}
 	subjects := []line{}
 	for _, s := range all {
-		if s.fill(); r.may(viewSubject, s.Subject) {
+		// For a Kafka principal, the registry has applied the ACLs.
+		if s.fill(); permitOf(r.Request).access.On(rights.Subjects, s.Subject) >= rights.View {
 			subjects = append(subjects, line{s.Subject, s.Version, s.ID, s.Type})
 		}
 	}
@@ -258,6 +262,12 @@ func registerSchema(r *call, g *registry) (any, error) {
 	}
 	var answer struct {
 		ID int `json:"id"`
+		// Existing is the version that had this schema before the request; a registry adds no second one.
+		Existing int `json:"existing,omitempty"`
+	}
+	var found schemaLine
+	if err := g.call(r.ctx, "POST", pathOf("subjects", r.PathValue("subject")), ask, &found); err == nil { // the registration reports errors
+		answer.Existing = found.Version
 	}
 	err := g.call(r.ctx, "POST", pathOf("subjects", r.PathValue("subject"), "versions"), ask, &answer)
 	return answer, err
@@ -305,7 +315,10 @@ func setCompatibility(r *call, g *registry) (any, error) {
 		at = pathOf("config", subject)
 	}
 	if ask.Level == nil {
-		return done{}, g.call(r.ctx, "DELETE", at, nil, nil)
+		if err := g.call(r.ctx, "DELETE", at, nil, nil); !missing(err) { // a subject without a level of its own is not found
+			return done{}, err
+		}
+		return checkSubject(r, g), nil
 	}
 	return checkSubject(r, g), g.call(r.ctx, "PUT", at, map[string]string{"compatibility": *ask.Level}, nil)
 }

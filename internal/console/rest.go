@@ -44,6 +44,9 @@ func (c *Console) routes(pages http.Handler) http.Handler {
 	api := http.NewServeMux()
 	for _, to := range c.apiRoutes() {
 		api.HandleFunc(to.pattern, c.guard(to))
+		if to.basis != nil {
+			api.HandleFunc(to.preview().pattern, c.guard(to.preview()))
+		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, pattern := api.Handler(r)
@@ -184,18 +187,21 @@ func pack(text []byte, level int) []byte {
 
 // hasDocuments matches the routes whose bodies have records, queries, schemas or a connector's settings. Those are no strings of Kafka's
 // protocol, and may have any length.
-var hasDocuments = regexp.MustCompile(` /api/(connect/|subjects/|sql$|topics/\{topic\}/(records|export|resend)$)`)
+var hasDocuments = regexp.MustCompile(` /api/(preview/)?(connect/|subjects/|sql$|topics/\{topic\}/(records|export|resend)$)`)
 
 // decode reads the body of a request, which has no other fields than into.
-func (r *call) decode(into any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, maxBody))
-	if err == nil {
-		if err := front.ReserveJSON(r.ctx, body); errors.Is(err, front.ErrTooManyValues) {
-			return errTooLarge.with("The lists of this request need more memory than the console has; send shorter ones.")
-		} else if err != nil {
-			return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+func (r *call) decode(into any) (err error) {
+	p := permitOf(r.Request)
+	if p.body == nil {
+		if p.body, err = io.ReadAll(http.MaxBytesReader(r.w, r.Body, maxBody)); err == nil {
+			if err := front.ReserveJSON(r.ctx, p.body); errors.Is(err, front.ErrTooManyValues) {
+				return errTooLarge.with("The lists of this request need more memory than the console has; send shorter ones.")
+			} else if err != nil {
+				return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+			}
 		}
 	}
+	body := p.body
 	switch { // the decoder would read both as U+FFFD
 	case err != nil:
 	case !utf8.Valid(body):
@@ -212,7 +218,7 @@ func (r *call) decode(into any) error {
 	}
 	if err == nil {
 		if _, more := d.Token(); more == io.EOF {
-			permitOf(r.Request).asked = into
+			p.asked = into
 			return nil
 		}
 		return errInvalid.with("The request has data after its JSON.")

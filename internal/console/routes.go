@@ -13,6 +13,7 @@ type route struct {
 	need    need
 	do      operation        // answers in JSON, within callTimeout
 	stream  http.HandlerFunc // or writes its own answer: events, or a download
+	basis   basisReader      // nil unless the change can be conditional (change.go)
 }
 
 func answers(pattern string, n need, do operation) route {

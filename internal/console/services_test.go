@@ -199,7 +199,8 @@ func TestConnectors(t *testing.T) {
 		t.Errorf("the connectors are %+v", list)
 	}
 	var one connector
-	if s.get("/api/connect/etl/connectors/a%2Fb", &one); one.Config["file"] != "x" || one.Topics[0] != "t" || one.Tasks[0].State != "failed" {
+	if s.get("/api/connect/etl/connectors/a%2Fb", &one); one.Config["connector.class"] != "FileStreamSource" ||
+		one.Topics[0] != "t" || one.Tasks[0].State != "failed" {
 		t.Errorf("the connector is %+v", one)
 	}
 	s.do("PUT", "/api/connect/etl/connectors/a%2Fb/config", `{"config": {"file": "y"}}`, nil)
@@ -214,8 +215,8 @@ func TestConnectors(t *testing.T) {
 
 	// Users who may not change a connector do not see its passwords.
 	looking := open(t, console.Config{Kafka: c.KafkaOpts(), ReadOnly: true, Connect: []console.Service{{Name: "etl", URL: strings.Replace(server.URL, "//", "//ada:tea@", 1)}}})
-	for _, path := range []string{"/api/connect/etl/connectors/secret", "/api/connect/etl/connectors/secret/config"} {
-		if _, all := s.send("GET", path, ""); strings.Count(all, "honey") != 6 {
+	for path, secrets := range map[string]int{"/api/connect/etl/connectors/secret": 1, "/api/connect/etl/connectors/secret/config": 6} {
+		if _, all := s.send("GET", path, ""); strings.Count(all, "honey") != secrets {
 			t.Errorf("an editor gets %s", all)
 		}
 		_, some := looking.send("GET", path, "")
@@ -267,7 +268,7 @@ func TestAViewerSeesNoSecretsOfConnectors(t *testing.T) {
 		"/api/connect/etl/connectors/a": `"headers":"[hidden]","http.api.url":"https://h/[hidden]"`,
 		"/api/topics/configs/records":   "STARTED",
 	} {
-		if status, all := editor.send("GET", path, ""); status != 200 || !strings.Contains(all, "honey") {
+		if status, all := editor.send("GET", path, ""); status != 200 || strings.Contains(all, "honey") != strings.HasSuffix(path, "/records") {
 			t.Errorf("an editor gets %s: %d %s", path, status, all)
 		}
 		if status, some := viewer.send("GET", path, ""); status != 200 || strings.Contains(some, "honey") || !strings.Contains(some, want) {

@@ -27,6 +27,7 @@ type site struct {
 	policy   *smallfile.Watched[*rights.Policy] // nil: every user has all rights
 	gate     *signon.Gate                       // nil without sign-on
 	tenants  tenancy.Pool[*Console]
+	changing resourceLocks
 	handler  http.Handler
 }
 
@@ -36,7 +37,7 @@ const clustersPath = "/clusters/"
 var errSignIn = fault{http.StatusUnauthorized, "SIGN_IN"}
 
 func newSite(cfg Config) (s *site, err error) {
-	s = &site{cfg: cfg}
+	s = &site{cfg: cfg, changing: resourceLocks{held: map[resourceKey]chan struct{}{}}}
 	if s.url, err = publicURL(cfg.URL); err != nil {
 		return nil, err
 	}
@@ -176,6 +177,9 @@ func (s *site) dispatch(w http.ResponseWriter, r *http.Request) {
 	case isAPI(r.URL.Path):
 		first.handler.ServeHTTP(w, r)
 	case len(own) == 0:
+		if end := signon.SignOut(r); end != nil { // so that another user can sign in
+			end(w)
+		}
 		s.notice(w, http.StatusForbidden, "No access", "Your user has no permissions in this console.", "Try again", "/")
 	case first.id == "":
 		first.handler.ServeHTTP(w, r)
@@ -230,7 +234,8 @@ type rightLine struct {
 // showSession asks no broker, so that a user can leave a cluster that is down.
 func (c *Console) showSession(r *call) (any, error) {
 	p := permitOf(r.Request)
-	v := sessionView{User: r.user(), SignOut: c.site.gate != nil && c.site.gate.Has(r.Request), Cluster: c.id, Clusters: []clusterLink{}}
+	v := sessionView{User: r.user(), Cluster: c.id, Clusters: []clusterLink{}}
+	v.SignOut = signon.SignOut(r.Request) != nil || c.site.gate != nil && c.site.gate.Has(r.Request)
 	for _, other := range c.site.clustersOf(p.user) {
 		if other.id != "" {
 			v.Clusters = append(v.Clusters, clusterLink{other.id, cmp.Or(other.cfg.Name, other.id), other.root() + "/"})
@@ -246,8 +251,12 @@ func (c *Console) showSession(r *call) (any, error) {
 }
 
 func (c *Console) endSession(r *call) (any, error) {
+	if end := signon.SignOut(r.Request); end != nil {
+		end(r.w)
+		return map[string]string{"url": c.site.url.Path + "/"}, nil
+	}
 	if c.site.gate == nil {
-		return nil, errNotFound.with("This console has no single sign-on, so it has no session to end.")
+		return nil, errNotFound.with("This request has no session to end.")
 	}
 	return map[string]string{"url": c.site.gate.End(r.w, r.Request)}, nil
 }

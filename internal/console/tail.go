@@ -3,13 +3,16 @@ package console
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -33,10 +36,21 @@ const (
 	tailBehind = 3 * time.Second
 	// tailAlive is the interval of keep-alive comments. Writing them detects browsers that have disconnected.
 	tailAlive = 10 * time.Second
+	// tailCheck is the interval at which a tail looks for new partitions, a recreated topic and open transactions.
+	tailCheck = 2 * time.Second
 )
 
-// tail is a page that follows a topic, as server-sent events: each record is one. The event "skipped" has the number of omitted records.
+// tail is a page that follows a topic, as server-sent events: each record is one. Other events have names:
+//
+//	skipped   the number of records that were omitted because they arrived too fast
+//	gap       records were deleted before the tail has read them
+//	restart   offsets are used again, because the topic was recreated or a log was truncated
+//	held      open transactions hold records back, or with an empty message no longer do
+//	problem   an error
+//
+// An id follows whenever the position has moved, with or without records. A page that reconnects with it misses nothing.
 type tail struct {
+	console *Console
 	w       http.ResponseWriter
 	flush   *http.ResponseController
 	topic   *scan.Topic
@@ -49,6 +63,21 @@ type tail struct {
 	skipped int64
 	spoke   time.Time
 	behind  time.Time // since when; zero while it keeps up
+
+	notices []tailNotice // that have not been sent
+	sentID  string
+	checked time.Time
+	stalled map[int32]int64 // the last stable offsets that were below the high watermark at the last check
+	held    string          // the message of the last event "held"
+}
+
+type tailNotice struct {
+	event   string
+	Message string `json:"message"`
+}
+
+func (t *tail) notice(event, format string, args ...any) {
+	t.notices = append(t.notices, tailNotice{event, fmt.Sprintf(format, args...)})
 }
 
 func (c *Console) tailTopic(w http.ResponseWriter, request *http.Request) {
@@ -68,11 +97,15 @@ func (c *Console) tailTopic(w http.ResponseWriter, request *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy must not collect events
-	if err := t.say("retry: 2000\n\n"); err != nil {
+	if t.say("retry: 2000\n\n") != nil || t.send() != nil {
 		return
 	}
 	for {
-		full, err := t.read(ctx)
+		err := t.check(ctx)
+		var full bool
+		if err == nil {
+			full, err = t.read(ctx)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -105,23 +138,115 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 	if err != nil {
 		return nil, err
 	}
-	lanes, _, err := c.settledLanes(start, topic.Detail, wanted, "newest", request.Header.Get("Last-Event-ID"))
-	if err != nil {
-		return nil, err
-	}
 	d, err := c.decoderFor(ctx, r, answerRoom/maxTail/2)
 	if err != nil {
 		return nil, err
 	}
-	if err := enter(start, c.tails); err != nil {
+	t := &tail{console: c, w: w, flush: http.NewResponseController(w), topic: topic, wanted: wanted, checked: time.Now(),
+		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: unpack.LimitOf(c.client)}, decoder: d}
+	if err := t.resume(start, topic.Detail, request.Header.Get("Last-Event-ID")); err != nil {
 		return nil, err
 	}
-	t := &tail{w: w, flush: http.NewResponseController(w), lanes: make(map[int32]*lane), topic: topic, wanted: wanted,
-		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: unpack.LimitOf(c.client)}, decoder: d}
+	return t, enter(start, c.tails)
+}
+
+// id returns the position of the tail: a cursor, a dot, and the id of the topic.
+func (t *tail) id() string {
+	at := cursor{at: make(map[int32]int64)}
+	for _, l := range t.lanes {
+		at.at[l.partition] = l.next
+	}
+	return at.String() + "." + hex.EncodeToString(t.topic.Detail.ID[:])
+}
+
+// resume positions the tail after an id, or at the ends of the partitions for "". A partition that the id lacks is new, and so are all
+// records of a topic with another id.
+func (t *tail) resume(ctx context.Context, topic kadm.TopicDetail, id string) error {
+	var before cursor
+	position, topicID, named := strings.Cut(id, ".")
+	from := "newest"
+	if id != "" {
+		var err error
+		if before, err = parseCursor(position); err != nil {
+			return err
+		}
+		from = "oldest"
+	}
+	if named && topicID != hex.EncodeToString(topic.ID[:]) {
+		t.notice("restart", "The topic was deleted and created again. The list has the records of the new topic.")
+		before = cursor{}
+	}
+	lanes, _, err := t.console.settledLanes(ctx, topic, t.wanted, from, "")
+	if err != nil {
+		return err
+	}
+	if len(t.wanted.away) > 0 { // the tail could not tell their new records from their old ones
+		return leaderless(t.wanted.away)
+	}
+	t.topic.Detail, t.lanes = topic, make(map[int32]*lane)
 	for _, l := range lanes {
+		if next, known := before.at[l.partition]; known {
+			l.next = next // the next fetch finds out if the log no longer has it
+		}
 		t.lanes[l.partition] = l
 	}
-	return t, nil
+	return nil
+}
+
+// check follows changes of the topic, and reports the partitions that have waited behind one open transaction since the last check.
+func (t *tail) check(ctx context.Context) error {
+	if time.Since(t.checked) < tailCheck {
+		return nil
+	}
+	t.checked = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	topic, err := t.console.topicNow(ctx, t.wanted.topic)
+	if err != nil {
+		return err
+	}
+	if topic.ID != t.topic.Detail.ID || t.wanted.partitions == nil && len(topic.Partitions) > len(t.lanes) {
+		return t.resume(ctx, topic, t.id())
+	}
+	if !t.topic.Committed {
+		return nil
+	}
+	only := kadm.TopicDetails{topic.Topic: topic}
+	ends, _ := t.console.offsetsAt(ctx, only, latestOffset, false) // the fetch reports a leader that does not answer
+	stable, _ := t.console.offsetsAt(ctx, only, latestOffset, true)
+	stalled, message := map[int32]int64{}, ""
+	var held []int32
+	for tp, offset := range stable {
+		if offset < ends[tp] && t.lanes[tp.Partition] != nil {
+			stalled[tp.Partition] = offset
+			if before, was := t.stalled[tp.Partition]; was && before == offset {
+				held = append(held, tp.Partition)
+			}
+		}
+	}
+	if len(held) > 0 {
+		message = heldNote(held)
+	}
+	if message != t.held {
+		t.notice("held", "%s", message)
+	}
+	t.stalled, t.held = stalled, message
+	return nil
+}
+
+// outOfRange moves a lane whose offset is not in the log, which begins at start.
+func (t *tail) outOfRange(ctx context.Context, l *lane, start int64) error {
+	if start > l.next {
+		t.notice("gap", "The offsets %d to %d of partition %d were deleted before they could be shown.", l.next, start-1, l.partition)
+		l.next = start
+		return nil
+	}
+	ends, err := t.topic.Offsets(ctx, []int32{l.partition}, scan.Latest)
+	if end := ends[l.partition]; err == nil && end < l.next {
+		t.notice("restart", "Partition %d was truncated, and may have records below offset %d that were not shown.", l.partition, end)
+		l.next = end
+	}
+	return err
 }
 
 // read takes what has come since the last time. It reports whether there is more already.
@@ -137,7 +262,13 @@ func (t *tail) read(ctx context.Context) (full bool, err error) {
 	for _, p := range chunks {
 		l := t.lanes[p.Partition]
 		if p.Gone >= 0 {
-			l.next = max(l.next, p.Gone)
+			t.checked = time.Time{} // a recreated topic is the likeliest cause
+			if err := t.check(ctx); err != nil || t.lanes[p.Partition] != l {
+				return false, err
+			}
+			if err := t.outOfRange(ctx, l, p.Gone); err != nil {
+				return false, err
+			}
 			continue
 		}
 		was := l.next
@@ -183,6 +314,12 @@ func (t *tail) jump(ctx context.Context) error {
 
 // send writes what has come.
 func (t *tail) send() error {
+	for _, n := range t.notices {
+		if err := t.event(n.event, "", n); err != nil {
+			return err
+		}
+	}
+	t.notices = nil
 	for _, text := range t.walker.Problems {
 		if err := t.event("problem", "", &problem{Code: kerr.CorruptMessage.Message, Message: text}); err != nil {
 			return err
@@ -203,21 +340,22 @@ func (t *tail) send() error {
 		}
 		t.skipped = 0
 	}
+	at, sent := t.id(), t.sentID
+	t.sentID = at
 	if len(t.lines) == 0 {
+		if at != sent {
+			return t.say("id: " + at + "\n\n")
+		}
 		if time.Since(t.spoke) > tailAlive {
 			return t.say(":\n\n")
 		}
 		return nil
 	}
 	slices.SortStableFunc(t.lines, func(a, b *recordLine) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
-	at := cursor{at: make(map[int32]int64)}
-	for _, l := range t.lanes {
-		at.at[l.partition] = l.next
-	}
 	for i, line := range t.lines {
 		id := ""
 		if i == len(t.lines)-1 { // all before it have been sent
-			id = at.String()
+			id = at
 		}
 		if err := t.event("", id, line); err != nil {
 			return err

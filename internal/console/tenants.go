@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -113,7 +114,12 @@ func (p *permit) loadACLs(ctx context.Context, n need, name string) (err error) 
 
 // aclsAllow is the part of has that ACLs decide.
 func (p *permit) aclsAllow(n need, name string) bool {
-	if p.caller == nil || operations[n] == nil {
+	switch {
+	case p.caller == nil:
+		return true
+	case n == viewSubject:
+		return p.listsSubject(name)
+	case operations[n] == nil:
 		return true
 	}
 	return slices.ContainsFunc(permissionsFor(n, name), func(one tenancy.Permission) bool {
@@ -122,6 +128,41 @@ func (p *permit) aclsAllow(n need, name string) bool {
 		}
 		return p.acls.Has(one)
 	})
+}
+
+// subjectContext matches the context at the start of a subject's name.
+var subjectContext = regexp.MustCompile(`^:\.[^:]*:`)
+
+// listsSubject reports whether the registry lists a subject for a Kafka principal; "" stands for all subjects. The registry lets every
+// user read any schema, because consumers need schemas by their ids, so the console applies the rule of its lists.
+func (p *permit) listsSubject(subject string) bool {
+	if p.administersRegistry {
+		return true
+	}
+	if subject == "" {
+		return p.acls.HasOnAll(acl.Describe, acl.Topic)
+	}
+	name := subjectContext.ReplaceAllString(subject, "")
+	topic, isValue := strings.CutSuffix(name, "-value")
+	if !isValue {
+		topic = strings.TrimSuffix(name, "-key")
+	}
+	return topic != "" && p.acls.Has(tenancy.OnTopic(acl.Describe, topic))
+}
+
+// loadRegistryACL notes whether a Kafka principal may do everything in the registry. The registry names that permission in a response,
+// so the first request about subjects asks it.
+func (c *Console) loadRegistryACL(ctx context.Context, p *permit, n need) {
+	if p.caller == nil || c.registry == nil {
+		return
+	}
+	if c.registry.administering.Load() == nil && n.kind == rights.Subjects {
+		ctx, cancel := context.WithTimeout(ctx, partTimeout)
+		defer cancel()
+		_ = c.registry.call(ctx, "GET", "/schemas/types", nil, nil) // without an answer, the ACLs of the topics decide
+	}
+	needed := c.registry.administering.Load()
+	p.administersRegistry = needed != nil && p.acls.Has(*needed)
 }
 
 // overseesTopics reports whether the user may see the cluster and the names of all topics. A DENY entry for a single topic, as

@@ -27,9 +27,9 @@ func (c *Console) topicRoutes() []route {
 		answers("GET /api/topics", anyRight, c.listTopics),
 		answers("POST /api/topics", some(manageTopic), c.createTopic),
 		answers("GET /api/topics/{topic}", viewTopic, c.showTopic),
-		answers("DELETE /api/topics/{topic}", manageTopic, c.deleteTopic),
-		answers("POST /api/topics/{topic}/partitions", manageTopic, c.addPartitions),
-		answers("POST /api/topics/{topic}/purge", manageTopic, c.purgeTopic),
+		answers("DELETE /api/topics/{topic}", manageTopic, c.deleteTopic).on(c.deletionBasis),
+		answers("POST /api/topics/{topic}/partitions", manageTopic, c.addPartitions).on(c.topicBasis),
+		answers("POST /api/topics/{topic}/purge", manageTopic, c.purgeTopic).on(c.purgeBasis),
 	}
 }
 
@@ -57,6 +57,8 @@ type topicView struct {
 	topicLine
 	ID            *string         `json:"id"`
 	PartitionList []partitionLine `json:"partitionList"`
+	// Counted is the number of committed records. It is null unless count=true, and if counting would cost too much.
+	Counted *int64 `json:"counted"`
 }
 
 type partitionLine struct {
@@ -101,7 +103,9 @@ func (c *Console) listTopics(r *call) (any, error) {
 	return map[string]any{"topics": list}, nil
 }
 
-func (c *Console) showTopic(r *call) (any, error) {
+func (c *Console) showTopic(r *call) (any, error) { return c.describeTopic(r) }
+
+func (c *Console) describeTopic(r *call) (*topicView, error) {
 	t, err := c.topic(r)
 	if err != nil {
 		return nil, err
@@ -129,7 +133,10 @@ func (c *Console) showTopic(r *call) (any, error) {
 		id := base64.RawURLEncoding.EncodeToString(t.ID[:])
 		v.ID = &id
 	}
-	return v, nil
+	if r.URL.Query().Get("count") == "true" && r.may(readTopic, t.Topic) {
+		v.Counted = c.countRecords(ctx, t, &v)
+	}
+	return &v, nil
 }
 
 // sum sums up what is known of a topic.

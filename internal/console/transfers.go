@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transfer"
 )
 
@@ -56,6 +59,9 @@ type job struct {
 	alone  string // no two jobs with this text run together; "" for any
 	file   string // the name of an export's file; "" for a resend
 	work   func(file io.Writer, report func(transfer.Progress) error) (transfer.Progress, error)
+
+	// scope is what a dry run has read, to which the resend that names it as its preview is limited. The mutex of jobs guards it.
+	scope *previewScope
 
 	view transferView // the mutex of jobs guards it
 }
@@ -151,6 +157,30 @@ func (s *jobs) find(r *http.Request) (*job, error) {
 		}
 	}
 	return nil, errNotFound.with("The console does not know this transfer; it may have restarted.")
+}
+
+// previewScope is the part of a topic that a dry run has read.
+type previewScope struct {
+	topic  kadm.TopicID
+	ranges []scan.Range
+}
+
+// limit notes the scope of a dry run. It limits a resend to the scope of its preview, if it names one, and uses that preview up.
+func (s *jobs) limit(j *job, dryRun bool, preview string, selected *transfer.Selection) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if dryRun {
+		j.scope = &previewScope{selected.Topic.Detail.ID, slices.Clone(selected.Ranges)}
+	}
+	if dryRun || preview == "" {
+		return nil
+	}
+	i := slices.IndexFunc(s.all, func(other *job) bool { return other.view.ID == preview && other.permit.user.Name == j.permit.user.Name })
+	if i < 0 || s.all[i].scope == nil || s.all[i].scope.topic != selected.Topic.Detail.ID {
+		return errChanged.with("The preview has been applied or has expired, or the topic was created again. Nothing was sent.")
+	}
+	selected.Ranges, s.all[i].scope = s.all[i].scope.ranges, nil
+	return nil
 }
 
 var errRightsChanged = errForbidden.with("Your session has ended, or your permissions have changed.")

@@ -29,6 +29,7 @@ type wanted struct {
 	searchedAs string // what the parameter q was taken for
 	notes      []string
 	away       []int32 // partitions without a leader that answers: the search omits them
+	held       []int32 // partitions in which an open transaction holds records back
 	visible    record.Record
 }
 
@@ -50,8 +51,8 @@ func (c *Console) wanted(ctx context.Context, r *call) (*wanted, error) {
 		}
 	}
 	switch level := q.Get("isolation"); level {
-	case "", "read_uncommitted":
-	case "read_committed":
+	case "read_uncommitted":
+	case "", "read_committed":
 		w.committed = true
 	default:
 		return w, errInvalid.with("isolation is %q; it is read_uncommitted or read_committed.", level)

@@ -228,6 +228,10 @@ func TestFlows(t *testing.T) {
 		t.Errorf("by heartbeats the flows are %+v", f)
 	}
 
+	stopped := console.Flow{Source: "a", Target: "b", Records: new(int64), Halt: errors.New("not running")}
+	open(t, console.Config{Flows: func(context.Context) ([]console.Flow, error) { return []console.Flow{stopped}, nil }, Kafka: c.KafkaOpts()}).
+		refuses(200, `"problem":"The flow is not running.","state":"stopped"`, "GET flows")
+
 	var given flows
 	open(t, console.Config{Kafka: c.KafkaOpts(), Flows: func(context.Context) ([]console.Flow, error) {
 		return []console.Flow{{Source: "a", Target: "b", Records: new(int64(7)), Behind: time.Second}, {Source: "b", Target: "a", Err: errors.New("b: refused")}}, nil

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
@@ -98,7 +99,7 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		if ask.Copy.Key && ask.Key != nil || ask.Copy.Value && ask.Value != nil {
 			return nil, errInvalid.with("A key or a value is given or copied, but not both.")
 		}
-		if err := c.copyInto(r, record, ask.Copy); err != nil {
+		if err := c.copyInto(r, record, ask.Copy, key.schema, value.schema); err != nil {
 			return nil, err
 		}
 		// A new part has the id of its schema in front, and the header would contradict it.
@@ -131,13 +132,21 @@ type original struct {
 	Headers   idList `json:"headers"` // their places in the record, from 0
 }
 
-func (c *Console) copyInto(r *call, made *kgo.Record, of *original) error {
+func (c *Console) copyInto(r *call, made *kgo.Record, of *original, keySchema, valueSchema *int) error {
 	return c.readRecord(r, of.Partition, of.Offset, func(w *wanted, read *scan.Record) error {
 		stored, visible := transfer.Copy(read), w.masked(read)
 		// The copy could get another key, or lose the sign by which a secret is known, and then be shown without its mask.
 		if !bytes.Equal(visible.Value, read.Value) && of.Value || !bytes.Equal(visible.Key, read.Key) && of.Key ||
 			!sameHeaders(visible, read) && len(of.Headers) > 0 {
 			return errMasked.with("Parts of this record are hidden from your user, so they cannot be copied.")
+		}
+		if w.mask == nil { // what the text does not show may be hidden from the user
+			var keyErr, valueErr error
+			made.Key, keyErr = c.keepUnedited(r.ctx, decode.KeyPart, keySchema, read.Key, made.Key)
+			made.Value, valueErr = c.keepUnedited(r.ctx, decode.ValuePart, valueSchema, read.Value, made.Value)
+			if err := cmp.Or(keyErr, valueErr); err != nil {
+				return err
+			}
 		}
 		if of.Key {
 			made.Key = stored.Key

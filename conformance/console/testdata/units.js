@@ -17,6 +17,10 @@ async () => {
   const { unreadWarnings } = await import('/pages/group.js')
   const { csv } = await import('/pages/sql.js')
   const { complete, topicsIn } = await import('/sql_editor.js')
+  const { rebased } = await import('/connector_form.js')
+  const { reasons } = await import('/compatibility.js')
+  const { topicConfigs } = await import('/pages/topics.js')
+  const { named } = await import('/parts.js')
   const wrong = []
   const same = (what, got, want) => {
     if (JSON.stringify(got) !== JSON.stringify(want)) wrong.push(`${what} is ${JSON.stringify(got)}, not ${JSON.stringify(want)}`)
@@ -110,6 +114,20 @@ async () => {
   same('operations of an ACL', ['delete', 'write'].map(operation => offers(deleting, 'a', { operation })), [true, false])
   same('workers of an ACL', ['w', 'x'].map(worker => offers({ kind: 'connectors', worker: 'w', allow: ['connect-a'] }, 'a', { worker })), [true, false])
   same('CSV', csv([{ name: 'a' }, { name: 'b' }], [['=1+1', '-5'], ['x"\n', null]]), `"a","b"\r\n"'=1+1",-5\r\n"x""\n",\r\n`)
+  same('numbers in CSV', csv([{ name: 'a' }, { name: 'b', type: 'number' }], [['007', '12345678901234567890'], ['1.10', '1.10']]),
+    `"a","b"\r\n"'007","'12345678901234567890"\r\n"'1.10",1.10\r\n`)
+  same('an hour of one digit', readTime('2026-02-03 9:30'), noon - 150 * 60_000)
+  same('the JSON of Connect', read('{"name": "c", "config": {"topics": "t"}}'), { topics: 't' })
+  same('edits after a conflict', rebased({ a: '1', b: '1', c: '1' }, { a: '2', b: '1' }, { a: '1', b: '3', c: '1', d: '4' }),
+    { a: '2', b: '3', d: '4' })
+  same('a space at the end of a name', named('a b ').children, ['a b␣'])
+  same('reasons of a registry', reasons([
+    "{errorType:'X', description:'It's new', additionalInfo:'a'}", '{oldSchemaVersion: 1}', "{oldSchema: '{}'}"]),
+    ["It's new.", 'The conflict is with version 1.'])
+  const attempt = (...given) => { try { return topicConfigs(...given) } catch { return 'refused' } }
+  same('the retention of a new topic', [['delete', '', 'retention.ms=30 days'], ['', '2 days', ''], ['', '', ''], ['', '7', ''],
+    ['', '1 day', 'retention.ms=5'], ['delete', '', 'cleanup.policy=compact']].map(given => attempt(...given)),
+  [{ 'retention.ms': '2592000000', 'cleanup.policy': 'delete' }, { 'retention.ms': '172800000' }, {}, 'refused', 'refused', 'refused'])
 
   // An hour of lag with a gap: the graph has its ends, two stretches, and a name that says what it shows.
   const figure = document.createElement('div'), lag = Array.from({ length: 360 }, (_, i) => i >= 100 && i < 110 ? null : i * 1000)

@@ -31,6 +31,8 @@ type Return struct {
 	Writer *live.Writer // as for NewResender; nil makes a dry run
 	// Admit, unless nil, is asked for each topic before anything is read from it. Its error leaves the letters of that topic.
 	Admit func(topic string) error
+	// Limit, unless nil, may narrow the ranges of the dead-letter topic before they are read.
+	Limit func(*Selection) error
 }
 
 // Resend writes the record of each letter to the end of its partition again, with its headers. It reads the record from its topic.
@@ -41,6 +43,11 @@ func (q *Queue) Resend(ctx context.Context, how Return, report func(Progress) er
 	s, err := q.letters(ctx)
 	if err != nil {
 		return Progress{}, err
+	}
+	if how.Limit != nil {
+		if err := how.Limit(&s); err != nil {
+			return Progress{}, err
+		}
 	}
 	s.Chosen = how.Chosen
 	back := &returner{Queue: q, Return: how, sent: make(map[identity]bool), targets: make(map[string]int64)}

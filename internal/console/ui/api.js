@@ -36,27 +36,27 @@ const messages = {
 // url is the full address of an operation. A relative one would not work on a page that was opened with a login in its address.
 export const url = address => `${location.origin}${root}/api${address}`
 
-async function call(method, address, body, signal) {
-  let answer, text
-  try {
-    answer = await fetch(url(address), {
-      method, signal, body: body === undefined ? undefined : JSON.stringify(body),
-      headers: body === undefined ? { Accept: 'application/json' } : { Accept: 'application/json', 'Content-Type': 'application/json' },
-    })
-    text = await answer.text()
-  } catch (e) {
-    if (e.name === 'AbortError') throw e
-    throw new Failure('CONSOLE_UNREACHABLE', 'The console does not answer. Check that it is running.', 0)
-  }
-  let content
-  try {
-    content = JSON.parse(text)
-  } catch {
-    content = {}
-  }
-  if (answer.ok) return content
-  if (content.error?.code === 'SIGN_IN') location.reload() // the session has ended; the console sends the browser to sign in, and back here
-  throw new Failure(content.error?.code, content.error?.message ?? messages[answer.status] ?? `The console answered ${answer.status} ${answer.statusText}.`, answer.status)
+// request returns the response if it is a success, and otherwise throws its error.
+export async function request(address, options) {
+  const answer = await fetch(url(address), options).catch(unreachable)
+  if (answer.ok) return answer
+  const { error } = await answer.json().catch(() => ({}))
+  if (error?.code === 'SIGN_IN') location.reload() // the session has ended; the console sends the browser to sign in, and back here
+  const message = error?.message ?? messages[answer.status] ?? `The console answered ${answer.status} ${answer.statusText}.`
+  throw new Failure(error?.code, message, answer.status)
+}
+
+function unreachable(e) {
+  if (e.name === 'AbortError') throw e
+  throw new Failure('CONSOLE_UNREACHABLE', 'The console does not answer. Check that it is running.', 0)
+}
+
+async function call(method, address, body, signal, conditions) {
+  const answer = await request(address, {
+    method, signal, body: body === undefined ? undefined : JSON.stringify(body),
+    headers: { Accept: 'application/json', ...body !== undefined && { 'Content-Type': 'application/json' }, ...conditions },
+  })
+  return answer.json().catch(unreachable)
 }
 
 export const get = (address, signal) => call('GET', address, undefined, signal)
@@ -64,3 +64,13 @@ export const post = (address, body = {}, signal) => call('POST', address, body, 
 export const put = (address, body = {}) => call('PUT', address, body)
 export const patch = (address, body = {}) => call('PATCH', address, body)
 export const remove = (address, body) => call('DELETE', address, body)
+
+// preview reads the state on which a change is decided. It returns {state, version, apply}. apply makes the change, maybe with another
+// body, and fails with the code CHANGED if the state is no longer the same.
+export async function preview(method, address, body) {
+  const { state, version } = await call(method, `/preview${address}`, body)
+  return { state, version, apply: (given = body, at = address) => call(method, at, given, undefined, { 'If-Match': `"${version}"` }) }
+}
+
+// create makes a change that fails if it would replace something.
+export const create = (method, address, body) => call(method, address, body, undefined, { 'If-None-Match': '*' })

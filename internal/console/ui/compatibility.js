@@ -1,7 +1,8 @@
 // The compatibility levels of the schema registry.
 
-import { path, put } from './api.js'
-import { choice, dialog, field } from './dialog.js'
+import { path, preview } from './api.js'
+import { changeDialog } from './change.js'
+import { choice, field } from './dialog.js'
 import { h } from './dom.js'
 import { named, say } from './parts.js'
 
@@ -17,16 +18,24 @@ const levels = {
 }
 
 // setLevel changes the level of a subject, or with '' the global level.
-export async function setLevel(subject, now) {
-  const done = await dialog({
+export async function setLevel(subject) {
+  const done = await changeDialog({
     title: subject ? ['Compatibility level of ', named(subject)] : 'Global compatibility level',
-    fields: given => [
-      field('Level', choice('level', now ?? '', [...subject ? [['', 'the global level']] : [], ...Object.keys(levels)])),
+    load: () => preview('PUT', subject ? path('subjects', subject, 'compatibility') : '/compatibility'),
+    fields: (now, given) => [
+      field('Level', choice('level', now, [...subject ? [['', 'the global level']] : [], ...Object.keys(levels)])),
       h('p', { class: 'muted' }, levels[given.level]),
     ],
     button: 'Change',
-    act: ({ level }) => put(subject ? path('subjects', subject, 'compatibility') : '/compatibility', { compatibility: level || null }),
+    act: (now, { level }) => now.apply({ compatibility: level || null }),
   })
   if (done) say('Changed the compatibility level.')
   return done
 }
+
+// reasons returns the sentences in the messages of a registry, which are Java objects as text and quote the whole earlier schema.
+export const reasons = messages => messages.filter(text => !/^\{(oldSchema|validateFields|compatibility):/.test(text)).map(text => {
+  const [, description] = /description:\s*['"](.*?)['"]?\s*(?:,\s*additionalInfo:.*)?\}$/s.exec(text) ?? []
+  const [, version] = /^\{oldSchemaVersion:\s*(\d+)\}$/.exec(text) ?? []
+  return version ? `The conflict is with version ${version}.` : description?.replace(/(?<!\.)$/, '.') ?? text
+})

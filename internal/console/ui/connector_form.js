@@ -1,18 +1,24 @@
 // The dialog for a connector's configuration, as a form or as text. The worker validates it before it applies.
 
-import { get, path, post, put } from './api.js'
+import { create, get, path, post, preview } from './api.js'
+import { changeDialog } from './change.js'
 import { settingFields } from './connector_settings.js'
-import { area, choice, dialog, field, input, row } from './dialog.js'
+import { area, choice, dialog, field, nameInput, row } from './dialog.js'
 import { h } from './dom.js'
-import { button, loading, named, problem, say } from './parts.js'
+import { button, loading, named, notice, problem, say } from './parts.js'
 import { read, write } from './properties.js'
 
 // createConnector creates a connector in one of the Connect clusters and returns {worker, name}.
-export const createConnector = workers => form({ title: 'Create connector', label: 'Validate and create', workers, config: null })
+export const createConnector = workers => form({ title: 'Create connector', label: 'Validate and create', workers })
 
 // editConnector changes the configuration of a connector.
-export const editConnector = (worker, name, config) =>
-  form({ title: ['Configure ', named(name)], label: 'Validate and apply', workers: [worker], name, config })
+export const editConnector = (worker, name) => form({ title: ['Configure ', named(name)], label: 'Validate and apply', workers: [worker], name })
+
+// rebased returns the stored settings with the edits that a user has made to earlier ones.
+export function rebased(before, edited, stored) {
+  const changed = key => edited[key] !== before[key], keys = Object.keys({ ...stored, ...edited })
+  return Object.fromEntries(keys.map(key => [key, changed(key) ? edited[key] : stored[key]]).filter(([, value]) => value !== undefined))
+}
 
 // titleOf returns the name of a class for people: Jdbc Sink.
 export const titleOf = kind => kind.split('.').at(-1).replace(/(?<=.)Connector$/, '').replace(/(?<=[a-z\d])(?=[A-Z])/g, ' ')
@@ -26,10 +32,11 @@ function classes(plugins) {
   return kinds.map(kind => [kind, label(kind)]).sort(([, a], [, b]) => a.localeCompare(b))
 }
 
-function form({ title, label, workers, name, config }) {
-  let { name: _, ...settings } = config ?? {}
-  let asText = false, unreadable, errors = {}
-  const pinned = new Set(Object.keys(settings)) // settings that stay in view
+function form({ title, label, workers, name }) {
+  const editing = name !== undefined, addressOf = (worker, name) => path('connect', worker, 'connectors', name, 'config')
+  let settings = {}, base = {} // base is what the user has begun to edit
+  let asText = false, unreadable, errors = {}, overtaken = []
+  const pinned = new Set() // settings that stay in view
   const answers = new Map()
 
   // once starts a request at its first call. It returns {answer} or {failure}, or {} until the dialog is drawn again with one of them.
@@ -53,7 +60,34 @@ function form({ title, label, workers, name, config }) {
         unreadable = e
       }
       redraw()
-    }, { 'aria-pressed': String(asText === text) }))))
+    }, { 'aria-pressed': String(asText === text) }))),
+  Object.values(base).some(value => value.includes('[hidden]')) && button('Show hidden values', () => reveal(now).then(redraw), { class: 'quiet' }))
+
+  const rebase = ({ name: _, ...stored }) => {
+    settings = rebased(base, settings, stored)
+    base = stored
+    Object.keys(settings).forEach(key => pinned.add(key))
+  }
+
+  // reveal takes only the hidden values. A change of the others meanwhile is a conflict when the user applies.
+  const reveal = async now => {
+    try {
+      const { config } = await get(addressOf(workers[0], name))
+      if (asText) settings = read(now.config)
+      rebase(Object.fromEntries(Object.entries(base).map(([key, value]) => [key, value.includes('[hidden]') ? config[key] ?? '' : value])))
+      unreadable = undefined
+    } catch (e) {
+      unreadable = e
+    }
+  }
+
+  const load = async before => {
+    const now = await preview('PUT', addressOf(workers[0], name))
+    overtaken = before ? Object.keys({ ...before.state, ...now.state }).filter(key => before.state[key] !== now.state[key]) : []
+    if (before && overtaken.length === 0) overtaken = ['a hidden value']
+    rebase(now.state)
+    return now
+  }
 
   // leaveClass keeps typed text. The form drops the passwords of the former class, which the next one would show as plain text.
   const leaveClass = (former, now) => {
@@ -71,15 +105,16 @@ function form({ title, label, workers, name, config }) {
 
   const fields = (now, redraw) => {
     const worker = now.worker ?? workers[0], kind = settings['connector.class'] ?? now.class
-    const plugins = config ? {} : once(worker, () => get(path('connect', worker, 'plugins')), redraw)
+    const plugins = editing ? {} : once(worker, () => get(path('connect', worker, 'plugins')), redraw)
     const known = kind ? once(`${worker} ${kind}`, () => validate(worker, { 'connector.class': kind, name: 'new' }), redraw) : {}
     const failure = unreadable ?? plugins.failure ?? known.failure
     return [
-      !config && row(
-        field('Name', input('name', '', { required: true, autocomplete: 'off', spellcheck: 'false' })),
+      !editing && row(
+        field('Name', nameInput('name', { required: true })),
         field('Class', choice('class', kind ?? '', [['', '–'], ...classes(plugins.answer?.plugins ?? [])],
           { required: !asText && !kind, oninput: () => leaveClass(known.answer, now) })),
         workers.length > 1 && field('Connect cluster', choice('worker', workers[0], workers))),
+      overtaken.length > 0 && notice('warn', `Changed meanwhile: ${overtaken.join(', ')}. Below is the new configuration with your edits.`),
       switcher(now, redraw),
       failure && problem(failure),
       asText ? field('Configuration', area('config', write(settings), { rows: 14 }), 'One name=value per line, or JSON')
@@ -87,21 +122,21 @@ function form({ title, label, workers, name, config }) {
     ]
   }
 
-  const act = async given => {
+  const act = async (given, current) => {
     const worker = given.worker ?? workers[0], called = name ?? given.name
-    const wanted = { ...!config && { 'connector.class': given.class }, ...asText ? read(given.config) : settings, name: called }
+    if (asText) settings = read(given.config)
+    const wanted = { ...!editing && { 'connector.class': given.class }, ...settings, name: called }
     const wrong = (await validate(worker, wanted)).configs.map(c => c.value).filter(v => v?.errors?.length > 0)
     errors = Object.fromEntries(wrong.map(v => [v.name, v.errors.join('; ')]))
     wrong.forEach(v => pinned.add(v.name))
     if (wrong.length > 0) throw new Error(wrong.map(v => `${v.name}: ${errors[v.name]}`).join('\n'))
-    if (!config && (await get(path('connect', worker, 'connectors'))).connectors.some(c => c.name === called)) {
-      throw new Error(`A connector ${called} exists already.`)
-    }
-    const { warnings = [] } = await put(path('connect', worker, 'connectors', called, 'config'), { config: wanted })
-    say(config ? `Configured ${called}.` : `Created connector ${called}.`)
+    const body = { config: wanted }, { warnings = [] } = await (editing ? current.apply(body) : create('PUT', addressOf(worker, called), body))
+    say(editing ? `Configured ${called}.` : `Created connector ${called}.`)
     for (const text of warnings) say(`Warning: ${text}`)
     return { worker, name: called }
   }
 
-  return dialog({ title, button: label, wide: true, fields, act })
+  const options = { title, button: label, wide: true }
+  return !editing ? dialog({ ...options, fields, act: given => act(given) })
+    : changeDialog({ ...options, load, fields: (_, now, redraw) => fields(now, redraw), act: (current, given) => act(given, current) })
 }

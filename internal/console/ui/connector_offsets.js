@@ -1,42 +1,48 @@
 // The offsets of a connector, and the way back for the dead letters of a sink. address is that of the connector in the API.
 
-import { patch, post, remove } from './api.js'
-import { area, dialog, field, input } from './dialog.js'
+import { get, path, post, preview } from './api.js'
+import { changeDialog } from './change.js'
+import { area, field, input } from './dialog.js'
 import { h } from './dom.js'
 import { plural, visible } from './format.js'
-import { button, named, nothing, notice, say } from './parts.js'
+import { button, named, nothing, notice, once, say } from './parts.js'
 import { table } from './table.js'
 
 const mono = text => h('span', { class: 'mono' }, visible(text))
 
 export function offsetsSection(page, address) {
   const any = page.data.offsets?.offsets.length > 0
-  return h('section', h('div', { class: 'tools' }, h('h2', 'Offsets'), any && button('Reset all', () => reset(page, address), { class: 'quiet' })),
+  return h('section', h('div', { class: 'tools' }, h('h2', 'Offsets'),
+    any && button('Reset all', once('Reset all', () => reset(page, address)), { class: 'quiet' })),
     [404, 405].includes(page.failed.offsets?.status) ? nothing('This worker does not show offsets.') : page.part('offsets', ({ offsets }) => table(page, {
       name: 'Offsets', id: 'offsets.', rows: offsets, key: o => o.partition, noun: 'partition', empty: 'The connector has stored no offsets.',
       columns: [
         { title: 'Partition', by: o => o.partition, cell: o => mono(o.partition) },
         { title: 'Offset', cell: o => mono(o.offset) },
-        { title: '', number: true, cell: o => button('Change', () => move(page, address, o.partition), { class: 'quiet' }) },
+        { title: '', number: true, cell: o => button('Change', once('Change', () => move(page, address, o.partition)), { class: 'quiet' }) },
       ],
     })))
 }
 
-// change opens a dialog that changes offsets. A connector stores its last offsets when it stops, so they are loaded again first.
-async function change(page, options, message) {
-  await page.load('connector', 'offsets')
-  if (page.data.connector.state !== 'stopped') {
-    return dialog({ title: options.title, fields: () => h('p', 'Stop the connector first: offsets can be changed only while it is stopped.') })
-  }
-  if (!await dialog({ danger: true, ...options })) return
+// change opens a dialog that changes offsets.
+async function change(page, { fields, button, ...options }, message) {
+  const stopped = ({ state }) => state === 'stopped'
+  const done = await changeDialog({
+    ...options, danger: true, button: now => stopped(now) && button,
+    fields: (now, values) => stopped(now) ? fields(now, values)
+      : h('p', 'Stop the connector first: offsets can be changed only while it is stopped.'),
+  })
+  if (!done) return
   say(message)
   page.load()
 }
 
 const reset = (page, address) => change(page, {
   title: ['Reset the offsets of ', named(page.params.connector)],
-  fields: () => h('p', 'When it is resumed, it starts as a new connector does, so it may copy records again, or skip some.'),
-  button: 'Reset offsets', type: page.params.connector, act: () => remove(`${address}/offsets`),
+  load: () => preview('DELETE', `${address}/offsets`),
+  fields: ({ offsets }) => h('p', `This deletes the offsets of ${plural(offsets.length, 'partition')}. `,
+    'When the connector is resumed, it starts as a new one does, so it may copy records again, or skip some.'),
+  button: 'Reset offsets', type: page.params.connector,
 }, 'Deleted the offsets.')
 
 // skipped counts the records between two offsets of a sink. The offsets of a source have no common format.
@@ -47,30 +53,41 @@ function skipped(before, after) {
 
 const move = (page, address, of) => change(page, {
   title: ['Change an offset of ', named(page.params.connector)],
-  fields: now => [
+  load: () => preview('PATCH', `${address}/offsets`),
+  fields: ({ offsets }, now) => [
     h('p', mono(of)),
-    field('Offset', area('offset', page.data.offsets.offsets.find(o => o.partition === of)?.offset, { rows: 3, required: true }),
+    field('Offset', area('offset', offsets.find(o => o.partition === of)?.offset, { rows: 3, required: true }),
       'JSON; null deletes the offset. The connector may then copy records again, or skip some.'),
-    skipped(page.data.offsets.offsets.find(o => o.partition === of)?.offset, now.offset),
+    skipped(offsets.find(o => o.partition === of)?.offset, now.offset),
   ],
-  button: 'Change offset', act: ({ offset }) => patch(`${address}/offsets`, { of, offset }),
+  button: 'Change offset', act: (now, { offset }) => now.apply({ of, offset }),
 }, 'Changed the offset.')
 
-export async function replay(address, queue) {
+// queueOf returns the dead-letter topic that a connector has now. Its size is unknown to a user who may not see it.
+async function queueOf(address) {
+  const name = (await get(address)).config?.['errors.deadletterqueue.topic.name']?.trim()
+  if (!name) throw new Error('The connector has no dead-letter queue.')
+  const { records = null, partitionList = [] } = await get(path('topics', name)).catch(() => ({}))
+  return { state: { name, records, until: records === null ? undefined : Object.fromEntries(partitionList.map(p => [p.partition, p.end])) } }
+}
+
+export async function replay(page, address) {
   let total = 0, redraw
-  const done = await dialog({
+  const done = await changeDialog({
     title: 'Replay dead letters',
-    fields: (_, draw) => {
+    load: () => queueOf(address),
+    fields: ({ name, records }, _, draw) => {
       redraw = draw
       return [
-        h('p', 'This writes the records of ', named(queue), ' again, except those of earlier replays. Other consumers may get them twice.'),
+        h('p', `This writes ${records === null ? 'the records' : `up to ${plural(records, 'record')}`} of `, named(name),
+          ' again. It leaves out those of earlier replays and of other sinks. Other consumers may get them twice.'),
         field('To the topic', input('topic', '', { placeholder: 'the original topic of each record' })),
         total > 0 && h('p', `Put ${plural(total, 'record')} back so far.`),
       ]
     },
     button: 'Replay',
-    act: async ({ topic }, isOpen) => {
-      for (let step = { more: true }; step.more; redraw()) {
+    act: async ({ state: { until } }, { topic }, isOpen) => {
+      for (let step = { more: true, until }; step.more; redraw()) {
         if (!isOpen()) throw new Error(`The replay stopped after ${plural(total, 'record')}.`)
         step = await post(`${address}/replay`, { topic, until: step.until })
         for (const n of Object.values(step.topics)) total += n
@@ -78,4 +95,5 @@ export async function replay(address, queue) {
     },
   })
   if (done) say(`Put ${plural(total, 'record')} back.`)
+  page.load()
 }

@@ -34,7 +34,8 @@ export async function skipRecord(page, address, queue) {
     return dialog({ title, fields: () => problem(e) })
   }
   if (!at) return dialog({ title, fields: () => h('p', 'No task is stopped at a record now. A task may be restarting; try again in a moment.') })
-  const shown = await get(placeOf(at.topic, at), page.signal).then(r => () => content(r), e => () => problem(e))
+  const shown = await get(`${placeOf(at.topic, at)}?isolation=read_uncommitted`, page.signal) // the sink may read such records
+    .then(r => () => content(r), e => () => problem(e))
   const done = await dialog({
     title, wide: true, danger: true, button: 'Skip this record',
     fields: () => [

@@ -47,10 +47,11 @@ export function lettersSection(page) {
 
 async function sendBack(page, records) {
   const title = ['Send dead letters of ', named(page.params.group), ' back']
-  const send = dryRun => post(path('groups', page.params.group, 'resend'), { records, dryRun })
-  const t = await watch(title, await send(true).catch(error => ({ state: 'failed', error, written: 0 })),
+  const send = body => post(path('groups', page.params.group, 'resend'), { records, ...body })
+  const trial = await send({ dryRun: true }).catch(error => ({ state: 'failed', error, written: 0 }))
+  const t = await watch(title, trial,
     t => `This would write ${plural(t.written, 'record')} to their partitions again.`,
-    { label: t => `Send ${plural(t.written, 'record')} back`, act: () => send(false) })
+    { label: t => `Send ${plural(t.written, 'record')} back`, act: () => send({ preview: trial.id }) })
   if (t) await watch(title, t, t => `Sent ${plural(t.written, 'record')} back.`)
   page.load()
 }

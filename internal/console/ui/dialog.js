@@ -15,10 +15,11 @@ let opened = 0 // for unique ids: a dialog can open another
 //	        A second Escape or Back closes it during the work, so work in steps ends when isOpen() is false
 //	ready   () => false while the user cannot decide yet
 //	danger  true if the act loses something
-//	type    a name that must be typed before the button works, for acts that delete data
+//	type    a name that must be typed before the button works, for acts that delete data; or a function that returns it
 //	wide    true for a dialog with a table or a large text
-export function dialog({ title, fields, button: label, act, ready = () => true, danger, type, wide }) {
+export function dialog({ title, fields, button: label, act, ready = () => true, danger, type: name, wide }) {
   const box = document.createElement('dialog'), id = `dialog-${++opened}`
+  const opener = document.activeElement?.closest('.menu')?.firstChild ?? document.activeElement // a menu closes, and hides its buttons
   let failure, busy = false, result, button
 
   const values = () => {
@@ -26,7 +27,21 @@ export function dialog({ title, fields, button: label, act, ready = () => true, 
     return form ? Object.fromEntries(new FormData(form)) : {}
   }
   const draw = () => {
-    const now = values()
+    const controls = () => String(Object.keys(values())), before = controls()
+    paint()
+    if (controls() !== before) paint() // fields can depend on the initial values of others
+    keepFocus(controls() !== before && before === '')
+  }
+  // A control that is disabled or removed loses the focus, and the fields of a dialog may arrive after it has opened.
+  const keepFocus = arrived => {
+    if (!box.open || box !== [...document.querySelectorAll('dialog[open]')].at(-1)) return
+    const focused = document.activeElement
+    if (!arrived && focused !== box && box.contains(focused) && !focused.disabled) return
+    const first = selector => [...box.querySelectorAll(selector)].find(e => !e.disabled && e.checkVisibility())
+    ;(first('[autofocus]') ?? first('input, select, textarea') ?? first('.actions button'))?.focus({ preventScroll: !arrived })
+  }
+  const paint = () => {
+    const now = values(), type = typeof name === 'function' ? name() : name
     button = typeof label === 'function' ? label() : label
     render(box, h('form', { method: 'dialog', oninput: draw, onsubmit: submit },
       h('h2', { id }, title),
@@ -34,8 +49,11 @@ export function dialog({ title, fields, button: label, act, ready = () => true, 
         type !== undefined && field(['Type ', h('strong', named(type)), ' to confirm'], input('typed', '', { autocomplete: 'off', spellcheck: 'false' }))),
       failure && problem(failure),
       h('div', { class: 'actions' },
-        h('button', { type: 'button', disabled: busy, onclick: () => box.close() }, button ? 'Cancel' : 'Close'),
-        button && h('button', { class: danger ? 'danger' : 'main', disabled: busy || !ready() || (type !== undefined && now.typed !== type && now.typed !== visible(type)) }, busy ? 'Working…' : button))))
+        h('button', { type: 'button', disabled: busy, onclick: event => { if (event.detail < 2) box.close() } }, button ? 'Cancel' : 'Close'),
+        button && h('button', {
+          class: danger ? 'danger' : 'main', disabled: busy || !ready() || type !== undefined && now.typed !== type && now.typed !== visible(type),
+          onclick: event => { if (event.detail > 1) event.preventDefault() }, // the first click of the two may have brought this button here
+        }, busy ? 'Working…' : button))))
   }
   const submit = async event => {
     event.preventDefault()
@@ -64,10 +82,10 @@ export function dialog({ title, fields, button: label, act, ready = () => true, 
     box.addEventListener('cancel', event => { if (busy) event.preventDefault() })
     box.addEventListener('close', () => {
       box.remove()
+      if (document.activeElement === document.body) opener?.focus({ preventScroll: true })
       resolve(result || undefined)
     })
     draw()
-    draw() // again, as fields can depend on the initial values
     document.body.append(box)
     box.showModal()
   })
@@ -81,6 +99,11 @@ export const row = (...fields) => h('div', { class: 'row', key: `${fields[0].pro
 
 // input is an input element: a line of text unless props has another type.
 export const input = (name, value, props) => h('input', { name, value, ...props })
+
+// nameInput is an input element for the name of something new. A space at an end would be invisible, and make it another name.
+export const nameInput = (name, props) => input(name, '', {
+  autocomplete: 'off', spellcheck: 'false', pattern: '\\S(.*\\S)?', title: 'A name cannot begin or end with a space', ...props,
+})
 
 // area is a text field with several lines.
 export const area = (name, value, props) => h('textarea', { name, value, rows: 6, spellcheck: 'false', ...props })

@@ -3,7 +3,7 @@
 // The pages use only the API under /api/ and load nothing from other hosts. They need no inline script and no inline style.
 //
 // Start reading at app.js, which maps addresses to pages. page.js loads the data of a page and draws it, dom.js updates the
-// document, chart.js draws graphs, and pages/ has a file for each page.
+// document, change.js has the dialog for changes, chart.js draws graphs, and pages/ has a file for each page.
 package ui
 
 import "embed"

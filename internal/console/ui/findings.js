@@ -1,11 +1,11 @@
 // The list of a cluster's findings. The console's API decides what is in it.
 
-import { path, post } from './api.js'
+import { get, path, post } from './api.js'
 import { failedRecordLinks } from './connector_skip.js'
 import { choice, dialog, field } from './dialog.js'
 import { h } from './dom.js'
-import { clock, cut, lasted, time, visible } from './format.js'
-import { changer, icon, link, more, named, say, worded } from './parts.js'
+import { clock, lasted, time, visible } from './format.js'
+import { changer, icon, link, more, named, notice, say, worded } from './parts.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter-configs' })
 
@@ -66,7 +66,7 @@ function connectorOf(page, f) {
 function connectorError(page, f) {
   const connector = ['connector.failed', 'connector.stalled'].includes(f.code) && connectorOf(page, f)
   return connector?.cause && [
-    !f.text.includes(connector.cause.slice(0, 100)) && h('p', { class: 'cause' }, visible(cut(connector.cause, 1000))),
+    !f.text.includes(connector.cause) && h('p', { class: 'cause' }, visible(connector.cause)),
     h('p', { class: 'tools' }, failedRecordLinks(connector).slice(0, atOnce), link(connector.address, 'Open the connector')),
   ]
 }
@@ -96,10 +96,27 @@ function subject(page, f) {
   if (f.subject === '') return null
   const names = namesIn(f.subject)
   const text = [...names].map(([noun, name], i) => [i > 0 && ', ', noun, ' ', named(name)])
-  const noun = Object.keys(pages).find(noun => names.has(noun)), connector = connectorOf(page, f)
+  const noun = Object.keys(pages).find(noun => concerns(f, noun) !== undefined), connector = connectorOf(page, f)
   if (connector) return link(connector.address, text)
   return noun ? link(pages[noun](names.get(noun)), text) : h('span', text)
 }
+
+// concerns returns the name that a finding has for a noun. A mirror or a backup that has stopped is a service named NOUN/NAME.
+function concerns(f, noun) {
+  const names = namesIn(f.subject), service = names.get('service')
+  return names.get(noun) ?? (service?.startsWith(`${noun}/`) ? service.slice(noun.length + 1) : undefined)
+}
+
+export const loadFindings = signal => get('/findings', signal)
+
+// findingsAbout returns the findings of the overview about mirrors, links or backups, or about one of them.
+export const findingsAbout = (page, noun, name) => page.failed.findings ? []
+  : page.data.findings?.findings.filter(f => concerns(f, noun) !== undefined && (name === undefined || concerns(f, noun) === name)) ?? []
+
+// findingNotices shows them, or says that they are unknown.
+export const findingNotices = (page, noun, name) => page.failed.findings
+  ? notice('warn', `The findings about the ${noun} are unknown. ${page.failed.findings.message}`)
+  : findingsAbout(page, noun, name).map(f => notice(f.severity === 'error' ? 'bad' : 'warn', worded(sentence(f))))
 
 // namesIn returns the names of a subject by their nouns.
 function namesIn(subject) {

@@ -88,5 +88,8 @@ const invisible = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u
 // visible replaces these characters by escapes.
 export const visible = name => String(name).replace(invisible, c => `\\u${pad(c.charCodeAt(0).toString(16), 4)}`)
 
+// shortened leaves out the middle of a long error, because an error ends with its cause.
+export const shortened = (text, length) => text.length > length ? `${text.slice(0, length / 3)} … ${text.slice(-2 * length / 3)}` : text
+
 // cut shortens a text to a number of characters.
 export const cut = (text, length) => text.length > length ? `${text.slice(0, length)}…` : text

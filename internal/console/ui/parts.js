@@ -32,7 +32,9 @@ export const icon = name => h('svg', { viewBox: '0 0 16 16', 'aria-hidden': 'tru
 
 // named shows the name of a topic, a group or another thing. It isolates the text direction and escapes invisible characters.
 // A long name takes two lines at most, and has all of itself as its title.
-export const named = name => name === '' ? h('i', '(empty)') : h('bdi', name.length > 48 ? { class: 'long', title: visible(name) } : {}, breakable(visible(name)))
+export const named = name => name === '' ? h('i', '(empty)') :
+  h('bdi', name.length > 48 ? { class: 'long', title: visible(name) } : {},
+    breakable(visible(name).replace(/^\s+|\s+$/g, s => '␣'.repeat(s.length))))
 
 // breakable has a long name break behind its dots, underscores and commas, where there are any, rather than within a word.
 export const breakable = name => name.length < 16 ? name : name.split(/(?<=[._/:,])(?=[^._/:,])/).map((part, i) => [i > 0 && h('wbr'), part])
@@ -50,7 +52,22 @@ export const heading = (title, ...actions) => h('div', { class: 'heading' }, h('
 export const button = (label, onclick, props) => h('button', { type: 'button', onclick, ...props }, label)
 
 // changer returns what makes the buttons that need a right. A user without it does not see them.
-export const changer = (kind, level = 'manage', name, only) => (label, onclick, props) => may(kind, level, name, only) && button(label, onclick, props)
+export const changer = (kind, level = 'manage', name, only) => (label, onclick, props) =>
+  may(kind, level, name, only) && button(label, once(label, onclick), props)
+
+const working = new WeakMap() // the label of each button whose handler has not returned
+
+// once keeps a double click, or a second one while the first still loads its dialog, from acting twice.
+export const once = (label, onclick) => async event => {
+  const node = event.currentTarget
+  if (event.detail > 1 || working.get(node) === label) return
+  working.set(node, label)
+  try {
+    await onclick(event)
+  } finally {
+    if (working.get(node) === label) working.delete(node)
+  }
+}
 
 // menu holds the buttons that are seldom needed or destroy something.
 export const menu = (...buttons) => buttons.some(Boolean) &&

@@ -2,22 +2,23 @@
 
 // plan spreads the replicas of partitions evenly over brokers, across racks, and keeps replicas where they are if it can. It returns
 // {topic, partition, before, after} for each partition that changes; the first replica is the preferred leader. replicas is the new
-// replication factor, null to keep the current one.
+// replication factor, null to keep the current one. A partition with keepsCount always keeps it.
 export function plan(partitions, brokers, replicas = null) {
   const racks = new Map(brokers.map(b => [b.id, b.rack])), ids = brokers.map(b => b.id)
-  const most = Math.max(0, ...partitions.map(p => replicas ?? p.replicas.length))
+  const countOf = p => p.keepsCount ? p.replicas.length : replicas ?? p.replicas.length
+  const most = Math.max(0, ...partitions.map(countOf))
   if (most > ids.length) throw new Error(`${most} replicas need at least ${most} brokers; selected: ${ids.length}.`)
 
   const has = new Map(ids.map(id => [id, new Set()])) // the partitions on each broker
   const after = new Map()
   for (const p of partitions) {
-    after.set(p, p.replicas.filter(id => has.has(id)).slice(0, replicas ?? p.replicas.length))
+    after.set(p, p.replicas.filter(id => has.has(id)).slice(0, countOf(p)))
     for (const id of after.get(p)) has.get(id).add(p)
   }
   const spread = brokers => new Set(brokers.map(id => racks.get(id))).size
   for (const p of partitions) {
     const chosen = after.get(p)
-    while (chosen.length < (replicas ?? p.replicas.length)) {
+    while (chosen.length < countOf(p)) {
       const free = ids.filter(id => !chosen.includes(id))
       const better = (a, b) => spread([...chosen, b]) - spread([...chosen, a]) || has.get(a).size - has.get(b).size
       const next = free.reduce((a, b) => better(a, b) <= 0 ? a : b)

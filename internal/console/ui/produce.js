@@ -1,6 +1,6 @@
 // The form that produces a record.
 
-import { get, path, post } from './api.js'
+import { get, path, post, query } from './api.js'
 import { known } from './cluster.js'
 import { area, choice, dialog, field, row, tick } from './dialog.js'
 import { h } from './dom.js'
@@ -62,7 +62,7 @@ export async function produce(name, topic, like) {
         partition: like.partition, offset: like.offset, key: !given.noKey && unedited(key, given),
         value: !given.noValue && unedited(value, given), headers: [...like.headers.keys()].filter(i => given[`header${i}`]),
       }
-      const { partition, offset } = await post(path('topics', name, 'records'), {
+      const { partition, offset } = await post(path('topics', name, 'records') + query({ isolation: like?.isolation }), {
         partition: given.partition ? Number(given.partition) : null, headers: headers(given.headers),
         copy, ...!given.noKey && !copy?.key && encoded(key, given), ...!given.noValue && !copy?.value && encoded(value, given),
       })

@@ -1,8 +1,11 @@
 // Settings as text: one name=value per line, or JSON.
 
-// read parses settings.
+// read parses settings. JSON may also have the form of Connect's REST API: {"name": …, "config": {…}}.
 export function read(text) {
-  if (text.trimStart().startsWith('{')) return Object.fromEntries(Object.entries(JSON.parse(text)).map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)]))
+  if (text.trimStart().startsWith('{')) {
+    const all = JSON.parse(text), settings = all.config?.constructor === Object ? all.config : all
+    return Object.fromEntries(Object.entries(settings).map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)]))
+  }
   const out = {}
   for (const line of text.split('\n').map(l => l.trim())) {
     if (line === '' || line.startsWith('#')) continue

@@ -29,17 +29,17 @@ const marksOf = d => [...d.hits ?? [], ...(d.broken ?? []).slice(0, 2000).map(ra
 
 // details shows all of a record. filters are those of the search that found it.
 export function details(page, r, filters = {}) {
-  const topic = page.params.topic, place = placeOf(topic, r)
+  const topic = page.params.topic, place = placeOf(topic, r), isolation = query({ isolation: page.query.get('isolation') })
   return h('div', { class: 'details' },
     h('div', { class: 'heading' },
       facts(['Partition', r.partition], ['Offset', r.offset], ['Size', bytes(r.size)], [r.timestampType === 'LogAppendTime' ? 'Log append time' : 'Create time', time(r.timestamp)]),
       h('div', { class: 'actions' },
         (r.key?.truncated || r.value?.truncated) && button('Load the full record', () => whole(page, r, place + query(filters)), { class: 'main' }),
-        page.params.offset === undefined && link(place, 'Link to this record'),
+        page.params.offset === undefined && link(place + isolation, 'Link to this record'),
         changer('topics', 'write')('Resend', () => resendRecords(page, { records: [r], alone: true })),
         changer('topics', 'write', topic)('Produce a copy', () => copy(page, r, place)))),
-    datum('Key', r.key, `${place}/key`, 'The record has no key.'),
-    datum('Value', r.value, `${place}/value`, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
+    datum('Key', r.key, `${place}/key${isolation}`, 'The record has no key.'),
+    datum('Value', r.value, `${place}/value${isolation}`, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
     r.headers.length > 0 && [h('h3', 'Headers'), h('table', { class: 'narrow' }, h('tbody', r.headers.map(x =>
       h('tr', h('th', { scope: 'row', class: 'mono' }, named(x.key)),
         h('td', { class: 'mono' }, x.value === null ? h('i', 'null') : h('bdi', marked(x.value.text, marksOf(x.value), 0, visible)))))))])
@@ -105,8 +105,9 @@ function exact(d) {
 
 // copy opens the form with the whole record.
 async function copy(page, r, place) {
-  const like = await get(place + query({ decode: exact(r.value) || page.query.get('decode'), decodeKey: exact(r.key) || 'auto' }), page.signal).catch(e => void failed(e))
-  if (like) like.uncommitted = r.uncommitted // only a search reports it
+  const how = { decode: exact(r.value) || page.query.get('decode'), decodeKey: exact(r.key) || 'auto', isolation: page.query.get('isolation') }
+  const like = await get(place + query(how), page.signal).catch(e => void failed(e))
+  if (like) Object.assign(like, { uncommitted: r.uncommitted, isolation: how.isolation }) // only a search reports the first
   if (like && await produce(page.params.topic, page.data.topic, like) && !page.query.has('live')) page.load('records')
 }
 

@@ -12,10 +12,11 @@ const ways = { text: 'Text', where: 'Condition', exactKey: 'Exact key', key: 'Te
 const noSearch = Object.fromEntries(Object.keys(ways).map(name => [name, '']))
 
 // filters returns the parameters that say how a record is shown and what is marked in it.
-export const filters = page => Object.fromEntries(['decode', 'valueSchema', ...Object.keys(ways)].map(name => [name, page.query.get(name)]))
+export const filters = page =>
+  Object.fromEntries(['decode', 'valueSchema', 'isolation', ...Object.keys(ways)].map(name => [name, page.query.get(name)]))
 
 // wanted returns the parameters that the address and the API share.
-export const wanted = page => ({ ...filters(page), ...Object.fromEntries(['partition', 'isolation'].map(name => [name, page.query.get(name)])) })
+export const wanted = page => ({ ...filters(page), partition: page.query.get('partition') })
 
 const guess = words => isCondition(words) ? 'where' : 'text'
 
@@ -76,7 +77,8 @@ function rest({ query, data }) {
     field('Format', choice('decode', query.get('decode') ?? '', [['', 'automatic'], 'text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'float32', 'float64'])),
     field('Schema', input('valueSchema', query.get('valueSchema') ?? '',
       { placeholder: 'subject#Message', title: 'For values without the id of their schema', spellcheck: 'false' })),
-    field('Transactions', choice('isolation', query.get('isolation') ?? '', [['', 'all records'], ['read_committed', 'committed only']])),
+    field('Transactions', choice('isolation', query.get('isolation') === 'read_uncommitted' ? 'read_uncommitted' : '',
+      [['', 'committed only'], ['read_uncommitted', 'all records']])),
   ]
 }
 
@@ -90,7 +92,8 @@ export function whyNone(query, { scanned, total }) {
     from.startsWith('time:') && 'from this time on',
     total > 0 && query.has('where') && 'within the partitions, offsets and times that the condition allows',
   ].filter(Boolean)
-  const records = query.get('isolation') === 'read_committed' ? 'committed records' : 'records'
+  const records = total > 0 && bounds.length === 0 && query.get('isolation') !== 'read_uncommitted' || query.get('isolation') === 'read_committed'
+    ? 'committed records' : 'records'
   return `There are no ${records} ${bounds.join(', ') || 'here'}.`
 }
 

@@ -3,7 +3,7 @@
 import { dialog } from './dialog.js'
 import { h } from './dom.js'
 import { plural } from './format.js'
-import { button, loading, named, say, state } from './parts.js'
+import { button, loading, named, once, say, state } from './parts.js'
 
 // selection returns the ticked rows of those that can be chosen. A table takes the result as its option select.
 // label returns a text that tells a row from all others.
@@ -24,10 +24,10 @@ export function selection(page, rows, key, noun, label = row => row.name) {
     },
     tools: (...buttons) => chosen.length > 0 &&
       [h('span', { class: 'push muted' }, `${plural(chosen.length, noun)} chosen`), buttons, button('Clear', () => set(chosen, false), { class: 'quiet' })],
-    action: (verb, options) => button(verb, async () => {
+    action: (verb, options) => button(verb, once(verb, async () => {
       set(await forEach(chosen, verb, plural(chosen.length, noun), { label, ...options }), false)
       page.load()
-    }, { class: options.danger && 'danger' }),
+    }), { class: options.danger && 'danger' }),
   }
 }
 
@@ -35,21 +35,36 @@ export function selection(page, rows, key, noun, label = row => row.name) {
 // takes only the others.
 //
 //	fields  the content above the list
-//	about   async row => what the user should know of a row before the action
+//	load    async (row, before) => the preview of the action on a row, as for changeDialog
+//	about   async (row, state of its preview) => what the user should know of a row before the action
 //	confirm async (rows, values of the form) => false to return to the form
-//	act     async (row, values of the form)
+//	act     async (row, values of the form, preview); by default it applies the preview
 //	danger  true if the action loses something; the user then types what, such as “2 topics”
-async function forEach(rows, verb, what, { label, fields, about, confirm, act, danger }) {
-  const title = `${verb} ${what}`, done = new Set(), notes = new Map(), failures = new Map()
+async function forEach(rows, verb, what, { label, fields, load, about, confirm, act = (_, __, now) => now.apply(), danger }) {
+  const title = `${verb} ${what}`, done = new Set(), notes = new Map(), failures = new Map(), previews = new Map()
   let redraw, applied, closed = false
+  const read = async row => {
+    try {
+      previews.set(row, await load(row, previews.get(row)))
+      notes.set(row, await about(row, previews.get(row).state))
+    } catch (e) {
+      previews.set(row, { apply: () => Promise.reject(e) })
+      notes.set(row, h('span', { class: 'bad' }, e.message))
+    }
+  }
   const lookUp = async () => {
     for (const row of rows) {
       if (closed) return
-      notes.set(row, await about(row))
+      await read(row)
       redraw()
     }
   }
-  const note = row => done.has(row) ? state('done', 'good') : failures.has(row) ? h('span', { class: 'bad' }, failures.get(row))
+  const fail = async (row, e) => {
+    if (load) await read(row)
+    const again = previews.get(row)?.state !== undefined
+    failures.set(row, [(again || !load) && h('div', { class: 'bad' }, e.message), load && notes.get(row)])
+  }
+  const note = row => done.has(row) ? state('done', 'good') : failures.has(row) ? failures.get(row)
     : about && (notes.get(row) ?? loading())
   await dialog({
     title, button: title, danger, wide: Boolean(about), type: danger ? what : undefined, ready: () => !about || notes.size === rows.length,
@@ -65,7 +80,7 @@ async function forEach(rows, verb, what, { label, fields, about, confirm, act, d
       failures.clear()
       for (const row of rows.filter(row => !done.has(row))) {
         if (!isOpen()) break
-        await act(row, values).then(() => done.add(row), e => failures.set(row, e.message))
+        await act(row, values, previews.get(row)).then(() => done.add(row), e => fail(row, e))
         redraw()
       }
       if (done.size === rows.length) return say(`${title}: done.`)

@@ -1,7 +1,8 @@
 // The table of settings of a topic, a group or a broker.
 
-import { patch } from './api.js'
-import { area, choice, dialog, field, input, tick } from './dialog.js'
+import { preview } from './api.js'
+import { changeDialog } from './change.js'
+import { area, choice, field, input, tick } from './dialog.js'
 import { h } from './dom.js'
 import { bytes, span, visible } from './format.js'
 import { breakable, changer, say } from './parts.js'
@@ -56,6 +57,9 @@ const readerOf = ({ name, sensitive }) => sensitive ? null : /\.ms$/.test(name) 
 // exact returns the number for a value with a unit, and any other value as it is.
 const exact = (config, typed) => String(readerOf(config)?.(typed) ?? typed)
 
+// withUnits returns settings in which each value with a unit is its number.
+export const withUnits = all => Object.fromEntries(Object.entries(all).map(([name, value]) => [name, exact({ name }, value)]))
+
 function meaning(config, typed) {
   const read = readerOf(config)
   if (!read) return null
@@ -63,23 +67,25 @@ function meaning(config, typed) {
   return read === readSpan ? 'Milliseconds, or with a unit: 2 days, 90 min' : 'Bytes, or with a unit: 10 MiB, 1 GB'
 }
 
-async function edit(page, config, address, own) {
-  const done = await dialog({
-    title: ['Change ', config.name],
-    fields: now => [
+async function edit(page, listed, address, own) {
+  const done = await changeDialog({
+    title: ['Change ', listed.name],
+    load: () => preview('PATCH', address, { reset: [listed.name] }),
+    // A broker omits some settings while they have their defaults.
+    fields: ([config = { ...listed, value: listed.source === own ? '' : listed.value, source: 'default' }], now) => [
       config.doc && h('p', { class: 'muted' }, config.doc),
       !now.reset && field('Value', control(config), meaning(config, now.value ?? '')),
       config.source === own && tick('reset', ['Reset to the default', config.default !== null && [': ', h('code', visible(config.default))]]),
     ],
     button: 'Change',
-    act: async ({ value, reset }, isOpen) => {
-      const change = reset ? { reset: [config.name] } : { set: { [config.name]: exact(config, value) } }
-      return await accepted(await previewSettings(address, change)) && isOpen() && patch(address, change)
+    act: async (current, { value, reset }, isOpen) => {
+      const change = reset ? { reset: [listed.name] } : { set: { [listed.name]: exact(listed, value) } }
+      return await accepted(await previewSettings(address, change)) && isOpen() && current.apply(change)
     },
   })
   if (!done) return
-  say(`Changed ${config.name}.`)
-  page.load('configs')
+  say(`Changed ${listed.name}.`)
+  page.load()
 }
 
 function control({ values, value, sensitive }) {

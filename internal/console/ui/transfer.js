@@ -60,14 +60,15 @@ const report = (title, t, outcome) => t.state === 'done' && !t.problems && !t.no
 const placesOf = records => records.map(r => `${r.partition}/${r.offset}`)
 
 // start begins an operation on chosen records, or without them on all that the search of the page finds.
-function start(page, operation, records, body) {
-  const { decode, valueSchema, isolation } = wanted(page)
-  const search = records ? { decode, valueSchema, isolation } : { ...wanted(page), from: page.query.get('from') }
+function start(page, operation, records, body, isolation) {
+  const { decode, valueSchema } = wanted(page)
+  const search = records ? { decode, valueSchema, isolation } : { ...wanted(page), isolation, from: page.query.get('from') }
   return post(path('topics', page.params.topic, operation) + query(search), { ...body, records: records && placesOf(records) })
 }
 
 async function startExport(page, format, records) {
-  const t = await start(page, 'export', records, { format })
+  const isolation = format === 'json' ? '' : wanted(page).isolation // JSON lines can be imported, which would commit aborted records
+  const t = await start(page, 'export', records, { format }, isolation)
   Object.assign(document.createElement('a'), { href: url(path('transfers', t.id, 'file')), download: '' }).click()
   return t
 }
@@ -116,9 +117,10 @@ export async function resendRecords(page, found) {
     button: 'Preview',
     act: async given => {
       const records = found.alone || given.which === 'listed' ? found.records : undefined
-      const send = dryRun => start(page, 'resend', records, { to: given.to, keepTime: Boolean(given.keepTime), dryRun })
-      return await watch(title, await send(true), t => `This would write ${plural(t.written, 'record')} to ${given.to}.`,
-        { label: t => `Send ${plural(t.written, 'record')}`, act: async () => ({ t: await send(false), to: given.to }) }) ?? false
+      const send = body => start(page, 'resend', records, { to: given.to, keepTime: Boolean(given.keepTime), ...body })
+      const trial = await send({ dryRun: true })
+      return await watch(title, trial, t => `This would write ${plural(t.written, 'record')} to ${given.to}.`,
+        { label: t => `Send ${plural(t.written, 'record')}`, act: async () => ({ t: await send({ preview: trial.id }), to: given.to }) }) ?? false
     },
   })
   if (sending) await watch(title, sending.t, t => `Sent ${plural(t.written, 'record')} to ${sending.to}.`)

@@ -35,8 +35,8 @@ export function readTime(text, now = Date.now()) {
     return at.getTime()
   }
   const [, date, clock = '00:00', offset = zone === 'UTC' ? 'Z' : ''] =
-    /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d[\d:.]*) ?(Z|UTC|[+-]\d\d:?\d\d)?)?$/.exec(text) ?? []
-  const ms = Date.parse(`${date}T${clock}${offset.replace('UTC', 'Z')}`)
+    /^(\d{4}-\d\d-\d\d)(?:[ T](\d?\d:\d\d[\d:.]*) ?(Z|UTC|[+-]\d\d:?\d\d)?)?$/.exec(text) ?? []
+  const ms = Date.parse(`${date}T${clock.replace(/^\d:/, '0$&')}${offset.replace('UTC', 'Z')}`)
   return date && !Number.isNaN(ms) && new Date(date).toISOString().startsWith(date) ? ms : null // Date takes February 30 for March 2
 }
 

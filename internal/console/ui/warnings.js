@@ -3,9 +3,9 @@
 import { patch } from './api.js'
 import { dialog } from './dialog.js'
 import { visible } from './format.js'
-import { notice } from './parts.js'
+import { notice, worded } from './parts.js'
 
-const list = warnings => () => [...new Set(warnings)].map(text => notice('warn', `Warning: ${visible(text)}.`))
+const list = warnings => () => [...new Set(warnings)].map(text => notice('warn', worded(`Warning: ${visible(text)}.`)))
 
 // acknowledge shows the warnings in the answer to a change that was made, until the user closes them.
 export async function acknowledge({ warnings }) {

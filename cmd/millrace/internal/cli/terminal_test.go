@@ -38,7 +38,7 @@ func TestRemovalsAskAtATerminal(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	for _, c := range []struct{ add, remove, list, question string }{
-		{"user add ada", "user remove ada", "user list", "Remove the user ada? Clients can no longer log in with it. [y/N] "},
+		{"user add ada", "user remove ada", "user list", "Remove the user ada? Clients can no longer log in with its SCRAM password. [y/N] "},
 		{"quota set user=ada produce=1MiB", "quota remove user=ada", "quota list", "Remove all quotas of user=ada? [y/N] "},
 	} {
 		remove := strings.Fields(c.remove)

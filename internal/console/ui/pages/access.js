@@ -1,7 +1,7 @@
 // The access control lists.
 
 import { get, post, remove } from '../api.js'
-import { choice, dialog, field, input, row, tick } from '../dialog.js'
+import { choice, dialog, field, input, nameInput, row, tick } from '../dialog.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
 import { changer, heading, named, nothing, say, state, tabs } from '../parts.js'
@@ -12,6 +12,7 @@ const change = changer('cluster', 'manage', undefined, { operation: 'alter' })
 
 export default {
   title: 'ACLs',
+  every: 10_000,
   loads: () => ({ acls: signal => get('/acls', signal).catch(e => { if (e.code === 'SECURITY_DISABLED') return null; throw e }) }),
   draw: page => [
     accessTop(page.data.acls && change('Create ACL', async () => { if (await add()) page.load() }, { class: 'main' })),
@@ -50,14 +51,14 @@ const tasks = {
 const add = () => dialog({
   title: 'Create ACL',
   fields: now => [
-    field('User', input('user', '', { required: true, autocomplete: 'off' }), '* for all users'),
+    field('User', nameInput('user', { required: true }), '* for all users'),
     field('Task', choice('task', 'consume', [['consume', 'Consume a topic'], ['produce', 'Produce to a topic'], ['one', 'Other']])),
-    now.task !== 'one' && field('Topic', input('topic', '', { required: true, autocomplete: 'off', spellcheck: 'false' }), '* for all topics'),
-    now.task === 'consume' && field('Group', input('group', '', { required: true, autocomplete: 'off', spellcheck: 'false' }), '* for all groups'),
-    now.task === 'produce' && field('Transactional id', input('transaction', '', { autocomplete: 'off', spellcheck: 'false' }), 'Only for transactional producers'),
+    now.task !== 'one' && field('Topic', nameInput('topic', { required: true }), '* for all topics'),
+    now.task === 'consume' && field('Group', nameInput('group', { required: true }), '* for all groups'),
+    now.task === 'produce' && field('Transactional id', nameInput('transaction'), 'Only for transactional producers'),
     now.task === 'one' && [
       row(field('Permission', choice('permission', 'ALLOW', ['ALLOW', 'DENY'])), field('Operation', choice('operation', 'READ', operations)), field('Resource', choice('resource', 'TOPIC', resources))),
-      now.resource !== 'CLUSTER' && field('Name', input('name', '', { required: true, autocomplete: 'off', spellcheck: 'false' }), '* for all'),
+      now.resource !== 'CLUSTER' && field('Name', nameInput('name', { required: true }), '* for all'),
       field('Host', input('host', '', { placeholder: '*', autocomplete: 'off' }), 'The address of the client'),
     ],
     tick('prefixed', 'Use the names as prefixes', false),
@@ -76,7 +77,9 @@ const add = () => dialog({
 const drop = async a => {
   const done = await dialog({
     title: 'Delete ACL',
-    fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is no longer denied ' : ' is no longer allowed ', h('strong', a.operation), ` on ${a.resourceType} `, named(a.resourceName), '.'),
+    fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is no longer denied ' : ' is no longer allowed ', h('strong', a.operation),
+      ` on ${a.resourceType} `, named(a.resourceName), a.patternType === 'PREFIXED' && ' (prefix)', a.host !== '*' && [' from ', named(a.host)],
+      ' by this ACL.'),
     button: 'Delete ACL', danger: true, act: () => remove('/acls', { acls: [a] }),
   })
   if (done) say(done.deleted > 0 ? 'Deleted the ACL.' : 'The ACL no longer exists.')

@@ -2,6 +2,7 @@
 
 import { get, path } from '../api.js'
 import { h } from '../dom.js'
+import { findingNotices, loadFindings } from '../findings.js'
 import { bytes, clock, count, lasted, plural, span, time, visible } from '../format.js'
 import { copier, facts, heading, named, nothing, notice, numbers, section, worded } from '../parts.js'
 import { table } from '../table.js'
@@ -12,10 +13,11 @@ const promises = { exact: 'all transactions are complete', loose: 'the last tran
 
 export default {
   title: 'Backup',
-  every: 10_000,
-  loads: () => ({ backup: signal => get('/backup', signal) }),
+  every: { backup: 10_000, findings: 3_000 },
+  loads: () => ({ backup: signal => get('/backup', signal), findings: loadFindings }),
   draw: page => [
     heading('Backup'),
+    findingNotices(page, 'backup'),
     page.part('backup', b => b.configured
       ? [problems(b), b.newest && [totals(b), about(b), section('Deleted topics', deleted(page, b))]]
       : nothing(worded('The console knows of no backup. Start one with `millrace up --backup LOCATION`, or set `backup.url` in its properties.'))),

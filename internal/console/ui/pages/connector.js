@@ -1,13 +1,13 @@
 // One connector: how it does and why, its traffic, its tasks with their errors, and its configuration.
 
-import { get, path, post, query, remove } from '../api.js'
+import { get, path, post, preview, query } from '../api.js'
+import { changeDialog } from '../change.js'
 import { bytesIn, delayGraph, graphs, groupLagGraph, loadHistory, readGraph, recordsIn } from '../chart.js'
 import { editConnector } from '../connector_form.js'
 import { offsetsSection, replay } from '../connector_offsets.js'
 import { failedOnRecord, failedRecordLinks, skipRecord } from '../connector_skip.js'
-import { dialog } from '../dialog.js'
 import { h } from '../dom.js'
-import { visible } from '../format.js'
+import { plural, visible } from '../format.js'
 import { button, changer, copier, facts, heading, link, menu, more, named, nothing, notice, problem, say, section, worded } from '../parts.js'
 import { write } from '../properties.js'
 import { may } from '../session.js'
@@ -18,7 +18,7 @@ const address = ({ params }, ...rest) => path('connect', params.worker, 'connect
 
 export default {
   title: ({ params }) => params.connector,
-  every: { connector: 5_000, explanation: 5_000, history: 5_000, offsets: 30_000 },
+  every: { connector: 5_000, explanation: 5_000, history: 5_000, queue: 5_000, offsets: 30_000 },
   loads: page => {
     let asked // the history needs the connector, and a reload of all shares one request
     const connector = signal => asked ??= get(address(page), signal)
@@ -26,6 +26,10 @@ export default {
       connector,
       explanation: signal => get(address(page, 'explain'), signal),
       ...manages(page) && { offsets: signal => get(address(page, 'offsets'), signal) },
+      queue: async signal => {
+        const name = queueOf(page.data.connector ?? await connector(signal))
+        return name && may('topics', 'view', name) ? get(path('topics', name), signal) : null
+      },
       history: async signal => {
         const of = trafficOf(page.data.connector ?? await connector(signal))
         return of && loadHistory(page, of)(signal)
@@ -35,13 +39,18 @@ export default {
   draw: page => [
     heading(named(page.params.connector), page.data.connector && actions(page, page.data.connector)),
     page.memory.failure && problem(page.memory.failure),
-    h('div', { role: 'status', class: 'outcome' }, page.memory.outcome),
+    h('div', { role: 'status', class: 'outcome' }, outcome(page)),
     page.part('connector', c => [
-      page.data.explanation?.findings.map(sentence => notice(['failed', 'retrying'].includes(c.worst) ? 'bad' : 'warn', worded(sentence))),
+      page.failed.explanation && !page.failed.connector && notice('warn', `The findings are unknown. ${page.failed.explanation.message}`),
+      findingsOf(page).map(sentence => notice(['failed', 'retrying'].includes(c.worst) ? 'bad' : 'warn', worded(sentence))),
+      findingsOf(page).some(sentence => sentence.includes('`millrace connect dismiss ')) &&
+        h('p', changer('connectors', 'manage', c.name, { worker: page.params.worker })('Dismiss findings', () => dismiss(page))),
       failedRecordLinks(c).map(one => h('p', one)),
       c.type === 'sink' && c.state === 'stopped' && expiry(),
       facts(['State', connectorState(c.worst)], ['Type', c.type], c.group && ['Group', link(path('groups', c.group), named(c.group))],
         c.topics?.length > 0 && ['Topics', c.topics.map((t, i) => [i > 0 && ', ', link(path('topics', t), named(t))])],
+        queueOf(c) && ['Dead letters', [link(path('topics', queueOf(c)), named(queueOf(c))),
+          !page.failed.queue && page.data.queue?.records >= 0 && `, ${plural(page.data.queue.records, 'record')}`]],
         c.class !== '' && ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
       page.data.explanation?.progress && section('Progress', page.data.explanation.progress.map(sentence => h('p', visible(sentence)))),
       c.trace && h('pre', { class: 'value bad', tabindex: 0 }, c.trace),
@@ -56,16 +65,41 @@ export default {
 
 const manages = ({ params }) => may('connectors', 'manage', params.connector, { worker: params.worker })
 
-// configuration hides what may be a secret until a click. Copy takes what is on the screen.
-function configuration(page, { config, hidden }) {
-  const text = write(page.memory.revealed ? config : { ...config, ...hidden })
-  const toggle = () => {
-    page.memory.revealed = !page.memory.revealed
+const queueOf = c => c.type === 'sink' && c.config?.['errors.deadletterqueue.topic.name']?.trim()
+
+const findingsOf = page => !page.failed.explanation && page.data.explanation?.findings || []
+
+// outcome returns the result of a restart, until the state that it describes has ended.
+function outcome({ memory, data: { connector }, failed }) {
+  if (memory.outcomeFor && (failed.connector || memory.outcomeFor !== String([connector.worst, connector.cause]))) memory.outcome = undefined
+  return memory.outcome
+}
+
+// configuration requests what may be a secret only at a click, and forgets it when the configuration changes. Copy takes what is shown.
+function configuration(page, { config }) {
+  const { memory } = page, hidden = write(config)
+  if (memory.revealed?.instead !== hidden || Date.now() > memory.revealed.until) memory.revealed = undefined
+  const text = memory.revealed?.text ?? hidden
+  const toggle = async () => {
+    memory.revealed = memory.revealed ? undefined : await get(address(page, 'config'))
+      .then(answer => ({ text: write(answer.config), instead: hidden, until: Date.now() + 60_000 }), e => say(e.message))
     page.draw()
   }
   return h('section', h('div', { class: 'tools' }, h('h2', 'Configuration'), copier(() => text),
-    hidden && button(page.memory.revealed ? 'Hide secrets' : 'Show hidden values', toggle, { class: 'quiet' })),
+    manages(page) && hidden.includes('[hidden]') && button(memory.revealed ? 'Hide secrets' : 'Show hidden values', toggle, { class: 'quiet' })),
   h('pre', { class: 'value', tabindex: 0 }, text))
+}
+
+async function dismiss(page) {
+  const done = await changeDialog({
+    title: ['Dismiss the findings of ', named(page.params.connector)],
+    load: () => preview('POST', address(page, 'dismiss')),
+    fields: all => all.length === 0 ? nothing('The connector has no lasting findings.')
+      : [h('p', 'This clears these findings, and corrects no data.'), all.map(sentence => notice('warn', worded(sentence)))],
+    button: all => all.length > 0 && 'Dismiss',
+  })
+  if (done) say(`Dismissed ${plural(done.dismissed, 'finding')}.`)
+  page.load()
 }
 
 // trafficOf returns the address of what has the connector's history: the group of a sink, or the first topic of a source.
@@ -85,21 +119,21 @@ const tasks = (page, { tasks }) => table(page, {
 
 function actions(page, c) {
   const change = changer('connectors', 'manage', c.name, { worker: page.params.worker }), run = operate(page)
-  const queue = c.type === 'sink' && c.config?.['errors.deadletterqueue.topic.name']
+  const queue = queueOf(c)
   return [
     failedTasks(c).length > 0 ? run('Restart failed', () => restart(page, '/restart' + query({ failed: 'true' })), { class: 'main' }) : run('Restart', () => restart(page, '/restart')),
     c.state === 'paused' || c.state === 'stopped' ? run('Resume', () => steer(page, '/resume', 'Resuming the connector.')) : run('Pause', () => steer(page, '/pause', 'Pausing the connector.')),
     c.tasks.some(failedOnRecord) && change('Skip record', () => skipRecord(page, address(page), queue)),
-    c.config && change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector, c.config)) page.load() }),
+    c.config && change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector)) page.load() }),
     menu(failedTasks(c).length > 0 && run('Restart all', () => restart(page, '/restart')), c.state !== 'stopped' && run('Stop', () => steer(page, '/stop', 'Stopping the connector.')),
-      queue && change('Replay dead letters', () => replay(address(page), queue)),
+      queue && change('Replay dead letters', () => replay(page, address(page))),
       change('Delete', () => drop(page), { class: 'danger' })),
   ]
 }
 
 // steer requests a change of state, and returns whether the worker took it. The worker answers before the change is done.
 async function steer(page, what, message) {
-  page.memory.outcome = page.memory.failure = undefined
+  page.memory.outcome = page.memory.outcomeFor = page.memory.failure = undefined
   try {
     await post(address(page) + what)
     if (message) say(message)
@@ -124,6 +158,7 @@ async function restart(page, what) {
     await page.load('connector')
   }
   const { worst, cause, tasks } = page.data.connector
+  page.memory.outcomeFor = String([worst, cause])
   page.memory.outcome = page.failed.connector ? undefined
     : worst === 'running' ? notice('good', `After the restart the connector runs, with ${tasks.length} of ${tasks.length} tasks.`)
     : ['failed', 'retrying'].includes(worst) ? notice('bad', h('strong', 'The restart did not help. '), cause)
@@ -132,11 +167,17 @@ async function restart(page, what) {
 }
 
 async function drop(page) {
-  const name = page.params.connector, left = await leftBehind(address(page))
-  const done = await dialog({
+  const name = page.params.connector
+  let left
+  const done = await changeDialog({
     title: ['Delete connector ', named(name)],
+    load: async () => {
+      const now = await preview('DELETE', address(page))
+      left = await leftBehind(address(page), now.state)
+      return now
+    },
     fields: () => [h('p', `This deletes its configuration. ${deletion}`), left],
-    button: 'Delete connector', danger: true, act: () => remove(address(page)),
+    button: 'Delete connector', danger: true,
   })
   if (!done) return
   say(`Deleted connector ${name}.`)

@@ -1,10 +1,10 @@
 // The connectors of all Connect clusters, with the state of their tasks.
 
-import { get, path, post, remove } from '../api.js'
+import { get, path, post, preview } from '../api.js'
 import { known } from '../cluster.js'
 import { createConnector } from '../connector_form.js'
 import { h } from '../dom.js'
-import { cut, plural } from '../format.js'
+import { plural, shortened } from '../format.js'
 import { changer, heading, link, named, nothing, notice, problem, state, worded } from '../parts.js'
 import { selection } from '../selection.js'
 import { may } from '../session.js'
@@ -46,8 +46,9 @@ const address = c => path('connect', c.cluster, 'connectors', c.name)
 export const deletion = 'Records that a connector has copied stay. A new connector with the same name continues from its offsets.'
 
 // leftBehind says what a deleted connector leaves in other systems, such as a slot that makes a database keep its log.
-export const leftBehind = address => get(`${address}/explain`).then(
-  ({ leaves = [] }) => leaves.map(sentence => notice('warn', worded(sentence))),
+export const leftBehind = (address, config) => get(`${address}/explain`).then(
+  ({ leaves = [] }) => [leaves.map(sentence => notice('warn', worded(sentence))), (config.topics || config['topics.regex']) &&
+    h('p', 'Its consumer group stays. Delete that too, unless you will create the sink again.')],
   failure => notice('warn', `It is unknown what the connector leaves behind. ${failure.message}`))
 
 const actions = ({ tools, action, chosen }) => tools(
@@ -56,7 +57,8 @@ const actions = ({ tools, action, chosen }) => tools(
     act: c => post(`${address(c)}/${verb.toLowerCase()}`),
   })),
   chosen.every(c => may('connectors', 'manage', c.name, { worker: c.cluster })) && action('Delete', {
-    fields: h('p', `This deletes their configurations. ${deletion}`), danger: true, about: c => leftBehind(address(c)), act: c => remove(address(c)),
+    fields: h('p', `This deletes their configurations. ${deletion}`), danger: true,
+    load: c => preview('DELETE', address(c)), about: (c, config) => leftBehind(address(c), config),
   }))
 
 function list(page, workers) {
@@ -83,7 +85,7 @@ function list(page, workers) {
 
 function tasks(c) {
   const failed = c.tasks.filter(t => t.state === 'failed').length
-  if (c.cause && c.worst !== 'failed') return [plural(c.tasks.length, 'task'), ', ', cut(c.cause, 120)]
+  if (c.cause && c.worst !== 'failed') return [plural(c.tasks.length, 'task'), ', ', shortened(c.cause, 150)]
   return failed > 0 ? h('span', { class: 'bad' }, `${failed} of ${plural(c.tasks.length, 'task')} failed`) : c.tasks.length === 0 ? 'no tasks' : plural(c.tasks.length, 'task')
 }
 

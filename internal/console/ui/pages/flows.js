@@ -3,21 +3,29 @@
 import { get, path } from '../api.js'
 import { delayGraph, graphs, lagGraph, loadHistory } from '../chart.js'
 import { h } from '../dom.js'
+import { findingNotices, findingsAbout, loadFindings } from '../findings.js'
 import { count, cut, lasted, visible } from '../format.js'
 import { facts, heading, link, named, nothing, notice, state, worded } from '../parts.js'
 import { table } from '../table.js'
 
 const loadFlows = signal => get('/flows', signal)
 
+// withState returns the flows with the state that the overview has too. It is unknown while the flows cannot be loaded.
+const withState = (page, { flows }) => flows.map(f => {
+  const silent = findingsAbout(page, 'mirror', f.name).some(one => one.code === 'service.silent' && one.severity !== 'unknown')
+  return { ...f, state: page.failed.flows ? 'unknown' : silent && f.state === 'copying' ? 'not reporting' : f.state }
+})
+
 export default {
   title: 'Mirror',
   every: 5_000,
-  loads: () => ({ flows: loadFlows }),
+  loads: () => ({ flows: loadFlows, findings: loadFindings }),
   draw: page => [
     heading('Mirror'),
-    page.part('flows', ({ flows }) => flows.length === 0
+    findingNotices(page, 'mirror'),
+    page.part('flows', answer => answer.flows.length === 0
       ? nothing('No mirror copies into this cluster. With mirror.file in its properties, the console shows all flows of a mirror.')
-      : [picture(flows), flows.filter(f => f.problem).map(f => notice('bad', h('strong', titleOf(f)), ': ', worded(f.problem))), list(page, flows)]),
+      : [picture(withState(page, answer)), list(page, withState(page, answer))]),
   ],
 }
 
@@ -25,11 +33,11 @@ export default {
 export const flow = {
   title: ({ params }) => params.flow,
   every: 5_000,
-  loads: page => ({ flows: loadFlows, history: loadHistory(page, path('flows', page.params.flow)) }),
-  draw: page => page.part('flows', ({ flows }) => {
-    const f = flows.find(f => f.name === page.params.flow)
+  loads: page => ({ flows: loadFlows, findings: loadFindings, history: loadHistory(page, path('flows', page.params.flow)) }),
+  draw: page => page.part('flows', answer => {
+    const f = withState(page, answer).find(f => f.name === page.params.flow)
     return !f ? [heading(named(page.params.flow)), nothing('The mirror has no such flow.')] : [
-      heading(titleOf(f)), f.problem && notice('bad', worded(f.problem)),
+      heading(titleOf(f)), findingNotices(page, 'mirror', f.name),
       facts(['State', flowState(f)], ['Delay', delayOf(f)], f.lag !== null && ['Lag', count(f.lag)], ['Topics', count(f.topics)]),
       graphs(page, delayGraph, ...f.lag === null ? [] : [lagGraph]),
     ]
@@ -38,15 +46,15 @@ export const flow = {
 
 export const titleOf = f => [named(f.source), ' → ', named(f.target)]
 
-const delayOf = f => f.delay === null ? 'unknown' : lasted(f.delay * 1000)
+const delayOf = f => f.delay === null || f.state === 'unknown' ? 'unknown' : f.state === 'stopped' ? 'stopped' : lasted(f.delay * 1000)
 
-const flowState = f => !f.problem ? state('copying', 'good') : state(f.delay === null ? 'not measured' : 'late', 'bad')
+const flowState = f => [state(f.state, f.state === 'copying' ? 'good' : 'bad'), f.problem && h('div', { class: 'small' }, worded(f.problem))]
 
 const list = (page, flows) => table(page, {
   name: 'Flows', rows: flows, key: f => f.name, noun: 'flow',
   columns: [
     { title: 'Flow', by: f => f.name, cell: f => link(path('flows', f.name), titleOf(f)) },
-    { title: 'State', whole: true, by: f => f.problem, cell: flowState },
+    { title: 'State', by: f => f.state, cell: flowState },
     { title: 'Delay', number: true, by: f => f.delay, cell: delayOf },
     { title: 'Lag', number: true, by: f => f.lag, cell: f => count(f.lag) },
     { title: 'Topics', number: true, minor: true, by: f => f.topics, cell: f => f.delay === null ? '–' : count(f.topics) },
@@ -78,7 +86,7 @@ function arrow(f, from, to, bend) {
     return [x + part * dx, y + part * dy]
   })
   const [x, y] = [0, 1].map(i => (a[i] + 2 * middle[i] + b[i]) / 4)
-  return h('g', { class: f.problem ? 'arrow bad' : 'arrow' },
+  return h('g', { class: f.state === 'copying' ? 'arrow' : 'arrow bad' },
     h('path', { class: 'shaft', d: `M${a}Q${middle} ${b}` }),
     h('path', { d: 'M-7 -4.5 0 0l-7 4.5', transform: `translate(${b}) rotate(${Math.atan2(b[1] - middle[1], b[0] - middle[0]) * 180 / Math.PI})` }),
     h('text', { x, y }, delayOf(f)))

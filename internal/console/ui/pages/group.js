@@ -1,6 +1,7 @@
 // One group: how it does and why, its history, its offsets and its members.
 
-import { get, path, post, query, remove } from '../api.js'
+import { get, path, preview, query } from '../api.js'
+import { changeDialog } from '../change.js'
 import { delayGraph, graphs, groupLagGraph, loadHistory, readGraph } from '../chart.js'
 import { lettersNotice, lettersSection } from '../dead_letters.js'
 import { choice, dialog, field, input, tick } from '../dialog.js'
@@ -26,7 +27,7 @@ export default {
   draw: page => [
     heading(named(page.params.group), page.data.group && actions(page, page.data.group)),
     page.part('group', group => [
-      why(group, page.data.explanation),
+      why(group, page.failed.explanation ? undefined : page.data.explanation),
       lettersNotice(page.data.letters),
       totals(group, page.data.explanation),
       group.type === 'share' && [page.data.configs && queue(page.data.configs.configs), lettersSection(page)],
@@ -172,7 +173,7 @@ async function reset(page, group) {
       offersChoice(now) && tick('include', 'Include the partitions without a commit', true),
     ],
     button: 'Preview',
-    act: given => preview(page, {
+    act: given => previewReset(page, {
       topics: (given.topic ? [given.topic] : topics).map(topic => ({ topic, partitions: given.partition ? [Number(given.partition)] : undefined })),
       to: given.to,
       committedOnly: offersChoice(given) && !given.include,
@@ -189,30 +190,39 @@ function typedTime(text) {
   return readTime(text)
 }
 
-// preview shows the new offsets of a reset and applies them. Cancel returns to the form.
-async function preview(page, wanted) {
-  const { offsets, leftOut = [] } = await post(address(page, 'reset'), { ...wanted, dryRun: true })
+// previewReset shows the new offsets of a reset and applies exactly those. Cancel returns to the form.
+async function previewReset(page, wanted) {
+  const read = () => preview('POST', address(page, 'reset'), wanted)
+  const unshown = [await read()] // the form shows an error in its values
+  return await changeDialog({
+    wide: true,
+    title: ['New offsets of ', named(page.params.group)],
+    load: async () => unshown.pop() ?? read(),
+    fields: plan => newOffsets(plan, wanted),
+    button: ({ offsets }) => offsets.some(o => o.before !== o.after) && 'Reset offsets', danger: true,
+    act: now => now.apply({ to: 'offsets', offsets: now.state.offsets.map(({ topic, partition, after }) => ({ topic, partition, offset: after })) }),
+  }) ?? false
+}
+
+function newOffsets({ offsets, leftOut = [] }, wanted) {
   const moved = offsets.filter(o => o.before !== o.after)
   const sum = sign => moved.reduce((all, o) => all + Math.max(0, sign * (o.after - Math.max(o.before ?? 0, o.start))), 0)
   const clamped = offsets.filter(o => o.clamped).length
-  return await dialog({
-    wide: true,
-    title: `New offsets for ${plural(moved.length, 'partition')} of ${count(offsets.length)}`,
-    fields: () => [
-      wanted.to === 'time' && h('p', `The first records since ${time(wanted.value)}.`),
-      leftOut.map(t => notice('warn', `This reset leaves out ${t.partitions.length === 1 ? 'partition' : 'partitions'} ${ranges(t.partitions)} of `, named(t.topic),
-        ', where the group has no commit. To reset them too, cancel and choose “Include the partitions without a commit”.')),
-      clamped > 0 && notice('warn', `The offset is outside the log in ${plural(clamped, 'partition')}, so its start or end is used.`),
-      sum(-1) > 0 && h('p', h('strong', plural(sum(-1), 'record')), ' will be consumed again.'),
-      sum(1) > 0 && h('p', h('strong', plural(sum(1), 'record')), ' will be skipped.'),
-      moved.length === 0 ? nothing('The group is at these offsets already.') : h('div', { class: 'scroll' }, h('table',
-        h('thead', h('tr', h('th', 'Topic'), h('th', { class: 'number' }, 'Partition'), h('th', { class: 'number' }, 'Current'), h('th', { class: 'number' }, 'New'))),
-        h('tbody', moved.slice(0, 500).map(o => h('tr', h('td', named(o.topic)), h('td', { class: 'number' }, o.partition), h('td', { class: 'number' }, o.before === null ? 'none' : count(o.before)), h('td', { class: 'number' }, count(o.after))))))),
-      moved.length > 500 && h('p', { class: 'muted' }, `and ${plural(moved.length - 500, 'more partition')}`),
-    ],
-    button: moved.length > 0 && 'Reset offsets', danger: true,
-    act: () => post(address(page, 'reset'), { ...wanted, dryRun: false }),
-  }) ?? false
+  const number = (tag, content) => h(tag, { class: 'number' }, content)
+  return [
+    h('p', `The offsets change in ${plural(moved.length, 'partition')} of ${count(offsets.length)}.`,
+      wanted.to === 'time' && ` They are those of the first records since ${time(wanted.value)}.`),
+    leftOut.map(t => notice('warn', `This reset leaves out ${t.partitions.length === 1 ? 'partition' : 'partitions'} ${ranges(t.partitions)} of `,
+      named(t.topic), ', where the group has no commit. To reset them too, cancel and choose “Include the partitions without a commit”.')),
+    clamped > 0 && notice('warn', `The offset is outside the log in ${plural(clamped, 'partition')}, so its start or end is used.`),
+    sum(-1) > 0 && h('p', h('strong', plural(sum(-1), 'record')), ' will be consumed again.'),
+    sum(1) > 0 && h('p', h('strong', plural(sum(1), 'record')), ' will be skipped.'),
+    moved.length === 0 ? nothing('The group is at these offsets already.') : h('div', { class: 'scroll' }, h('table',
+      h('thead', h('tr', h('th', 'Topic'), ['Partition', 'Current', 'New'].map(title => number('th', title)))),
+      h('tbody', moved.slice(0, 500).map(o => h('tr', h('td', named(o.topic)),
+        [o.partition, o.before === null ? 'none' : count(o.before), count(o.after)].map(cell => number('td', cell))))))),
+    moved.length > 500 && h('p', { class: 'muted' }, `and ${plural(moved.length - 500, 'more partition')}`),
+  ]
 }
 
 // unreadWarnings says which records consumers skip if these offsets are deleted.
@@ -227,16 +237,21 @@ export function unreadWarnings(offsets) {
 
 const unread = offsets => unreadWarnings(offsets).map(sentence => notice('warn', sentence))
 
+const committedIn = ({ offsets }) => plural(offsets.filter(o => o.committed !== null).length, 'partition')
+
 async function deleteOffsets(page, group) {
+  const title = ['Delete offsets of ', named(group.name)]
   const done = await dialog({
-    title: ['Delete offsets of ', named(group.name)],
-    fields: now => [
-      field('Topic', choice('topic', '', topicsOf(group).filter(mayCommit))),
-      h('p', 'This deletes the committed offsets for the topic. No member may be subscribed to it.'),
-      unread(group.offsets.filter(o => o.topic === now.topic)),
-    ],
-    button: 'Delete offsets', danger: true,
-    act: ({ topic }) => remove(address(page, 'offsets') + query({ topic })),
+    title,
+    fields: () => field('Topic', choice('topic', topicsOf(group).find(mayCommit), topicsOf(group).filter(mayCommit)),
+      'No member may be subscribed to it.'),
+    button: 'Preview',
+    act: async ({ topic }) => await changeDialog({
+      title,
+      load: () => preview('DELETE', address(page, 'offsets') + query({ topic })),
+      fields: now => [h('p', `This deletes the committed offsets for ${committedIn(now)} of `, named(topic), '.'), unread(now.offsets)],
+      button: 'Delete offsets', danger: true,
+    }) ?? false,
   })
   if (!done) return
   say('Deleted the offsets.')
@@ -244,14 +259,15 @@ async function deleteOffsets(page, group) {
 }
 
 async function drop(page, group) {
-  const title = ['Delete group ', named(group.name)]
-  if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group) })
-  const done = await dialog({
-    title,
-    fields: () => [h('p', `This deletes its committed offsets for ${plural(group.offsets.filter(o => o.committed !== null).length, 'partition')}. Consumers that join a group with this name again start at their auto.offset.reset.`),
-      unread(group.offsets)],
-    button: 'Delete group', danger: true,
-    act: () => remove(address(page)),
+  const done = await changeDialog({
+    title: ['Delete group ', named(group.name)],
+    load: () => preview('DELETE', address(page)),
+    fields: now => now.memberList.length > 0 ? busy(now) : [
+      h('p', `This deletes its committed offsets for ${committedIn(now)}. `,
+        'Consumers that join a group with this name again start at their auto.offset.reset.'),
+      unread(now.offsets),
+    ],
+    button: now => now.memberList.length === 0 && 'Delete group', danger: true,
   })
   if (!done) return
   say(`Deleted group ${group.name}.`)

@@ -1,8 +1,10 @@
 // Links: the copies of topics of other clusters, how far they are, and their promotion.
 
-import { get, path, post, remove } from '../api.js'
-import { area, dialog, field, input, tick } from '../dialog.js'
+import { get, path, post, preview, query } from '../api.js'
+import { changeDialog } from '../change.js'
+import { area, dialog, field, input, nameInput, tick } from '../dialog.js'
 import { h } from '../dom.js'
+import { findingNotices, loadFindings } from '../findings.js'
 import { count, lasted, plural } from '../format.js'
 import { changer, facts, heading, link, loading, menu, named, nothing, notice, problem, say, state, worded } from '../parts.js'
 import { read } from '../properties.js'
@@ -18,9 +20,10 @@ const changeAll = onAll('manage')
 export default {
   title: 'Links',
   every: 3_000,
-  loads: () => ({ links: signal => get('/links', signal) }),
+  loads: () => ({ links: signal => get('/links', signal), findings: loadFindings }),
   draw: page => [
     heading('Links', page.data.links?.supported && changeAll('Create link', () => create(page), { class: 'main' })),
+    page.data.links?.links.length > 0 && findingNotices(page, 'link'),
     page.part('links', ({ supported, links }) => !supported ? nothing('This cluster has no links: it is Apache Kafka, or an earlier Millrace.')
       : links.length === 0 ? nothing('There are no links. A link copies topics of another Kafka with the same offsets.')
         : links.map(l => one(page, l))),
@@ -50,13 +53,17 @@ function one(page, l) {
     l.refusedWriters.slice(0, 10).map(w => notice('warn', 'The client ', named(w.client), ' at ', named(w.host), ' tries to write to the copy ', named(w.topic), '.')))
 }
 
+// A copy that does not copy knows the end of its source only as of its last fetch.
+const behind = t => !isCopy(t) ? '–' : t.behind === null || t.behind === 0 && t.state !== 'copying' ? 'unknown'
+  : [t.state !== 'copying' && 'at least ', count(t.behind), t.behindMs >= 1000 && `, ${lasted(t.behindMs)}`]
+
 const topics = (page, l) => table(page, {
   name: `Copies of ${l.link}`, id: `${l.link}.`, rows: l.topics, key: t => t.topic, text: t => t.topic, noun: 'topic', empty: 'The link copies no topic.',
   columns: [
     { title: 'Topic', by: t => t.topic, cell: t => isCopy(t) ? link(path('topics', t.topic), named(t.topic)) : named(t.topic) },
     { title: 'State', by: t => t.state, cell: t => [state(t.state, grades[t.state]), t.note && h('div', { class: 'small muted' }, worded(t.note))] },
     { title: 'Partitions', number: true, minor: true, by: t => t.partitions, cell: t => isCopy(t) ? count(t.partitions) : '–' },
-    { title: 'Behind', number: true, by: t => t.behind, cell: t => [count(t.behind), t.behindMs >= 1000 && `, ${lasted(t.behindMs)}`] },
+    { title: 'Behind', number: true, by: t => t.behind, cell: behind },
     { title: 'Groups', number: true, minor: true, by: t => t.groups, cell: t => isCopy(t) ? count(t.groups) : '–' },
     { title: '', number: true, cell: t => isCopy(t) && may('topics', 'manage', t.topic) && buttons(page, l, t) },
   ],
@@ -73,6 +80,8 @@ function buttons(page, l, t) {
 }
 
 const send = (l, what, body) => post(path('links', l.link, what), body)
+
+const previewOf = (l, what, topic) => preview('POST', path('links', l.link, what) + query({ topic }))
 
 async function act(page, l, what, topics, did) {
   await send(l, what, { topics }).then(() => say(`${did} ${topics[0] ?? l.link}.`), e => say(e.message))
@@ -94,12 +103,16 @@ const findings = all => [...all].sort((a, b) => b.blocks - a.blocks).slice(0, 30
   .concat(all.length > 30 ? [h('p', `And ${count(all.length - 30)} more.`)] : [])
 
 async function promote(page, l, topics) {
-  const plan = later(() => send(l, 'promote', { topics, dryRun: true }), p => [
-    p.ready && notice('good', `Ready: ${plural(p.partitions, 'partition')}, ${plural(p.groups, 'group')}.`), findings(p.findings)])
-  const done = await dialog({
+  let plan
+  const done = await changeDialog({
+    load: () => {
+      plan = later(() => send(l, 'promote', { topics, dryRun: true }), p => [
+        p.ready && notice('good', `Ready: ${plural(p.partitions, 'partition')}, ${plural(p.groups, 'group')}.`), findings(p.findings)])
+      return previewOf(l, 'promote', topics[0])
+    },
     wide: true,
     title: ['Promote ', topics.length > 0 ? named(topics[0]) : ['all copies of ', named(l.link)]],
-    fields: (values, redraw) => [
+    fields: (_, values, redraw) => [
       h('p', 'Replication stops, and this cluster accepts writes. Stop the producers and consumers at the source first.'),
       h('div', { class: 'fields', key: 'plan' }, plan(values, redraw)),
       tick('schemas', 'Promote even if schema ids mean other schemas in the registry of this cluster', false),
@@ -108,8 +121,8 @@ async function promote(page, l, topics) {
       tick('force', 'The source is lost: do not wait, and accept the loss of unreplicated records', false),
     ],
     button: 'Promote',
-    act: ({ members, groups, schemas, force }) =>
-      send(l, 'promote', { topics, ignoreMembers: Boolean(members), ignoreGroups: Boolean(groups), ignoreSchemas: Boolean(schemas), force: Boolean(force) }),
+    act: (now, { members, groups, schemas, force }) =>
+      now.apply({ topics, ignoreMembers: Boolean(members), ignoreGroups: Boolean(groups), ignoreSchemas: Boolean(schemas), force: Boolean(force) }),
   })
   page.load()
   if (!done) return
@@ -129,54 +142,68 @@ const verify = (l, topics) => dialog({
   wide: true,
   title: ['Compare with ', named(l.link)],
   fields: later(() => send(l, 'check', { topics }), answer => [findings(answer.findings), answer.topics.map(v => v.differences.length === 0
-    ? notice('good', h('strong', named(v.topic)), `: ${plural(v.records, 'record')} in ${plural(v.partitions, 'partition')} are the same.`)
+    ? notice(v.uncopied > 0 ? 'warn' : 'good', h('strong', named(v.topic)),
+      `: ${plural(v.records, 'record')} in ${plural(v.partitions, 'partition')} are the same.`,
+      v.uncopied > 0 && ` The source has ${plural(v.uncopied, 'more offset')} that the copy lacks.`)
     : v.differences.map(d => notice('bad', h('strong', named(v.topic)), `, partition ${d.partition}, offsets ${d.first} to ${d.last}: ${d.what}.`)))]),
 })
 
-async function cut(page, l, t) {
-  await dialog({
-    title: ['Truncate ', named(t.topic)],
-    fields: () => h('p', `This deletes up to ${plural(t.cut, 'record')} of each partition. The source lacks them, so they may be the last copy.`),
-    button: 'Delete and resume', danger: true, type: t.topic,
-    act: () => send(l, 'resume', { topics: [t.topic], cut: t.cut }),
+async function cut(page, l, { topic }) {
+  await changeDialog({
+    title: ['Truncate ', named(topic)],
+    load: () => previewOf(l, 'resume', topic),
+    fields: ({ topics: [t] }) => h('p', !(t.cut > 0) ? 'The copy no longer has records that the source lacks.'
+      : `This deletes up to ${plural(t.cut, 'record')} of each partition. The source lacks them, so they may be the last copy.`),
+    button: ({ topics: [t] }) => t.cut > 0 && 'Delete and resume', danger: true, type: topic,
+    act: now => now.apply({ topics: [topic], cut: now.state.topics[0].cut }),
   })
   page.load()
 }
 
-async function restart(page, l, t) {
-  await dialog({
-    title: ['Re-replicate ', named(t.topic)],
-    fields: () => h('p', 'This deletes all records of the copy, and copies what the source has now.'),
-    button: 'Delete and copy', danger: true, type: t.topic,
-    act: () => send(l, 'restart', { topics: [t.topic] }),
+async function restart(page, l, { topic }) {
+  await changeDialog({
+    title: ['Re-replicate ', named(topic)],
+    load: () => previewOf(l, 'restart', topic),
+    fields: ({ topics: [t] }) => h('p', t.state === 'stopped' ? 'This deletes all records of the copy, and copies what the source has now.'
+      : `The copy is no longer stopped: it is ${t.state}.`),
+    button: ({ topics: [t] }) => t.state === 'stopped' && 'Delete and copy', danger: true, type: topic,
+    act: now => now.apply({ topics: [topic] }),
   })
   page.load()
 }
 
+// back checks the plan again, because the request has one limit for all topics, up to which each of them could lose records.
 async function back(page, l) {
-  await dialog({
-    wide: true,
+  const load = async () => ({ state: (await send(l, 'back', { dryRun: true })).topics })
+  await changeDialog({
+    wide: true, load,
     title: ['Link topics back to ', named(l.link)],
-    fields: later(() => send(l, 'back', { dryRun: true }), plan => [
+    fields: topics => [
       h('p', 'These topics have a copy there. The ones that you choose become read-only here, and replicate from that copy.'),
-      plan.topics.map(t => tick(`${t.cut} ${t.topic}`, [named(t.topic), t.lost > 0 && h('strong', ` deletes ${plural(t.lost, 'record')} that only this cluster has`)], false)),
-    ]),
+      topics.map(t => tick(t.topic,
+        [named(t.topic), t.lost > 0 && h('strong', ` deletes ${plural(t.lost, 'record')} that only this cluster has`)], false)),
+    ],
     button: 'Link back', danger: true,
-    act: given => {
-      const chosen = Object.keys(given).map(name => name.split(' '))
+    act: async ({ state }, given) => {
+      const chosen = state.filter(t => Object.hasOwn(given, t.topic))
       if (chosen.length === 0) throw new Error('Select at least one topic.')
-      return send(l, 'back', { topics: chosen.map(([, topic]) => topic), cut: Math.max(...chosen.map(([cut]) => Number(cut))) })
+      const now = (await load()).state
+      if (chosen.some(t => now.find(other => other.topic === t.topic)?.lost !== t.lost)) {
+        throw Object.assign(new Error('A topic has changed since the preview, so nothing was done.'), { code: 'CHANGED' })
+      }
+      return send(l, 'back', { topics: chosen.map(t => t.topic), cut: Math.max(...chosen.map(t => t.cut)) })
     },
   })
   page.load()
 }
 
 async function drop(page, l) {
-  await dialog({
+  await changeDialog({
     title: ['Delete the link ', named(l.link)],
-    fields: () => h('p', 'This deletes the link and its credentials for the source, but no topic. Its copies must be promoted or deleted first.'),
+    load: () => preview('DELETE', path('links', l.link)),
+    fields: ({ source }) => h('p', 'This deletes the link and its credentials for ', named(source),
+      ', but no topic. Its copies must be promoted or deleted first.'),
     button: 'Delete link', danger: true,
-    act: () => remove(path('links', l.link)),
   })
   page.load()
 }
@@ -187,7 +214,7 @@ async function create(page) {
     wide: true,
     title: 'Create a link',
     fields: () => [
-      field('Name', input('name', '', { ...plain, required: true })),
+      field('Name', nameInput('name', { required: true })),
       field('Brokers of the source', input('from', '', { ...plain, required: true, placeholder: 'kafka-1:9092' })),
       field('Topics', input('topics', '', { ...plain, placeholder: 'orders.*,_schemas' }), 'Comma-separated regular expressions that each match a whole name.'),
       field('Groups', input('groups', '', { ...plain, placeholder: '.*' }), 'The groups whose offsets are copied.'),

@@ -1,6 +1,7 @@
 // Partition reassignments: what moves, what waits and why; and the election of preferred leaders.
 
-import { get, path, post, remove } from '../api.js'
+import { get, path, post, preview } from '../api.js'
+import { changeDialog } from '../change.js'
 import { load } from '../cluster.js'
 import { dialog, field, input, tick } from '../dialog.js'
 import { h } from '../dom.js'
@@ -57,7 +58,7 @@ const balancing = (page, b) => [
       { title: 'Replicas', number: true, by: one => one.replicas, cell: one => count(one.replicas) },
       { title: 'Leaders', number: true, minor: true, by: one => one.leaders, cell: one => count(one.leaders) },
       { title: 'Size', number: true, by: one => sizeOf(page, one), cell: one => bytes(sizeOf(page, one)) },
-      { title: '', number: true, cell: one => demotion(page, one) },
+      { title: '', number: true, cell: one => [demotion(page, one), drain(page, one)] },
     ],
   })),
 ]
@@ -100,47 +101,92 @@ async function elect(page) {
   page.load()
 }
 
-// demotion is the button that demotes a broker of the balancer's list, or ends that.
-function demotion(page, { id, setting }) {
-  const address = path('brokers', id, 'demotion')
-  const [button, title, text, act] = setting === 'demote'
-    ? ['End demotion', `End the demotion of broker ${id}`, 'Its leaderships return, unless auto.leader.rebalance.enable is false.', () => remove(address)]
-    : ['Demote', `Demote broker ${id}`, 'It will lead only the partitions that no other in-sync replica can lead. It stays a follower, so writes with acks=all still wait for it.', () => post(address)]
-  const replaces = ['fill', 'hold'].includes(setting) && h('p', `This replaces balance.broker=${setting}.`)
-  return setting !== 'drain' && change(button, async () => {
-    await dialog({ title, fields: () => [h('p', text), replaces], button, act })
-    page.load()
-  }, { class: 'quiet', 'aria-label': title })
-}
+// roleButton is a button that changes balance.broker of a broker. offered says for which of its values the change makes sense.
+const roleButton = (page, { method, address, button, title, text, offered }) => change(button, async () => {
+  await changeDialog({
+    title, load: () => preview(method, address), button: b => offered(b.setting) && button,
+    fields: b => !offered(b.setting) ? h('p', 'The broker is now ', role(b), '.')
+      : [h('p', text(b)),
+        method === 'POST' && ['fill', 'hold', 'demote'].includes(b.setting) && h('p', `This replaces balance.broker=${b.setting}.`)],
+  })
+  page.load()
+}, { class: 'quiet', 'aria-label': title })
+
+const demotion = (page, { id, setting }) => setting !== 'drain' && roleButton(page, {
+  address: path('brokers', id, 'demotion'),
+  ...setting === 'demote' ? {
+    method: 'DELETE', button: 'End demotion', title: `End the demotion of broker ${id}`, offered: now => now === 'demote',
+    text: () => 'Its leaderships return, unless auto.leader.rebalance.enable is false.',
+  } : {
+    method: 'POST', button: 'Demote', title: `Demote broker ${id}`, offered: now => now !== 'demote' && now !== 'drain',
+    text: () => 'It will lead only the partitions that no other in-sync replica can lead. ' +
+      'It stays a follower, so writes with acks=all still wait for it.',
+  },
+})
+
+const drain = (page, { id, setting }) => roleButton(page, {
+  address: path('brokers', id, 'drain'),
+  ...setting === 'drain' ? {
+    method: 'DELETE', button: 'End drain', title: `End the drain of broker ${id}`, offered: now => now === 'drain',
+    text: () => 'The broker gets its share of replicas again, unless balancing is off.',
+  } : {
+    method: 'POST', button: 'Drain', title: `Drain broker ${id}`, offered: now => now !== 'drain',
+    text: b => `Its ${plural(b.replicas, 'replica')} will move to the other brokers. ` +
+      'If the node is also a controller, it stays a voter of the quorum.',
+  },
+})
+
+const placesOf = moves => moves.map(({ topic, partition }) => ({ topic, partition }))
 
 async function cancel(page, moves) {
-  await dialog({
-    title: `Cancel ${plural(moves.length, 'reassignment')}`,
-    fields: () => h('p', 'The replicas stay on their current brokers. Data that was copied so far is deleted.'),
-    button: 'Cancel reassignment', danger: true,
-    act: async () => done(await remove('/reassignments', { partitions: moves.map(({ topic, partition }) => ({ topic, partition })) }), 'Cancelled.'),
+  await changeDialog({
+    title: 'Cancel reassignments',
+    load: () => preview('DELETE', '/reassignments', { partitions: placesOf(moves) }),
+    fields: moving => h('p', moving.length === 0 ? 'These partitions are no longer moving.'
+      : `This cancels ${plural(moving.length, 'reassignment')}. The replicas stay on their current brokers. Data that was copied so far is deleted.`),
+    button: moving => moving.length > 0 && 'Cancel reassignment', danger: true,
+    act: async now => done(await now.apply({ partitions: placesOf(now.state) }), 'Cancelled.'),
   })
   page.load()
 }
 
 async function reassign(page, online) {
-  const { topics } = await get('/topics').catch(() => ({ topics: [] }))
-  await dialog({
+  await changeDialog({
     title: 'Reassign partitions',
-    fields: () => [
+    load: async () => ({ state: (await get('/topics?brief=true')).topics }),
+    fields: topics => [
       field('Topic', input('topic', '', { list: 'topics', placeholder: 'all topics', autocomplete: 'off', spellcheck: 'false' })),
       h('datalist', { id: 'topics' }, topics.map(t => h('option', { value: t.name }))),
       h('fieldset', h('legend', 'Target brokers'), online.map(b => tick(`broker ${b.id}`, [`${b.id} `, h('small', named(b.rack ?? b.host))], true))),
-      field('Replicas', input('replicas', '', { type: 'number', min: 1, placeholder: 'unchanged' })),
+      field('Replicas', input('replicas', '', { type: 'number', min: 1, placeholder: 'unchanged' }),
+        'An internal topic keeps its number of replicas unless you name it.'),
     ],
     button: 'Preview',
-    act: async given => {
+    act: async (_, given) => {
       const chosen = online.filter(b => given[`broker ${b.id}`])
       if (chosen.length === 0) throw new Error('Select at least one broker.')
-      return preview(plan(await partitionsOf(given.topic ? [given.topic] : topics.map(t => t.name)), chosen, Number(given.replicas) || null))
+      return await changeDialog({
+        wide: true, title: 'New replicas', load: () => previewPlan(given.topic, chosen, Number(given.replicas) || null), fields: effect,
+        button: changes => changes.length > 0 && 'Reassign',
+        act: async now => done(await now.apply(), `Started ${plural(now.state.length, 'reassignment')}.`),
+      }) ?? false // Cancel returns to the form
     },
   })
   page.load()
+}
+
+// previewPlan plans for one topic, or for all. The replicas of a moving partition include its old and its new ones, so it cannot be planned.
+async function previewPlan(topic, chosen, replicas) {
+  const moving = (await get('/reassignments')).reassignments.find(m => !topic || m.topic === topic)
+  if (moving) throw new Error(`Partition ${moving.partition} of ${moving.topic} is already moving. Wait for that reassignment, or cancel it.`)
+  const partitions = await partitionsOf(topic ? [topic] : (await get('/topics?brief=true')).topics.map(t => t.name))
+  if (partitions.length === 0) throw new Error('There are no topics.')
+  const changes = plan(partitions.map(p => ({ ...p, keepsCount: p.internal && !topic })), chosen, replicas)
+  const now = await preview('POST', '/reassignments',
+    { partitions: changes.map(c => ({ topic: c.topic, partition: c.partition, replicas: c.after })) })
+  const current = new Map(now.state.map(p => [`${p.topic}/${p.partition}`, String(p.replicas)]))
+  if (changes.some(c => current.get(`${c.topic}/${c.partition}`) !== String(c.before))) throw new Error('The replicas have just changed.')
+  return { ...now, state: changes }
 }
 
 // partitionsOf requests the partitions of topics, with a few requests at a time.
@@ -148,24 +194,29 @@ async function partitionsOf(topics) {
   const rest = [...topics], out = []
   await Promise.all(Array.from({ length: 6 }, async () => {
     for (let name; (name = rest.shift()) !== undefined;) {
-      const { partitionList } = await get(path('topics', name))
-      out.push(...partitionList.map(p => ({ topic: name, partition: p.partition, replicas: p.replicas })))
+      const { partitionList, internal } = await get(path('topics', name))
+      out.push(...partitionList.map(p => ({ topic: name, partition: p.partition, replicas: p.replicas, internal })))
     }
   }))
   return out.sort((a, b) => a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.partition - b.partition)
 }
 
-// preview shows a plan and submits it. Cancel returns to the form.
-const preview = async changes => await dialog({
-  wide: true,
-  title: changes.length === 0 ? 'No changes' : `Reassign ${plural(changes.length, 'partition')}`,
-  fields: () => changes.length === 0 ? nothing('The replicas are already spread evenly over these brokers.') : [
-    h('p', h('strong', plural(changes.reduce((sum, c) => sum + c.after.filter(id => !c.before.includes(id)).length, 0), 'replica')), ' will be copied to other brokers. This uses their disks and network until it is done.'),
+// effect shows a plan.
+function effect(changes) {
+  if (changes.length === 0) return nothing('The replicas are already spread evenly over these brokers.')
+  const sum = count => changes.reduce((all, c) => all + count(c), 0)
+  const copied = sum(c => c.after.filter(id => !c.before.includes(id)).length), lowered = changes.filter(c => c.after.length < c.before.length)
+  return [
+    h('p', `Reassign ${plural(changes.length, 'partition')}: `, h('strong', plural(copied, 'replica')), ' will be copied to other brokers.',
+      copied > 0 && ' This uses their disks and network until it is done.'),
+    lowered.length > 0 && notice('warn',
+      h('strong', `${plural(sum(c => Math.max(0, c.before.length - c.after.length)), 'replica')} will be deleted. `),
+      `That leaves ${plural(lowered.length, 'partition')} with fewer copies of the records.`,
+      lowered.some(c => c.after.length === 1) && ' With one replica, the loss of its disk loses them.'),
     h('div', { class: 'scroll' }, h('table',
-      h('thead', h('tr', h('th', 'Topic'), h('th', { class: 'number' }, 'Partition'), h('th', 'Current replicas'), h('th', 'New replicas'))),
-      h('tbody', changes.slice(0, 500).map(c => h('tr', h('td', named(c.topic)), h('td', { class: 'number' }, c.partition), h('td', brokers(c.before)), h('td', brokers(c.after))))))),
+      h('thead', h('tr', h('th', 'Topic'), h('th', { class: 'number' }, 'Partition'), h('th', 'Current'), h('th', 'New'))),
+      h('tbody', changes.slice(0, 500).map(c =>
+        h('tr', h('td', named(c.topic)), h('td', { class: 'number' }, c.partition), h('td', brokers(c.before)), h('td', brokers(c.after))))))),
     changes.length > 500 && h('p', { class: 'muted' }, `and ${plural(changes.length - 500, 'more partition')}`),
-  ],
-  button: changes.length > 0 && 'Reassign',
-  act: async () => done(await post('/reassignments', { partitions: changes.map(c => ({ topic: c.topic, partition: c.partition, replicas: c.after })) }), `Started ${plural(changes.length, 'reassignment')}.`),
-}) ?? false
+  ]
+}

@@ -8,7 +8,11 @@ import { loadTopic, top } from './topic.js'
 
 export default {
   title: ({ params }) => `${params.topic}, record ${params.partition}/${params.offset}`,
-  loads: page => ({ topic: loadTopic(page), record: signal => get(placeOf(page.params.topic, page.params), signal) }),
+  every: { topic: 5_000 },
+  loads: page => ({
+    topic: loadTopic(page),
+    record: signal => get(placeOf(page.params.topic, page.params) + query({ isolation: page.query.get('isolation') }), signal),
+  }),
   draw: page => [
     top(page, ''),
     page.part('record', r => details(page, r)),

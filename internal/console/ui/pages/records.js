@@ -1,9 +1,9 @@
 // The records of a topic: browse, search and follow.
 
-import { get, path, query, url } from '../api.js'
+import { get, path, query } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, count, plural, time, visible } from '../format.js'
-import { button, changer, copier, link, nothing, problem } from '../parts.js'
+import { button, changer, copier, link, nothing, notice, problem } from '../parts.js'
 import { produce } from '../produce.js'
 import { details, glimpse } from '../record.js'
 import { cell, chooser, columnsOf } from '../record_columns.js'
@@ -69,7 +69,7 @@ async function follow(page, signal) {
   page.memory.search = undefined
   const tail = page.memory.tail = new Tail()
   let drawing
-  tail.connect(url(address(page, 'tail') + query(wanted(page))), () => {
+  tail.connect(address(page, 'tail') + query(wanted(page)), () => {
     drawing ??= setTimeout(() => { drawing = undefined; page.draw() }, tail.paused ? 500 : 100)
   })
   signal.addEventListener('abort', () => tail.close())
@@ -83,6 +83,7 @@ function live(page) {
   }
   return [
     tail.problem && problem(tail.problem),
+    [...tail.gaps, tail.held].filter(Boolean).map(sentence => notice('warn', sentence)),
     h('div', { class: 'tools' },
       button(tail.paused ? 'Resume' : 'Pause', then(() => tail.paused ? tail.resume() : tail.pause()), { class: tail.paused && 'main' }),
       h('p', { class: `state wraps ${tail.paused ? 'idle' : 'busy'}`, role: 'status' }, tailState(tail, records.length),

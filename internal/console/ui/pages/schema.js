@@ -1,8 +1,9 @@
 // One subject of the schema registry: its versions and their differences.
 
-import { get, path, post, query, remove } from '../api.js'
-import { setLevel } from '../compatibility.js'
-import { area, choice, dialog, field, input, tick } from '../dialog.js'
+import { create, get, path, post, preview, query } from '../api.js'
+import { changeDialog } from '../change.js'
+import { reasons, setLevel } from '../compatibility.js'
+import { area, choice, dialog, field, nameInput, tick } from '../dialog.js'
 import { difference } from '../diff.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
@@ -15,6 +16,7 @@ const address = ({ params }, ...rest) => path('subjects', params.subject, ...res
 
 export default {
   title: ({ params }) => params.subject,
+  every: 10_000,
   loads: page => ({
     subject: signal => get(address(page), signal),
     schema: async signal => get(address(page, 'versions', page.query.get('version') ?? 'latest'), signal),
@@ -22,12 +24,12 @@ export default {
   }),
   draw: page => [
     heading(named(page.params.subject), page.data.schema && [
-      change(page, 'write')('Register version', async () => { if (await register(page.params.subject, page.data.schema)) { page.ask({ version: '', beside: '' }); page.load() } }, { class: 'main' }),
+      change(page, 'write')('Register version', async () => { if (await register(page.params.subject, page.query.has('version') && page.data.schema)) { page.ask({ version: '', beside: '' }); page.load() } }, { class: 'main' }),
       menu(change(page, 'delete')('Delete subject', () => drop(page), { class: 'danger' }))]),
     page.part('subject', subject => [
       facts(['Versions', subject.versions.length],
         ['Compatibility', [subject.compatibility || 'unknown', !subject.compatibilityIsSet && ' (global)',
-          change(page, 'alter-configs')('Change', async () => { if (await setLevel(page.params.subject, subject.compatibilityIsSet ? subject.compatibility : '')) page.load('subject') }, { class: 'quiet', 'aria-label': 'Change the compatibility' })]]),
+          change(page, 'alter-configs')('Change', async () => { if (await setLevel(page.params.subject)) page.load('subject') }, { class: 'quiet', 'aria-label': 'Change the compatibility' })]]),
       page.part('schema', schema => shown(page, subject, schema)),
     ]),
   ],
@@ -47,58 +49,86 @@ function shown(page, subject, schema) {
       change(page, 'delete')(`Delete version ${schema.version}`, () => dropVersion(page, schema), { class: 'quiet danger' })),
     facts(['Id', schema.id], ['Type', schema.schemaType], schema.references?.length > 0 && ['References', schema.references.map(r => h('div', named(r.name), ' from ', named(r.subject), ` version ${r.version}`))]),
     page.failed.other && problem(page.failed.other),
+    other && h('p', { class: 'small' }, `Lines with − are only in version ${other.version}, and lines with + only in version ${schema.version}.`),
     other ? difference(text(other), text(schema)) : h('pre', { class: 'value', tabindex: 0 }, schema.schemaType === 'PROTOBUF' ? schema.schema : colored(schema.schema)))
 }
 
+const schemaFields = (type, schema) => [
+  field('Type', choice('type', type, [['AVRO', 'Avro'], ['JSON', 'JSON Schema'], ['PROTOBUF', 'Protobuf']])),
+  field('Schema', area('schema', schema, { rows: 16, required: true })),
+]
+
 // register checks a schema against the versions of a subject and registers it. It returns the name of the subject.
-export async function register(subject, last) {
-  return dialog({
-    wide: true,
-    title: subject ? ['Register a version of ', named(subject)] : 'Register schema',
-    fields: now => [
-      !subject && field('Subject', input('subject', '', { required: true, autocomplete: 'off', spellcheck: 'false', placeholder: 'orders-value' }), 'The name of the topic with -value or -key'),
-      field('Type', choice('type', last?.schemaType ?? 'AVRO', [['AVRO', 'Avro'], ['JSON', 'JSON Schema'], ['PROTOBUF', 'Protobuf']])),
-      field('Schema', area('schema', last ? text(last) : '', { rows: 16, required: true })),
+// The text begins as the version like, or else as the latest.
+export function register(subject, like) {
+  const options = { wide: true, button: 'Check and register' }
+  if (!subject) {
+    return dialog({
+      ...options, title: 'Register schema',
+      fields: () => [
+        field('Subject', nameInput('subject', { required: true, placeholder: 'orders-value' }), 'The name of the topic with -value or -key'),
+        schemaFields('AVRO', ''),
+      ],
+      act: async ({ subject, type, schema }) => {
+        say(`Registered schema ${(await create('POST', path('subjects', subject, 'versions'), { schemaType: type, schema })).id}.`)
+        return subject
+      },
+    })
+  }
+  let typed // the user's text outlasts a conflict
+  return changeDialog({
+    ...options, title: ['Register a version of ', named(subject)],
+    load: () => preview('POST', path('subjects', subject, 'versions')),
+    fields: ({ schema: latest }) => [
+      h('p', latest ? `The latest is version ${latest.version}.` : 'The subject has no versions.'),
+      typed && latest && difference(text(latest), typed.schema),
+      schemaFields(typed?.type ?? (like || latest)?.schemaType ?? 'AVRO', typed?.schema ?? (like || latest ? text(like || latest) : '')),
     ],
-    button: 'Check and register',
-    act: async given => {
-      const name = subject ?? given.subject, body = { schemaType: given.type, schema: given.schema, references: last?.references ?? [] }
-      if (last) {
-        const { compatible, messages } = await post(path('subjects', name, 'check'), body)
-        if (!compatible) throw new Error(['The schema is not compatible with the registered versions.', ...messages].join('\n'))
-      }
-      const { id } = await post(path('subjects', name, 'versions'), body)
+    act: async (now, given) => {
+      const latest = now.state.schema, body = { schemaType: given.type, schema: given.schema, references: (like || latest)?.references ?? [] }
+      const { compatible, messages } = await post(path('subjects', subject, 'check'), body)
+      if (!compatible) throw new Error(['The schema is not compatible with the registered versions.', ...reasons(messages)].join('\n'))
+      const { id, existing } = await now.apply(body).catch(e => {
+        if (e.code === 'CHANGED') typed = given
+        throw e
+      })
+      if (existing) throw new Error(`This schema is already version ${existing}, so nothing was registered. Version ${latest.version} is the latest.`)
       say(`Registered schema ${id}.`)
-      return name
+      return subject
     },
   })
 }
 
+const keptById = 'Consumers can still read existing records, because the registry keeps deleted schemas by id.'
+
 async function drop(page) {
   const name = page.params.subject
-  const done = await dialog({
+  const done = await changeDialog({
     title: ['Delete subject ', named(name)],
-    fields: () => [
-      h('p', `This deletes ${plural(page.data.subject.versions.length, 'version')}. Consumers can still read existing records, because the registry keeps deleted schemas by id.`),
+    load: () => preview('DELETE', address(page)),
+    fields: ({ versions }, { permanent }) => [
+      h('p', `This deletes ${plural(versions.length, 'version')}. `, !permanent && keptById),
       tick('permanent', 'Delete permanently: consumers can no longer read records with these schemas', false),
     ],
     button: 'Delete subject', danger: true, type: name,
-    act: ({ permanent }) => remove(address(page) + query({ permanent: permanent && 'true' })),
+    act: (now, { permanent }) => now.apply(undefined, address(page) + query({ permanent: permanent && 'true' })),
   })
   if (!done) return
   say(`Deleted ${name}.`)
   page.go('/schemas')
 }
 
-async function dropVersion(page, schema) {
-  const done = await dialog({
-    title: ['Delete version ', schema.version, ' of ', named(page.params.subject)],
-    fields: () => h('p', 'Consumers can still read existing records, because the registry keeps deleted schemas by id.'),
-    button: 'Delete version', danger: true, act: () => remove(address(page, 'versions', schema.version)),
+async function dropVersion(page, { version }) {
+  const done = await changeDialog({
+    title: ['Delete version ', version, ' of ', named(page.params.subject)],
+    load: () => preview('DELETE', address(page, 'versions', version)),
+    fields: ({ schema, versions }) => h('p', `It is schema ${schema.id}${versions.length === 1 ? ', and the only version' : ''}. `, keptById),
+    button: 'Delete version', danger: true,
+    act: async now => await now.apply() && now.state,
   })
   if (!done) return
-  say(`Deleted version ${schema.version}.`)
-  if (page.data.subject.versions.length === 1) return page.go('/schemas')
+  say(`Deleted version ${version}.`)
+  if (done.versions.length === 1) return page.go('/schemas')
   page.ask({ version: '', beside: '' })
   page.load()
 }

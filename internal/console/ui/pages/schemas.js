@@ -13,6 +13,7 @@ const change = changer('subjects', 'manage', undefined, { operation: 'write' })
 
 export default {
   title: 'Schemas',
+  every: 10_000,
   loads: () => ({ subjects: async signal => (await known()).registry ? get('/subjects', signal) : null }),
   draw: page => [
     heading('Schemas', page.data.subjects && change('Register schema', async () => {
@@ -25,7 +26,7 @@ export default {
 
 const subjects = (page, { subjects, compatibility }) => [
   h('div', { class: 'tools' }, subjects.length > 0 && finder(page, 'Find a subject'), h('span', { class: subjects.length > 0 && 'push' }, 'Global compatibility level: ', h('strong', compatibility || 'unknown')),
-    changer('subjects', 'manage', '*', { operation: 'all' })('Change', async () => { if (await setLevel('', compatibility)) page.load() }, { class: 'quiet', 'aria-label': 'Change the global compatibility level' })),
+    changer('subjects', 'manage', '*', { operation: 'all' })('Change', async () => { if (await setLevel('')) page.load() }, { class: 'quiet', 'aria-label': 'Change the global compatibility level' })),
   table(page, {
     name: 'Subjects', rows: subjects, key: s => s.name, text: s => `${s.name} ${s.schemaType}`, noun: 'subject', empty: 'There are no schemas.',
     columns: [

@@ -89,8 +89,12 @@ function result({ columns, rows, complete, incomplete, notes, summary }) {
   ]
 }
 
-// csv writes a result for spreadsheets. They would run a text that begins like a formula, so it gets an apostrophe in front.
+// csv writes a result for spreadsheets. They would run a text that begins like a formula, and rewrite 007 or a number with many digits,
+// so these get an apostrophe in front, as in an export.
 export function csv(columns, rows) {
-  const cell = text => text === null ? '' : /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i.test(text) ? text : `"${/^[=+\-@\t\r]/.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
+  const survives = (text, type) => /^(0|-?[1-9]\d{0,10})$/.test(text) ||
+    type === 'number' && /^-?\d+(\.\d+|(\.\d+)?e[-+]?\d+)$/i.test(text) && text.replace(/e.*|\D/gi, '').replace(/^0+/, '').length <= 15
+  const cell = (text, i) => text === null ? '' : survives(text, columns[i].type) ? text
+    : `"${/^[=+\-@\t\r]|^[ .(]*\d[\d .,:/%eE+)-]*$/.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
   return [columns.map(c => c.name), ...rows].map(row => row.map(cell).join(',') + '\r\n').join('')
 }

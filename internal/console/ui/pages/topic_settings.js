@@ -12,6 +12,7 @@ const address = ({ params }) => path('topics', params.topic, 'configs')
 
 export default {
   title: titled('settings'),
+  every: 5_000,
   loads: page => ({ topic: loadTopic(page), configs: signal => get(address(page), signal) }),
   draw: page => [
     top(page, '/settings', create('Clone settings', () => clone(page), { disabled: !page.data.topic || !page.data.configs })),

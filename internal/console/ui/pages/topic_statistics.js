@@ -10,16 +10,17 @@ import { loadTopic, titled, top } from './topic.js'
 
 export default {
   title: titled('statistics'),
+  every: { topic: 5_000 },
   loads: page => ({ topic: loadTopic(page), statistics: signal => get(path('topics', page.params.topic, 'statistics'), signal) }),
   draw: page => [top(page, '/statistics'), page.part('statistics', s => [
     s.problems.map(sentence => notice('warn', sentence)),
     h('div', { class: 'tools' }, h('span', { class: 'muted', role: 'status' }, scope(s)), button('Sample again', () => page.load(), { class: 'quiet' })),
     s.sampled > 0 && [totals(s), section('Sizes before compression', sizes(page, s)), section('Most frequent keys', keys(page, s))],
-    s.offsets > 0 && section('Records by partition', partitions(page, s)),
+    s.offsets > 0 && section('Offsets by partition', partitions(page, s)),
   ])],
 }
 
-const scope = ({ sampled, offsets }) => offsets === 0 ? 'The topic has no records.'
+const scope = ({ sampled, offsets }) => offsets === 0 ? 'The topic has no committed records.'
   : sampled === offsets ? `The sample is the whole topic: ${plural(sampled, 'record')}.`
   : `Sizes and keys are those of the newest ${plural(sampled, 'record')}, taken from each partition in proportion to its size.`
 
@@ -58,7 +59,7 @@ function partitions(page, { partitions, offsets }) {
     name: 'Partitions', rows: partitions, key: p => p.partition, noun: 'partition',
     columns: [
       { title: 'Partition', whole: true, by: p => p.partition, cell: p => link(search(page, { partition: p.partition }), p.partition) },
-      { title: 'Records', number: true, by: p => p.offsets, cell: p => count(p.offsets) },
+      { title: 'Offsets', number: true, by: p => p.offsets, cell: p => count(p.offsets) },
       { title: 'Share', number: true, cell: p => share(p.offsets, offsets, largest) },
     ],
   })

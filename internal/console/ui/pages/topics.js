@@ -1,6 +1,6 @@
 // All topics.
 
-import { get, patch, path, post, remove } from '../api.js'
+import { get, patch, path, post, preview, query } from '../api.js'
 import { known } from '../cluster.js'
 import { area, choice, dialog, field, input, row } from '../dialog.js'
 import { h } from '../dom.js'
@@ -10,7 +10,9 @@ import { changer, heading, link, named, say } from '../parts.js'
 import { read, write } from '../properties.js'
 import { selection } from '../selection.js'
 import { may } from '../session.js'
+import { withUnits } from '../settings.js'
 import { finder, table } from '../table.js'
+import { readSpan } from '../typed.js'
 import { afterDeletion } from './backup.js'
 import { accepted, acknowledge, previewSettings } from '../warnings.js'
 
@@ -34,7 +36,7 @@ export default {
           select,
           columns: [
             { title: 'Topic', by: t => t.name, cell: t => [link(home(t.name), named(t.name)), t.copyOf && h('small', ' copy of ', named(t.copyOf))] },
-            { title: 'Records', number: true, by: t => t.records, cell: t => count(t.records) },
+            { title: 'Offsets', number: true, by: t => t.records, cell: t => count(t.records) },
             { title: 'Records/s', number: true, by: t => t.rate, cell: t => h('span', { class: !t.rate && 'muted' }, rate(t.rate)) },
             { title: 'Size', number: true, by: t => t.size, cell: t => bytes(t.size) },
             { title: 'Partitions', number: true, minor: true, by: t => t.partitions, cell: t => count(t.partitions) },
@@ -43,14 +45,37 @@ export default {
             { title: 'Retention', minor: true, whole: true, by: t => retention(t), cell: t => retention(t) },
           ],
         }),
+        topics.length > hidden && h('p', { class: 'small muted' },
+          'Each record has an offset, and so do transaction markers and records that were aborted or compacted. ',
+          'The page of a topic counts its records.'),
       ]
     }),
   ],
 }
 
 // held describes the data of a topic, for the dialogs that delete it.
-export const held = t => [h('strong', t.records === null ? 'all records' : plural(t.records, 'record')),
-  ` in ${plural(t.partitions, 'partition')}${t.size === null ? '' : `, ${bytes(t.size)}`}`]
+export const held = t => [h('strong', recordsOf(t)), ` in ${plural(t.partitions, 'partition')}${t.size === null ? '' : `, ${bytes(t.size)}`}`]
+
+const recordsOf = ({ records, counted, growing }) => records === null ? 'all records'
+  : `${growing ? 'about ' : counted === null ? 'up to ' : ''}${plural(counted ?? records, 'record')}`
+
+// previewPurge applies to the records that the topic has now.
+export async function previewPurge(name) {
+  const now = await preview('POST', `${path('topics', name, 'purge')}?count=true`)
+  const partitions = now.state.partitionList.map(p => ({ partition: p.partition, before: p.end }))
+  return { ...now, apply: () => now.apply({ partitions }, path('topics', name, 'purge')) }
+}
+
+// previewDeletion holds for the records that the topic has now. Once the topic is seen to grow, it holds for later records too.
+export async function previewDeletion(name, before, growing = false) {
+  growing ||= before?.state?.growing
+  const now = await preview('DELETE', path('topics', name) + query({ count: true, growing }))
+  const ends = ({ state }) => state.partitionList.reduce((sum, p) => sum + p.end, 0)
+  const same = !before?.state || before.state.id === now.state.id
+  if (growing && !same) return previewDeletion(name)
+  if (!growing && before?.state && same && ends(now) > ends(before)) return previewDeletion(name, before, true)
+  return { ...now, state: { ...now.state, growing } }
+}
 
 const mayAll = (topics, operation) => topics.every(t => may('topics', 'manage', t.name, { operation }))
 
@@ -64,20 +89,21 @@ const actions = (page, { tools, action, chosen }) => tools(
   mayAll(chosen, 'alter-configs') && action('Configure', {
     fields: field('Settings', area('set', '', { rows: 3, required: true, placeholder: 'retention.ms=86400000' }), 'One name=value per line'),
     confirm: async (topics, { set }) => {
-      const change = { set: read(set) }, warnings = []
+      const change = { set: withUnits(read(set)) }, warnings = []
       for (const t of topics) warnings.push(...await previewSettings(path('topics', t.name, 'configs'), change).catch(unlessRefused))
       return accepted(warnings)
     },
-    act: async (t, { set }) => patch(path('topics', t.name, 'configs'), { set: read(set) }),
+    act: async (t, { set }) => patch(path('topics', t.name, 'configs'), { set: withUnits(read(set)) }),
   }),
   mayAll(chosen, 'delete') && action('Empty', {
     fields: h('p', 'This deletes their records and cannot be undone. The topics, their settings and committed offsets stay.'),
-    danger: true, about: held, act: t => post(path('topics', t.name, 'purge')),
+    danger: true, load: t => previewPurge(t.name), about: (_, t) => held(t),
   }),
   mayAll(chosen, 'delete') && action('Delete', {
     fields: h('p', 'This deletes their records, settings and committed offsets.'),
-    about: async t => [held(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), await afterDeletion(t.name, page.signal)],
-    danger: true, act: t => remove(path('topics', t.name)),
+    load: (t, before) => previewDeletion(t.name, before, t.rate > 0),
+    about: async (_, t) => [held(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), await afterDeletion(t.name, page.signal)],
+    danger: true,
   }))
 
 // load shows the names first: offsets, sizes and settings of many topics take a while.
@@ -107,6 +133,18 @@ export async function clone(page) {
   if (await create({ partitions, replicas, more: write(Object.fromEntries(own.map(c => [c.name, c.value]))) })) page.go('/topics')
 }
 
+// topicConfigs joins the fields of the form with its further settings. An empty field sets nothing.
+export function topicConfigs(cleanup, keep = '', more) {
+  const configs = withUnits(read(more)), ms = keep.trim() === 'unlimited' ? -1 : readSpan(keep)
+  if (keep.trim() !== '' && ms === null) {
+    throw new Error(`“${keep}” is not a retention. Write it with a unit, such as 30 days, or write unlimited.`)
+  }
+  for (const [name, value] of [['cleanup.policy', cleanup], ['retention.ms', String(ms ?? '')]].filter(([, value]) => value)) {
+    if ((configs[name] ??= value) !== value) throw new Error(`${name} is ${value} in its field, but ${configs[name]} in More settings. Remove one.`)
+  }
+  return configs
+}
+
 async function create(like = { partitions: '', replicas: '', more: '' }) {
   const done = await dialog({
     title: 'Create topic',
@@ -117,14 +155,13 @@ async function create(like = { partitions: '', replicas: '', more: '' }) {
         field('Replicas', input('replicas', like.replicas, { type: 'number', min: 1, placeholder: 'default' }))),
       row(
         field('Cleanup policy', choice('cleanup', '', [['', 'default'], 'delete', 'compact', 'compact,delete'])),
-        now.cleanup?.includes('delete') && field('Retention in days', input('days', '7', { type: 'number', min: 0, step: 'any' }), '0 for unlimited')),
+        now.cleanup !== 'compact' &&
+          field('Retention', input('keep', '', { placeholder: 'default', autocomplete: 'off' }), '30 days, 12 h or unlimited')),
       field('More settings', area('more', like.more, { rows: like.more ? 6 : 2, placeholder: 'min.insync.replicas=2' }), 'One name=value per line'),
     ],
     button: 'Create',
-    act: async ({ name, partitions, replicas, cleanup, days, more }) => {
-      const configs = read(more)
-      if (cleanup) configs['cleanup.policy'] = cleanup
-      if (days !== undefined) configs['retention.ms'] = Number(days) === 0 ? '-1' : String(Math.round(Number(days) * 86_400_000))
+    act: async ({ name, partitions, replicas, cleanup, keep, more }) => {
+      const configs = topicConfigs(cleanup, keep, more)
       await acknowledge(await post('/topics', { name, partitions: Number(partitions) || null, replicas: Number(replicas) || null, configs }))
       say(`Created topic ${name}.`)
     },

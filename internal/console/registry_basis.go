@@ -1,0 +1,43 @@
+package console
+
+import "cmp"
+
+// subjectState is a subject in a preview.
+type subjectState struct {
+	Versions []int       `json:"versions"`
+	Schema   *schemaLine `json:"schema"` // the version that the path names, or else the latest; null if the subject has none
+}
+
+// subjectBasis has the versions of a subject. The schema tells it from a later subject of its name.
+func (c *Console) subjectBasis(r *call) (basis, error) {
+	if c.registry == nil {
+		return basis{}, errNoRegistry
+	}
+	name, s := r.PathValue("subject"), subjectState{Versions: []int{}}
+	err := c.registry.call(r.ctx, "GET", pathOf("subjects", name, "versions"), nil, &s.Versions)
+	switch {
+	case missing(err) && r.Method != "DELETE":
+		err = nil
+	case err == nil:
+		s.Schema = new(schemaLine)
+		err = c.registry.call(r.ctx, "GET", pathOf("subjects", name, "versions", cmp.Or(r.PathValue("version"), "latest")), nil, s.Schema)
+		s.Schema.fill()
+	}
+	return basis{what: "The subject " + name, shown: s, fixed: s, absent: s.Schema == nil}, err
+}
+
+// compatibilityBasis has the level of a subject, which is "" if the global one applies, or the global level.
+func (c *Console) compatibilityBasis(r *call) (basis, error) {
+	if c.registry == nil {
+		return basis{}, errNoRegistry
+	}
+	at := "/config"
+	if subject := r.PathValue("subject"); subject != "" {
+		at = pathOf("config", subject)
+	}
+	var own level
+	if err := c.registry.call(r.ctx, "GET", at, nil, &own); err != nil && !missing(err) {
+		return basis{}, err
+	}
+	return basis{what: "The compatibility level", shown: own.Level, fixed: own.Level}, nil
+}
