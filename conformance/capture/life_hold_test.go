@@ -170,3 +170,45 @@ func rootsWithoutStreaming(r rig) {
 	r.w.await(r.name(), "the records", func() bool { return len(r.c.records(r.name()+".public.")) >= 5 })
 	publishedNoSecret(r)
 }
+
+// No poll is due, so the task meets each new name in the WAL. The table staged replaces a captured one, and so stays published.
+func renamedExcludedTables(r rig) {
+	r.exec(createPayments + `CREATE TABLE signals (id int PRIMARY KEY, type text, data text)`)
+	for _, name := range []string{"x_keys", "x_gone", "x_staged", "live", "leaving"} {
+		r.exec("CREATE TABLE " + name + " (how text PRIMARY KEY)")
+	}
+	r.put("table.exclude.list=public.x_.*", "column.mask.with.3.chars=public.payments.card", "publication.autocreate.mode=all_tables",
+		"publish.via.partition.root=true", "table.poll.interval.ms=3600000", "signal.data.collection=public.signals")
+	r.drain()
+	r.exec("ALTER TABLE x_keys RENAME TO keys; INSERT INTO keys VALUES ('secret')")
+	r.exec("ALTER TABLE payments DETACH PARTITION payments_1; UPDATE payments_1 SET card = 'secret too'")
+	r.exec("DROP TABLE live; ALTER TABLE x_staged RENAME TO live; INSERT INTO live VALUES ('replacement')")
+	r.drain()
+	r.meanwhile("ALTER TABLE x_gone RENAME TO gone; INSERT INTO gone VALUES ('secret')", "DROP TABLE gone",
+		"INSERT INTO leaving VALUES ('last words')", "ALTER TABLE leaving RENAME TO x_left", "INSERT INTO keys VALUES ('secret later')")
+	r.says("topic of public.keys lacks the table's existing rows and its changes")
+	r.lacks("secret")
+	r.exec(`DELETE FROM keys; INSERT INTO signals VALUES (1, 'execute-snapshot', '{"data-collections": ["public.keys"]}')`)
+	r.drain()
+	r.exec("INSERT INTO keys VALUES ('released')")
+	r.drain()
+	r.lacks("secret")
+	r.wrote(len(r.c.records(r.name()+".public.")), `"replacement"`, `"last words"`, `"released"`)
+}
+
+// The validation refuses a masked key. One that appears later withholds only its table.
+func maskedKey(r rig) {
+	const mask = `column.mask.with.3.chars=.*\.(email|card)`
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, card bigint NOT NULL); INSERT INTO a VALUES (1, 4111111111111111);
+		CREATE TABLE people (email text PRIMARY KEY)`)
+	r.refuses("a mask matches the column email of public.people", mask)
+	r.exec("DROP TABLE people")
+	r.put(mask, "publication.autocreate.mode=all_tables")
+	r.drain()
+	r.exec("CREATE TABLE people (email text PRIMARY KEY); INSERT INTO people VALUES ('secret'); INSERT INTO a VALUES (2, 4111111111111111)")
+	r.drain()
+	r.says("It runs.*were withheld, because a mask matches")
+	r.lacks("secret")
+	r.lacks("4111111111111111")
+	r.wrote(2, `"id":2,"card":0`)
+}

@@ -14,46 +14,49 @@ func TestSettingsOfPartitions(t *testing.T) {
 	server, nodes := connect.StartPostgres(t), startCluster(t)
 	w := nodes.worker()
 	const (
-		via, once   = " publish.via.partition.root=true", " snapshot.mode=initial_only"
-		mask        = "column.mask.with.3.chars="
-		inPartition = `topics of the partitions public.pay_1, public.pay_2 have columns in clear text .* only in public.pay: card\.`
-		inRoot      = `topic of public.pay has columns in clear text .* only in its partitions public.pay_1: card\.`
-		rowsInRoot  = "topic of public.pay has the rows of the excluded partitions public.pay_"
-		held        = `topic of public.pay lacks .* is held, .* its partitions public.pay_%\. .* Add public.pay to table.exclude.list.* would publish`
-		foreign     = `CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
+		via, once  = " publish.via.partition.root=true", " snapshot.mode=initial_only"
+		mask       = "column.mask.with.3.chars="
+		inRoot     = `hide columns of public.pay only in some of its partitions: card\.`
+		rowsInRoot = "topic of public.pay gets the rows of the excluded partitions public.pay_"
+		held       = `topic of public.pay lacks .* is held, .* its partitions public.pay_%\. .* and not public.pay.* would publish`
+		foreign    = `CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
 			CREATE FOREIGN TABLE pay_f PARTITION OF pay FOR VALUES IN (3) SERVER files OPTIONS (program 'echo 3,secret', format 'csv')`
+		addPartition = "CREATE TABLE pay_3 PARTITION OF pay (PRIMARY KEY (id)) DEFAULT"
 	)
 	heldFor := func(suffix string) string { return strings.Replace(held, "%", suffix, 1) }
-	anyFinding := regexp.MustCompile("in clear text|excluded partitions|is held|are not captured")
+	anyFinding := regexp.MustCompile("only in some|excluded partitions|is held|are not captured")
 	for name, c := range map[string]struct {
 		settings, setup string
 		secretIn        string // the tables whose topics have the secret of pay_1 or pay_f
 		finding         string
-		later           string // a statement after which the finding appears
+		findings        int    // if it is more than one
+		refused         bool   // the finding is the error of the validation
+		later           string // a statement that adds a partition, whose secret must not be published
+		laterFinding    string
 		correction      string // settings that end the finding
 	}{
-		"no setting":          {secretIn: "pay pay_1"},
-		"no setting via root": {settings: via, secretIn: "pay"},
-		"mask of all":         {settings: mask + "public.pay.*.card"},
-		"mask of the root": {settings: mask + "public.pay.card", secretIn: "pay_1", finding: inPartition,
-			correction: mask + "public.pay.*.card"},
-		"column of the root":        {settings: "column.exclude.list=public.pay.card", secretIn: "pay_1", finding: inPartition},
+		"no setting":                {secretIn: "pay pay_1"},
+		"no setting via root":       {settings: via, secretIn: "pay"},
+		"mask of all":               {settings: mask + "public.pay.*.card"},
+		"mask of the root":          {settings: mask + "public.pay.card", later: addPartition},
+		"column of the root":        {settings: "column.exclude.list=public.pay.card", later: addPartition},
 		"mask of the root via root": {settings: mask + "public.pay.card" + via},
 		"include list via root":     {settings: "column.include.list=public.pay.(id|card)" + via, secretIn: "pay"},
-		"excluded root":             {settings: "table.exclude.list=public.pay", secretIn: "pay_1"},
-		"mask of a partition":       {settings: mask + "public.pay_1.card", finding: heldFor("1")},
+		"excluded root": {settings: "table.exclude.list=public.pay", later: addPartition,
+			finding: "topic of public.pay_1 lacks the table's existing rows and its changes", findings: 2},
+		"excluded root and partition": {settings: "table.exclude.list=public.pay(_2)?", secretIn: "pay_1"},
+		"root outside the list":       {settings: "table.include.list=public.pay_.*", secretIn: "pay_1"},
+		"mask of a partition":         {settings: mask + "public.pay_1.card", finding: heldFor("1")},
 		"excluded partition": {settings: "table.exclude.list=public.pay_1", finding: heldFor("1"),
 			correction: "table.exclude.list=public.pay(_1)?"},
-		"mask of a partition via root": {settings: mask + "public.pay_1.card" + via, secretIn: "pay", finding: inRoot},
-		"excluded partition via root":  {settings: "table.exclude.list=public.pay_1" + via, secretIn: "pay", finding: rowsInRoot + "1,"},
-		"excluded once via root":       {settings: "table.exclude.list=public.pay_1" + via + once, secretIn: "pay", finding: rowsInRoot + "1,"},
+		"mask of a partition via root": {settings: mask + "public.pay_1.card" + via, finding: inRoot, refused: true},
+		"excluded partition via root":  {settings: "table.exclude.list=public.pay_1" + via, finding: rowsInRoot + "1,", refused: true},
+		"excluded once via root":       {settings: "table.exclude.list=public.pay_1" + via + once, finding: rowsInRoot + "1,", refused: true},
 		"all excluded via root":        {settings: "table.exclude.list=public.pay_.*" + via, secretIn: "pay"},
 		"all excluded once":            {settings: "table.exclude.list=public.pay_.*" + once, secretIn: "pay"},
 		"foreign":                      {settings: "table.exclude.list=public.pay_f", setup: foreign, secretIn: "pay_1", finding: heldFor("f")},
-		"foreign via root": {settings: "table.exclude.list=public.pay_f" + via, setup: foreign, secretIn: "pay",
-			finding: rowsInRoot + "f,"},
-		"later partition": {settings: mask + "public.pay(_1|_2)?.card", finding: "topics of the partitions public.pay_3 have columns in clear text",
-			later: "CREATE TABLE pay_3 PARTITION OF pay (PRIMARY KEY (id)) DEFAULT"},
+		"foreign via root":             {settings: "table.exclude.list=public.pay_f" + via, setup: foreign, finding: rowsInRoot + "f,", refused: true},
+		"later partition via root":     {settings: mask + "public.pay_3.card" + via, secretIn: "pay", later: addPartition, laterFinding: inRoot},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, nodes.Node}, &worker{t, w.Worker}}
@@ -62,6 +65,10 @@ func TestSettingsOfPartitions(t *testing.T) {
 				CREATE TABLE pay_1 PARTITION OF pay (PRIMARY KEY (id)) FOR VALUES IN (1);
 				CREATE TABLE pay_2 PARTITION OF pay (PRIMARY KEY (id)) FOR VALUES IN (2);
 				INSERT INTO pay VALUES (1, 'secret'), (2, 'plain');` + c.setup)
+			if c.refused {
+				r.refuses(c.finding, strings.Fields(c.settings)...)
+				return
+			}
 			r.put(strings.Fields(c.settings + " table.poll.interval.ms=200")...)
 			if strings.Contains(c.settings, once) {
 				r.says("is done")
@@ -85,15 +92,19 @@ func TestSettingsOfPartitions(t *testing.T) {
 			}
 			explanation := r.call("GET", "/explain")
 			want := 0
-			if c.finding != "" && c.later == "" {
-				want = 1
+			if c.finding != "" {
+				want = max(1, c.findings)
 			}
-			if len(anyFinding.FindAllString(explanation, -1)) != want || want == 1 && !regexp.MustCompile(c.finding).MatchString(explanation) {
+			if len(anyFinding.FindAllString(explanation, -1)) != want || want > 0 && !regexp.MustCompile(c.finding).MatchString(explanation) {
 				t.Fatalf("want %d findings like %q: %s", want, c.finding, explanation)
 			}
 			if c.later != "" {
 				r.exec(c.later)
-				r.says(c.finding)
+				r.until("SELECT count(*) FROM pg_publication_tables WHERE tablename IN ('pay', 'pay_3')")
+				r.says(c.laterFinding)
+				r.exec("INSERT INTO pay VALUES (3, 'later secret')")
+				r.drain()
+				r.lacks("later secret")
 			}
 			if c.correction != "" {
 				r.put(c.correction)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -176,5 +177,23 @@ func (r rig) mirrorsExactly(table string) {
 	r.t.Helper()
 	if sum := r.mirrors(table); sum.misfits+sum.stale > 0 {
 		r.t.Errorf("the records of %s do not follow from each other: %+v", table, sum)
+	}
+}
+
+// refuses checks that the validation of some settings has an error that matches an expression.
+func (r rig) refuses(expression string, more ...string) {
+	r.t.Helper()
+	if refusal := r.w.try(r.name(), r.props(more...)); !regexp.MustCompile(expression).MatchString(refusal) {
+		r.t.Fatalf("want a refusal like %q, and got %q", expression, refusal)
+	}
+}
+
+// lacks checks that no record of a table has a text.
+func (r rig) lacks(text string) {
+	r.t.Helper()
+	for _, record := range r.c.records(r.name() + ".public.") {
+		if strings.Contains(string(record.Key)+string(record.Value), text) {
+			r.t.Fatalf("the topic %s has %q: %s", record.Topic, text, record.Value)
+		}
 	}
 }

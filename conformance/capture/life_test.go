@@ -32,6 +32,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"topic created again": topicCreatedAgain, "restart with a slot behind": restartBehind, "many tables": manyTables,
 		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
 		"staged and altered": stagedAndAltered, "quiet migrations": quietMigrations, "held tables": heldTables,
+		"renamed excluded tables": renamedExcludedTables, "masked key": maskedKey,
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
 		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
 		"attached in a blocking snapshot": attachedInBlockingSnapshot, "attached in an incremental snapshot": attachedInIncrementalSnapshot,
@@ -376,7 +377,7 @@ func incompleteRecords(r rig) {
 	if text := r.call("GET", "/explain") + r.call("GET", "/status"); strings.Contains(text, "pepper") {
 		r.t.Errorf("the salt shows: %s", text)
 	}
-	r.says(`a mask does not apply.*column: pin.*a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
+	r.says(`a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
 }
 
 // The finding comes before the first loss. A partition has a replica identity of its own.

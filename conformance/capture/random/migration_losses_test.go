@@ -3,6 +3,7 @@ package random
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -123,7 +124,7 @@ func (p *pipeline) hiddenColumns() {
 	p.exec("ALTER TABLE a ADD v int NOT NULL DEFAULT 5")
 	p.must("connect", "restart", p.name)
 	p.exec("INSERT INTO a (id) VALUES (2)")
-	p.awaitCopy("a", allIDs, "1 2")
+	p.sinkHasStopped(`lacks the fields .*ssn.*the new fields .*tax`)
 	if got := p.command("capture", "verify", "--repair", "--name", p.name); !strings.Contains(got, `"tax" in place of "ssn"`) {
 		fail(reported, "the repair has not refused the table:\n%s", got)
 	}
@@ -131,7 +132,18 @@ func (p *pipeline) hiddenColumns() {
 	p.await("the finding has survived", func() bool { return p.followAdvice("a") })
 	p.awaitNoFinding()
 	p.must("capture", "verify", "--name", p.name)
-	p.awaitCopy("a", "SELECT count(tax) FROM %s", "0")
+	p.awaitCopy("a", allIDs, "1 2")
+	if _, err := p.sink.run("SELECT tax FROM " + p.copyOf("a")); err == nil {
+		fail(equal, "the sink has written the renamed column")
+	}
+}
+
+// sinkHasStopped waits until the task of the sink has failed with an error that matches an expression.
+func (p *pipeline) sinkHasStopped(expression string) {
+	p.await("the sink has stopped", func() bool {
+		_, status := p.worker.call("GET", "/connectors/"+p.name+"-sink/status", nil)
+		return regexp.MustCompile(expression).MatchString(status)
+	})
 }
 
 // No snapshot sends a secret that a migration has taken out of the reach of the sink's setting, and the source reports each such migration.

@@ -2,6 +2,7 @@ package random
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -9,8 +10,8 @@ import (
 // name begins with w, by a wildcard or by an exclude list. Each step has a part for which the source may be stopped, and a part after that.
 
 var namingSteps = []fanOutStep{
-	{do: (*fanOut).keepExcludedTable, then: func(f *fanOut) { f.migrateHeld("w_keys") }},
-	{do: (*fanOut).detachPartition, then: func(f *fanOut) { f.migrateHeld("w_pay_1") }, onlyPostgres: true},
+	{do: (*fanOut).keepExcludedTable, then: func(f *fanOut) { f.migrateHeld("w_keys", f.excludes) }},
+	{do: (*fanOut).detachPartition, then: func(f *fanOut) { f.migrateHeld("w_pay_1", true) }, onlyPostgres: true},
 	{do: func(f *fanOut) { f.exec("ALTER TABLE a RENAME COLUMN bulk TO body") }, then: (*fanOut).correctSlimSink, rewrites: true},
 	{do: func(f *fanOut) { f.exec("INSERT INTO %s VALUES (1, 'legacy')", f.otherCase()) }, then: (*fanOut).subscribeToBothCases},
 }
@@ -32,7 +33,8 @@ func (f *fanOut) createNamedTables() (lists, columns []string) {
 			INSERT INTO w_pay VALUES (1, '%s')`, secretValue)
 		columns = []string{f.name + ".w_pay.card"}
 	}
-	if f.random.IntN(2) == 0 {
+	f.excludes = f.random.IntN(2) == 0
+	if f.excludes {
 		lists = []string{"table.include.list=", fmt.Sprintf("table.exclude.list=%s.hidden,%[1]s.staged", f.name)}
 		if f.source.isPostgres() {
 			lists = append(lists, "schema.include.list="+f.name)
@@ -48,8 +50,8 @@ func (f *fanOut) keepExcludedTable() {
 
 func (f *fanOut) detachPartition() { f.exec("ALTER TABLE w_pay DETACH PARTITION w_pay_1") }
 
-// migrateHeld gives a held table further reasons for a snapshot, and waits until a later change of it is published.
-func (f *fanOut) migrateHeld(table string) {
+// migrateHeld gives a held table further reasons for a snapshot, and changes it. The change is published unless a setting has hidden the table.
+func (f *fanOut) migrateHeld(table string, hidden bool) {
 	isHeld := `\.` + table + ` lacks the table's existing rows`
 	f.says(f.name, isHeld)
 	if f.random.IntN(2) == 0 {
@@ -60,7 +62,11 @@ func (f *fanOut) migrateHeld(table string) {
 	f.exec("ALTER TABLE %s ADD tier int NOT NULL DEFAULT 1; INSERT INTO %[1]s (id) VALUES (2)", table)
 	f.says(f.name, `rows of \S+\.`+table+` may differ.*is held`)
 	f.says(f.name, isHeld)
-	f.await("the new row is published", func() bool { return strings.Contains(f.recordsOf(table), `"id":2`) })
+	if hidden {
+		f.exec("UPDATE %s SET tier = 2", table) // namingComplaints looks for the secret
+	} else {
+		f.await("the new row is published", func() bool { return strings.Contains(f.recordsOf(table), `"id":2`) })
+	}
 	f.held = append(f.held, table)
 }
 
@@ -76,7 +82,10 @@ func (f *fanOut) correctSlimSink() {
 			fail(equal, "a snapshot has the column that the sink has hidden: %s", record)
 		}
 	}
-	f.must("connect", "set", f.name+"-slim", "field.exclude.list=body")
+	if _, err := f.sink.run("SELECT body FROM slim"); err == nil {
+		fail(equal, "the sink has written the column that it has hidden under its former name")
+	}
+	f.must("connect", "set", f.name+"-slim", "field.exclude.list=bulk,body")
 	f.await("the finding about the sink has ended", func() bool {
 		return !strings.Contains(strings.Join(f.worker.explain(f.name).Findings, " "), "-slim hides")
 	})
@@ -84,6 +93,15 @@ func (f *fanOut) correctSlimSink() {
 		f.must("capture", "copy", f.name+".a", "--name", f.name)
 		f.resent = true
 	}
+}
+
+// confirmRegion lets the exclusive mirror continue, which stops if one record shows that its hidden column has gone and another is new.
+func (f *fanOut) confirmRegion() {
+	if !slices.ContainsFunc(f.consumers, func(c consumer) bool { return c.exclusive }) {
+		return
+	}
+	f.must("connect", "set", f.name+"-exclusive", "transforms=new", "transforms.new.type=ReplaceField$Value",
+		"transforms.new.renames=region:region", "transforms.new.replace.null.with.default=false")
 }
 
 // subscribeToBothCases has a sink that has written one table also get the table whose name differs only in case.

@@ -54,6 +54,7 @@ type fanOut struct {
 	sinks     []string
 	resent    bool     // the test has asked for a snapshot, which doubles the rows of a copy that appends
 	held      []string // the tables whose existing rows must not be published
+	excludes  bool     // the source has a table.exclude.list
 	cased     bool     // a sink has two topics that differ only in case
 }
 
@@ -163,7 +164,7 @@ var fanOutSteps = []fanOutStep{
 	{rewrites: true, do: func(f *fanOut) { f.widen("n") }},
 	{rewrites: true, do: (*fanOut).renameSecret},
 	{rewrites: true, do: (*fanOut).swapColumn},
-	{rewrites: true, do: (*fanOut).dropHostAndRenameLabel},
+	{rewrites: true, do: (*fanOut).dropHostAndRenameLabel, then: (*fanOut).confirmRegion},
 	{rewrites: true, do: (*fanOut).addTimestamp},
 	{rewrites: true, do: (*fanOut).rebuild},
 	{rewrites: true, do: (*fanOut).rebuild},

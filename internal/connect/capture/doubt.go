@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/shellword"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
 // Doubt says that the rows of a table may differ from its topic. It is stored in the offset, so its finding survives restarts.
@@ -37,6 +38,7 @@ const (
 	ExposedColumn  Cause = "exposed"  // see exposure.go
 	SkippedCopy    Cause = "skipped"  // an ExposedColumn has prevented or cancelled a snapshot
 	HeldTable      Cause = "held"     // see hold.go
+	MaskedKey      Cause = "masked"   // see envelope.Writer.KeyError
 )
 
 func (c Cause) leavesRows() bool { return c == RemovedRows || c == ReplacedTable }
@@ -64,8 +66,8 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 			"other columns now, because new records then do not replace the former ones. Otherwise run %s.",
 			table, d.At, snapshot, command("dismiss"))
 	case ExposedColumn:
-		return fmt.Sprintf("The topic of %s %s. That sink writes the column of each changed row in clear text, so the table's snapshots "+
-			"are cancelled. If the column is a secret, add its new name to the sink's setting, keep the former name, and remove the "+
+		return fmt.Sprintf("The topic of %s %s. That sink stops at it or writes it in clear text, so the table's snapshots "+
+			"are cancelled. If the column is a secret, add its new name to the sink's setting, keep the former name, and remove any "+
 			"values that were written. Then run %s.", table, d.Exposure.Describe(), snapshot)
 	case SkippedCopy:
 		return fmt.Sprintf("The topic of %s may lack rows: its snapshot was cancelled because of a column that a sink hides. Run %s.", table, snapshot)
@@ -75,6 +77,10 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 			"name that was not captured. The settings that excluded or masked its data may therefore no longer match it. "+
 			"New changes of the table are published. To exclude it, add it to "+
 			"table.exclude.list, or make table.include.list stop matching it. To publish its rows, check the masks and run %s.", table, snapshot)
+	case MaskedKey:
+		return fmt.Sprintf("Rows and changes of %s were withheld, because a mask matches a column of the records' key, which cannot be "+
+			"masked. %s. Then run %s. A snapshot sends no deletions, so for a JDBC sink also run %s.",
+			table, envelope.MaskedKeyAdvice, snapshot, repair)
 	case LostValues:
 		return fmt.Sprintf("The topic of %s lacks values that the connector could not convert or read. The worker's log has the columns and remedies. "+
 			"Apply that, and run %s, or accept the loss with %s.", table, snapshot, command("dismiss"))
@@ -135,14 +141,16 @@ func (c *Copies[ID]) DoubtFindings(connector string, name func(ID) string) (all 
 	for _, j := range slices.Concat(c.Snapshot, c.Incremental) {
 		planned[j.Table] = planned[j.Table] || !j.Narrowed()
 	}
-	var others, held []string
+	var others, held, silenced []string
 	described := map[Cause]int{} // so that many findings of one kind do not displace another kind
 	for _, d := range c.Doubts {
 		switch awaitsCopy := slices.Contains([]Cause{AlteredRows, ReplacedTable, SkippedCopy, HeldTable}, d.Cause); {
 		case awaitsCopy && planned[d.Table] && !c.Paused:
 		case described[d.Cause] < maxDescribed:
 			described[d.Cause]++
-			all = append(all, d.Finding(connector, name(d.Table))+c.caution(d))
+			all = append(all, c.finding(d, connector, name(d.Table)))
+		case d.Cause == HeldTable && c.IsSilenced(d.Table):
+			silenced = append(silenced, name(d.Table))
 		case d.Cause == HeldTable:
 			held = append(held, name(d.Table))
 		default:
@@ -151,8 +159,20 @@ func (c *Copies[ID]) DoubtFindings(connector string, name func(ID) string) (all 
 	}
 	all.Add(len(held) > 0, "Further tables are held (%d): %.4000s. Their new changes are published too, until you exclude them.",
 		len(held), strings.Join(held, ", "))
+	all.Add(len(silenced) > 0, "Further tables are held, and their changes are withheld (%d): %.4000s.", len(silenced), strings.Join(silenced, ", "))
 	all.Add(len(others) > 0, "The rows of further tables may differ too (%d): %.4000s.", len(others), strings.Join(others, ", "))
 	return all
+}
+
+// finding is Doubt.Finding with what the rest of the state adds.
+func (c *Copies[ID]) finding(d Doubt[ID], connector, table string) string {
+	if d.Cause != HeldTable || !c.IsSilenced(d.Table) {
+		return d.Finding(connector, table) + c.caution(d)
+	}
+	return fmt.Sprintf("The topic of %s lacks the table's existing rows and its changes. The table is held, because it was excluded "+
+		"under another name, or is or was a partition of an excluded or masked table. To exclude it, add it to table.exclude.list, or make "+
+		"table.include.list stop matching it. To publish it, check the masks and run `millrace capture copy %s --name %s`.",
+		table, shellword.Quote(table), shellword.Quote(connector))
 }
 
 // caution returns a further sentence for a finding whose remedy could publish what another finding is about, or "".

@@ -8,9 +8,9 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-// A sink hides columns by name, and change events do not name renames. So a sink writes a renamed column in clear text, and a snapshot
-// would extend that from the rows that change to the whole table. Only the source knows of the rename, so it reports it, and starts no
-// snapshot of the table until the sink is corrected or the user asks for one.
+// A sink hides columns by name, and change events do not name renames. A sink stops if a schema shows that a hidden column has gone, but it
+// cannot see swapped names, a renamed table, or a rename in records without schemas. Only the source knows of those, so it reports a rename,
+// and starts no snapshot of the table until the sink is corrected or the user asks for one.
 
 // Sink is a sink connector with the columns of a table that it masks or excludes.
 type Sink struct {

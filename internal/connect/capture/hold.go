@@ -12,6 +12,9 @@ import (
 // then captures it, a snapshot would publish all rows that the user has kept out. Such a table is held: its changes are streamed, because
 // the lists ask for them, but it gets no snapshot until the user asks for one. Each database's package decides which tables have arrived
 // in that way. A table is also held if a partition brings it rows that the settings have hidden in another table.
+//
+// A held table is also silenced if the connector has seen an exclusion or a mask match it, and that setting no longer applies to it. Its
+// changes are then dropped. A suspicion is not enough for that, because no snapshot restores a deletion or the rows of an outbox.
 
 // IsHeld reports whether a table gets no automatic snapshot.
 func (c *Copies[ID]) IsHeld(table ID) bool { return slices.Contains(c.Held, table) }
@@ -28,6 +31,29 @@ func (c *Copies[ID]) Hold(table ID, name uint32) {
 	c.AddDoubt(Doubt[ID]{Table: table, Cause: HeldTable})
 }
 
+// Silence drops the changes of a held table.
+func (c *Copies[ID]) Silence(table ID) {
+	if c.IsHeld(table) && !c.IsSilenced(table) {
+		c.Silenced = append(slices.Clip(c.Silenced), table)
+	}
+}
+
+// IsSilenced reports whether Silence applies to a table.
+func (c *Copies[ID]) IsSilenced(table ID) bool { return slices.Contains(c.Silenced, table) }
+
+// DropsChange reports whether a change of a table must give no record, and raises the finding that says so. Changes are published from
+// the moment at which the user asks for a snapshot of all rows, because its chunks are merged with them.
+func (c *Copies[ID]) DropsChange(table ID) bool {
+	releases := func(j Job[ID]) bool { return j.Table == table && !j.Narrowed() }
+	if !c.IsSilenced(table) || slices.ContainsFunc(c.Snapshot, releases) || slices.ContainsFunc(c.Incremental, releases) {
+		return false
+	}
+	if !c.HasDoubt(table, HeldTable) {
+		c.AddDoubt(Doubt[ID]{Table: table, Cause: HeldTable})
+	}
+	return true
+}
+
 // Release ends the hold of a table, and forgets that its name was held.
 func (c *Copies[ID]) Release(table ID, name uint32) {
 	c.ForgetHeld(func(held ID) bool { return held == table })
@@ -37,6 +63,7 @@ func (c *Copies[ID]) Release(table ID, name uint32) {
 // ForgetHeld removes the held tables that no longer exist. Their names stay in HeldNames.
 func (c *Copies[ID]) ForgetHeld(gone func(ID) bool) {
 	c.Held = slices.DeleteFunc(slices.Clone(c.Held), gone)
+	c.Silenced = slices.DeleteFunc(slices.Clone(c.Silenced), func(table ID) bool { return !c.IsHeld(table) })
 }
 
 // Withholds reports whether an automatic snapshot of a table must be left out, and raises the finding that says so.

@@ -65,3 +65,22 @@ func TestHeldTablesBeyondTheDescribedOnesAreNamedAsHeld(t *testing.T) {
 		t.Errorf("got %q", all)
 	}
 }
+
+func TestASilencedTableIsPublishedOnceTheUserAsksForAllRows(t *testing.T) {
+	var c Copies[int]
+	c.Hold(1, 7)
+	c.Silence(1)
+	c.Silence(2)
+	c.ClearDoubts(1)
+	c.Incremental = []Job[int]{{Table: 1, Filter: "id = 1"}}
+	if !c.DropsChange(1) || c.DropsChange(2) || !strings.Contains(fmt.Sprint(c.DoubtFindings("c", strconv.Itoa)), "rows and its changes") {
+		t.Errorf("while it is held: %+v", c)
+	}
+	c.Incremental = []Job[int]{{Table: 1}}
+	planned := c.DropsChange(1)
+	c.CopyBegun(1, 7)
+	c.Incremental = nil
+	if planned || c.DropsChange(1) {
+		t.Errorf("after the request for a snapshot: %+v", c)
+	}
+}

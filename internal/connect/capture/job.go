@@ -53,6 +53,8 @@ type Copies[ID comparable] struct {
 	// Held has the tables that get no automatic snapshot: see hold.go. It is immutable. A doubt would not do, because: 1. the user
 	// dismisses the finding, 2. a column is added, 3. the table is sent again.
 	Held []ID `json:"held,omitempty"`
+	// Silenced has those of them whose changes are dropped. It is immutable.
+	Silenced []ID `json:"silenced,omitempty"`
 	// HeldNames has the names that those tables have or had. Without it: 1. the user drops a held table, 2. the next migration gives its
 	// name to an excluded table again, 3. that one counts as the replacement of a captured table.
 	HeldNames NameSet `json:"held_names,omitempty"`

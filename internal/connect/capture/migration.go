@@ -47,8 +47,12 @@ func (c *Copies[ID]) addWithinLimit(config connect.Config, d Doubt[ID]) {
 	}
 }
 
-// NoteLoss adds a doubt if the last row that w has decoded lacks a value. A doubt that a running snapshot would clear is renewed.
+// NoteLoss adds a doubt if the last row that w has decoded lacks a value, or gives no record because of a masked key.
+// A doubt that a running snapshot would clear is renewed.
 func (c *Copies[ID]) NoteLoss(config connect.Config, table ID, w *envelope.Writer) {
+	if d := (Doubt[ID]{Table: table, Cause: MaskedKey}); w.KeyError() != nil && !slices.Contains(c.Doubts, d) {
+		c.AddDoubt(d)
+	}
 	if d := (Doubt[ID]{Table: table, Cause: LostValues}); w.LacksValues() && !slices.Contains(c.Doubts, d) {
 		c.addWithinLimit(config, d)
 	}

@@ -76,6 +76,9 @@ type Row struct {
 
 // NewRow converts the cells of a row. source is the field of that name in its record.
 func NewRow(w *envelope.Writer, key rowdiff.Key, cells []envelope.Cell, source connect.Value) (Row, error) {
+	if err := w.KeyError(); err != nil {
+		return Row{}, err
+	}
 	values, err := w.Row(cells)
 	if err != nil {
 		return Row{}, err

@@ -27,7 +27,7 @@ func (w *Writer) Create(dst []connect.SourceRecord, after Row, source connect.Va
 // Update appends the record of an update; before is nil if the database did not send it.
 // An update of the key becomes a deletion and an insertion, so that compaction removes the old key.
 func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source connect.Value, now time.Time) []connect.SourceRecord {
-	if slices.Contains(w.frame.skipped, opUpdate) {
+	if slices.Contains(w.frame.skipped, opUpdate) || w.maskedKey != "" {
 		return dst
 	}
 	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
@@ -61,7 +61,7 @@ func (w *Writer) Truncate(dst []connect.SourceRecord, source connect.Value, now 
 
 func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Value, now time.Time) []connect.SourceRecord {
 	f := w.frame
-	if slices.Contains(f.skipped, c.op) {
+	if slices.Contains(f.skipped, c.op) || w.maskedKey != "" {
 		return dst
 	}
 	headers := f.headers

@@ -34,7 +34,8 @@ var (
 	columnLists  = oldLists("column", "columns, as schema.table.column,")
 	messageLists = newLists("message.prefix", "prefixes of messages")
 
-	keyColumns = connect.Optional("message.key.columns", "",
+	// KeyColumns replaces the primary keys of tables.
+	KeyColumns = connect.Optional("message.key.columns", "",
 		"The columns of the records' keys, in place of the primary key: schema.table:column,column;schema.table:column.",
 		connect.Check(func(text string) error { _, err := parseKeyRules(text); return err }))
 	typedColumns = connect.Optional("column.propagate.source.type", "",
@@ -89,12 +90,14 @@ func (d Dialect) withKeys(schema, naming string, own ...connect.Setting) *Dialec
 }
 
 var recordKeys = connect.ConfigDef{
-	keyColumns, typedColumns, typedTypes, tombstones, skippedOps, skipUnchanged, transactions, contextHeaders,
+	KeyColumns, typedColumns, typedTypes, tombstones, skippedOps, skipUnchanged, transactions, contextHeaders,
 	schemaNames, fieldNames, failureMode,
 	connect.Family("column.truncate.to.*.chars", "Regular expressions for columns of text or bytes that are truncated to this length."),
-	connect.Family("column.mask.with.*.chars", "Regular expressions for columns of text that become this many asterisks."),
+	connect.Family("column.mask.with.*.chars",
+		"Regular expressions for columns whose text becomes this many asterisks. A value of another type becomes null or zero."),
 	connect.Family("column.mask.hash.*",
-		"column.mask.hash[.v2].ALGORITHM.with.salt.SALT has regular expressions for columns of text that become their hash."),
+		"column.mask.hash[.v2].ALGORITHM.with.salt.SALT has regular expressions for columns whose text becomes its hash. "+
+			"A value of another type becomes null or zero."),
 	connect.Refused("transaction.metadata.factory", "Remove the key.", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
 	connect.Refused("sanitize.field.names", "Set field.name.adjustment.mode=avro instead.", "false"),
 	connect.Ignored("topic.cache.size", "Each table keeps the name of its topic."),

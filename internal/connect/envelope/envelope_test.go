@@ -142,12 +142,18 @@ func TestChanges(t *testing.T) {
 		{"", "t", ""},
 		{"skipped.operations=none", "t", "null t null null"},
 		{onlyV + "message.key.columns=other:id;public.o.*:n,v", "c 1,a,2", "{n:2,v:a} c null {v:a}"},
-		{"column.mask.with.2.chars=.* column.truncate.to.1.chars=.*", "c 1,secret,2", "{id:1} c null {id:1,v:**,n:2}"},
+		{"column.mask.with.2.chars=.*[vn] column.truncate.to.1.chars=.*", "c 1,secret,2", "{id:1} c null {id:1,v:**,n:null}"},
+		{"column.mask.hash.v2.MD5.with.salt.a=.*n", "u 1,a,not-a-number 1,a,~", "{id:1} u {id:1,v:a,n:null} {id:1,v:a,n:null}"},
+		{"column.truncate.to.1.chars=.*", "c 10,secret,22", "{id:10} c null {id:10,v:s,n:22}"},
+		{"column.mask.with.2.chars=.*id", "c 1,a,2", ""},
+		{"column.mask.with.2.chars=.*id", "d 1,a,2", ""},
+		{onlyV + "column.mask.with.2.chars=.*id", "u 1,a,2 2,a,2", ""},
+		{"column.mask.with.2.chars=.*id message.key.columns=.*:n", "c 1,a,2", "{n:2} c null {id:null,v:a,n:2}"},
 		{onlyV + "column.truncate.to.2.chars=.*", "c 1,é😀,2", "{id:1} c null {v:é}"},
 		{onlyV + "column.truncate.to.2.chars=.*", "u 1,~,2", "{id:1} u null {v:unsent}"},
-		{onlyV + "column.mask.hash.SHA-256.with.salt.pepper=.*", "c 1,é😀,2", "{id:1} c null {v:86a68953}"},
-		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*", "c 1,é😀,2", "{id:1} c null {v:0cfeacc5}"},
-		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*", "u 1,~,2", "{id:1} u null {v:unsent}"},
+		{onlyV + "column.mask.hash.SHA-256.with.salt.pepper=.*v", "c 1,é😀,2", "{id:1} c null {v:86a68953}"},
+		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "c 1,é😀,2", "{id:1} c null {v:0cfeacc5}"},
+		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "u 1,~,2", "{id:1} u null {v:unsent}"},
 	} {
 		f, _ := newFrame(c.settings)
 		expect(t, c.settings+" "+c.change, show(t, apply(must(f.Table(orders())), nil, c.change), "op", "before", "after"), c.want)
@@ -204,11 +210,11 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 }
 
 func TestWarningsAboutTables(t *testing.T) {
-	f, log := newFrame("column.mask.with.1.chars=.*id message.key.columns=public.orders:missing")
+	f, log := newFrame("message.key.columns=public.orders:missing")
 	table := orders()
 	table.Columns[2].Schema = nil
 	must(f.Table(table))
-	for _, part := range []string{"unknown type", "mask does not apply", "expose a masked column", "names no column"} {
+	for _, part := range []string{"unknown type", "names no column"} {
 		expectPart(t, log, part)
 	}
 	table.Key = []string{"n"}

@@ -102,7 +102,7 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 			{Key: "__debezium.context.runId", Value: connect.String(randomUUID())},
 		}
 	}
-	if f.keyRules, err = parseKeyRules(listOf(keyColumns, c)); err != nil {
+	if f.keyRules, err = parseKeyRules(listOf(KeyColumns, c)); err != nil {
 		return nil, err
 	}
 	if f.masks, err = parseMasks(c); err != nil {

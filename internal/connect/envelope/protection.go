@@ -1,10 +1,9 @@
 package envelope
 
 import (
+	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/millrace-io/millrace/connect"
 )
 
 // Masks and exclusions name columns, so DDL can take a column out of their reach. Each database's package therefore remembers the names
@@ -52,13 +51,18 @@ func (f *Frame) ExcludesTable(schema, table string) bool {
 	return f.schemas.exclude.matchesAny(schema) || f.tables.exclude.matchesAny(schema+"."+table)
 }
 
-// Protects reports whether a setting masks or excludes a column. Masks count only for a column whose values may be strings.
+// Protects reports whether a setting masks, truncates or excludes a column. Truncation counts only if its values may be strings.
 func (f *Frame) Protects(name string, text bool) bool {
 	return f.columns.exclude.matchesAny(name) || f.hiddenByTransform(name) ||
-		text && slices.ContainsFunc(f.masks, func(m mask) bool { return m.columns.matchesAny(name) })
+		slices.ContainsFunc(f.masks, func(m mask) bool { return (text || !m.cuts) && m.columns.matchesAny(name) })
 }
 
-// Hides reports whether a mask that replaces whole strings matches one of the names of a column.
+// ProtectsAny reports whether a setting masks or excludes a column by one of its names. Truncation does not count.
+func (f *Frame) ProtectsAny(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return f.Protects(name, false) })
+}
+
+// Hides reports whether a mask that replaces whole values matches one of the names of a column.
 func (f *Frame) Hides(names ...string) bool {
 	return slices.ContainsFunc(f.masks, func(m mask) bool { return !m.cuts && m.columns.matchesAny(names...) })
 }
@@ -68,20 +72,30 @@ func (f *Frame) Withholds(name string, former []string) bool {
 	return f.columns.exclude.matchesAny(former...) || slices.ContainsFunc(former, f.hiddenByTransform) && !f.hiddenByTransform(name)
 }
 
-// withholds is Frame.Withholds with a warning. It also leaves out a masked column that has got a type to which no mask applies.
+// withholds is Frame.Withholds, with a warning unless a related name explains it.
 func (w *Writer) withholds(c *Column) bool {
+	name := w.id + "." + c.Name
 	switch {
-	case w.frame.Withholds(w.id+"."+c.Name, c.Former):
+	case w.frame.Withholds(name, c.Related):
+	case w.frame.Withholds(name, c.Former):
 		w.warnOfFormerName(c)
-	case c.Schema.Type() != connect.TypeString && w.frame.Hides(c.Former...):
-		w.withheld = append(w.withheld, c.Name)
-		w.frame.log.Warn("a masked column is left out of the change events, because its type has changed to one that cannot be masked; "+
-			"add it to column.exclude.list",
-			"table", w.id, "column", c.Name, "type", c.TypeName)
 	default:
 		return false
 	}
 	return true
+}
+
+// MaskedKeyAdvice says how to publish a table that has a KeyError.
+const MaskedKeyAdvice = "Choose other key columns with message.key.columns, make the mask stop matching the key, or exclude the table"
+
+// KeyError returns an error if a mask matches a column of the key. The writer then makes no records: a key in clear text would publish the
+// value, and a masked key would merge rows.
+func (w *Writer) KeyError() error {
+	if w.maskedKey == "" {
+		return nil
+	}
+	return fmt.Errorf("a mask matches the column %s of %s, which is in the key of its records and cannot be masked. %s",
+		w.maskedKey, w.id, MaskedKeyAdvice)
 }
 
 // FormerNameWarning is the message about a column that only a former name protects.
@@ -90,7 +104,7 @@ const FormerNameWarning = "a renamed column stays masked or excluded, because a 
 	"the setting so that it no longer matches the former name. Then send the missing values with `millrace capture copy`, or with " +
 	"`millrace capture verify --repair` for JDBC sinks"
 
-// Withheld returns the columns that are left out or masked, although no setting asks for that under their present names and types.
+// Withheld returns the columns that are left out or masked, although no setting asks for that under their present names.
 func (w *Writer) Withheld() []string { return w.withheld }
 
 func (w *Writer) warnOfFormerName(c *Column) {

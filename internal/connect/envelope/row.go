@@ -44,7 +44,7 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 	for i, cell := range cells {
 		var err error
 		switch c := &w.columns[i]; {
-		case !w.used[i]:
+		case !w.used[i], w.blank[i], w.maskedKey != "":
 		case cell.Unchanged && c.Unavailable.IsNull():
 			row[i], err = c.Zero, errUnavailable
 		case cell.Unchanged:

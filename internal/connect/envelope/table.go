@@ -24,9 +24,11 @@ func (t Table) id() string { return t.Schema + "." + t.Name }
 // Column says how the values of a column appear in records.
 type Column struct {
 	Name   string
-	Former []string        // see protection.go; it may have the present name too
-	Schema *connect.Schema // nil: records lack the column
-	Bare   *connect.Schema // Schema without a default
+	Former []string // see protection.go; it may have the present name too
+	// Related are its names in the partitioned tables above its table, or in partitions whose rows its table publishes.
+	Related []string
+	Schema  *connect.Schema // nil: records lack the column
+	Bare    *connect.Schema // Schema without a default
 	// Decode converts a value that is not NULL, and keeps no reference to text. With an error it may return what is left of the value.
 	Decode      func(text []byte) (connect.Value, error)
 	Zero        connect.Value // replaces null where the schema forbids it, as in the old row of a deletion; otherwise null
@@ -51,6 +53,8 @@ type Writer struct {
 	key, value   projection
 	envelope     *connect.Schema
 	withheld     []string // see Withheld
+	blank        []bool   // by column: a mask replaces its values with null or zero, so they are not decoded
+	maskedKey    string   // a column of the key that a mask hides, or ""; see KeyError
 
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
@@ -77,7 +81,7 @@ type field struct {
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
 	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
-	w.schema, w.name = t.Schema, t.Name
+	w.schema, w.name, w.blank = t.Schema, t.Name, make([]bool, len(t.Columns))
 	w.partialKeys, w.wholeRows = map[string]*connect.Schema{}, t.WholeRows
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
@@ -116,6 +120,9 @@ func (w *Writer) projectKey(t Table) error {
 		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
 		if w.frame.dialect.loosensKeys && !w.frame.CapturesColumn(t.Schema, t.Name, name) {
 			f.schema = f.schema.Optional()
+		}
+		if w.frame.Hides(slices.Concat([]string{w.id + "." + name}, f.Related, f.Former)...) {
+			w.maskedKey = name
 		}
 		w.key.fields = append(w.key.fields, f)
 	}
@@ -156,13 +163,15 @@ func (w *Writer) describe(p *projection, suffix string) error {
 	return nil
 }
 
-// addMask gives a field the first mask that names its column.
+// addMask gives a field the first mask that names its column. A mask that hides has no text for a value of another type, so that value
+// becomes null, or Column.Zero. The field keeps its schema, which the registry and the sinks may require.
 func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
 		named, err := m.columns.Match(w.id + "." + f.Name)
 		if err != nil {
 			return err
 		}
+		named = named || !m.cuts && m.columns.matchesAny(f.Related...)
 		if !named && !m.columns.matchesAny(f.Former...) || m.cuts && f.Length != Undeclared && f.Length <= m.length {
 			continue
 		}
@@ -173,13 +182,7 @@ func (w *Writer) addMask(f *field) error {
 		if t := f.Schema.Type(); t == connect.TypeString || m.cuts && t == connect.TypeBytes && f.Schema.Name() == "" {
 			f.mask = &m
 		} else {
-			w.frame.log.Warn("a mask does not apply to a column of this type, so its values are sent unmasked; to hide them, add the "+
-				"column to column.exclude.list",
-				"table", w.id, "column", f.Name, "type", f.TypeName)
-		}
-		if w.InKey(f.at) {
-			w.frame.log.Warn("record keys expose a masked column; choose other key columns with message.key.columns",
-				"table", w.id, "column", f.Name)
+			w.blank[f.at] = !m.cuts
 		}
 		break
 	}

@@ -14,11 +14,12 @@ import (
 // A sink's transforms act by name. But release 0.7.0 has withheld new columns that could be hidden ones under another name, and an upgrade
 // must not publish them. They stay withheld until the sink's settings hide or confirm them. No further column is ever added.
 
-// withholder leaves these columns out. It takes the records of one fetch of one partition.
+// withholder leaves these columns out, and stops at a record that must not be written. It takes the records of one fetch of one partition.
 type withholder struct {
 	*sink
 	tables   map[tableVersion]*storedTable
-	reported []string // the columns that have a finding
+	accepted map[tableVersion]bool // by checkRenames
+	reported []string              // the columns that have a finding
 }
 
 type tableVersion struct {
@@ -75,6 +76,11 @@ func (g *withholder) check(ctx context.Context, t *storedTable, original connect
 func (g *withholder) apply(ctx context.Context, mark connect.Mark, record *connect.Record) (keep bool, failed, err error) {
 	t, original := g.lookUp(record), *record
 	keep, failed = g.transform(ctx, record)
+	if keep {
+		if err := g.checkRenames(ctx, mark, original, record); err != nil {
+			return false, nil, err
+		}
+	}
 	if t == nil || !keep {
 		return keep, failed, nil
 	}

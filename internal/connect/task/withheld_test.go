@@ -62,11 +62,39 @@ func maskingSink(stored schemasInMemory, settings string) *Sink {
 		}}}
 }
 
-func TestASinkDoesNotGuessRenames(t *testing.T) {
-	stored := schemasInMemory{}
-	for _, letters := range []string{"as", "ab"} {
-		if got, err := written(t, maskingSink(stored, ""), rowOfLetters(letters)); got != letters || err != nil || len(stored) > 0 {
-			t.Errorf("of %s the sink writes %s, and stores %q: %v", letters, got, stored, err)
+// Each record is read by a new task. A prime marks the record of another table, and a star one that no name or header identifies.
+func TestASinkStopsAtAHiddenFieldThatMayHaveBeenRenamed(t *testing.T) {
+	for _, c := range []struct {
+		records, settings string
+		stops             bool
+	}{
+		{"as ab", "", true},
+		{"asb as ab", "", true},
+		{"asc abc", "transforms.r.renames c:c", true},
+		{"as abc", "transforms.r.renames b:b", true},
+		{"as ab as ab", "transforms.r.renames b:b", false},
+		{"as abc", "transforms.m.fields s,b", false},
+		{"as ab", "field.include.list out:a,out:s", false},
+		{"as a ab as ab", "", false},
+		{"as asb ab", "", false},
+		{"asc asb", "", false},
+		{"as 'ab as 'ab", "", false},
+		{"*as *ab", "", false},
+	} {
+		stored, stopped := schemasInMemory{}, false
+		for letters := range strings.FieldsSeq(c.records) {
+			r := rowOfLetters(strings.TrimLeft(letters, "'*"))
+			r.Value = connect.Struct(r.Value.Schema, make([]connect.Value, len(r.Value.Schema.Fields()))...)
+			if letters[0] == '*' {
+				r.Value.Schema = r.Value.Schema.Named("Value")
+			} else if letters[0] == '\'' {
+				r.Headers = []connect.Header{{Key: "__table", Value: connect.String("other")}}
+			}
+			_, err := written(t, maskingSink(stored, c.settings), r)
+			stopped = stopped || err != nil
+		}
+		if stopped != c.stops {
+			t.Errorf("%+v: the task has stopped: %t", c, stopped)
 		}
 	}
 }

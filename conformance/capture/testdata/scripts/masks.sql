@@ -1,4 +1,4 @@
--- set column.mask.with.4.chars=public.t.stars,public.t.number
+-- set column.mask.with.4.chars=public.t.stars
 -- set column.truncate.to.3.chars=public.t.cut.*
 -- set column.mask.hash.SHA-256.with.salt.pepper=public.t.old
 -- set column.mask.hash.v2.MD5.with.salt.a.b=public.t.new.*

@@ -188,12 +188,15 @@ func (s *stream) recount(e *binlog.Event) error {
 
 // write appends the records of a row. Its error is a capture.BadRow.
 func (s *stream) write(e *binlog.Event, t *table, before, after []envelope.Cell) error {
+	if s.DropsChange(t.relation) {
+		return nil
+	}
 	old, errOld := t.decode(before)
 	row, errRow := t.decode(after)
 	if err := cmp.Or(errOld, errRow); err != nil {
 		return err
 	}
-	if after != nil {
+	if after != nil || t.writer.KeyError() != nil {
 		s.NoteLoss(s.config, t.relation, t.writer)
 	}
 	from := s.provenanceOf(e)

@@ -18,10 +18,10 @@ func relationOf(n statement.Name) relation { return relation{n.Database, n.Table
 // statement takes a change that is logged as SQL.
 func (s *stream) statement(e *binlog.Event) (err error) {
 	st := s.parse(e)
-	held, heldNames := s.Held, s.HeldNames
+	held, silenced, heldNames := s.Held, s.Silenced, s.HeldNames
 	defer func() {
 		if err != nil { // the next session reads the statement again, and must not move the holds twice
-			s.Held, s.HeldNames = held, heldNames
+			s.Held, s.Silenced, s.HeldNames = held, silenced, heldNames
 		}
 	}()
 	var tables []relation // that are captured
@@ -176,6 +176,9 @@ func (s *stream) dropped(is func(relation) bool) {
 
 // truncate writes a record with the schema of the table's last row, or else with that of the catalog.
 func (s *stream) truncate(r relation, from provenance) error {
+	if s.DropsChange(r) {
+		return nil
+	}
 	if s.frame.SkipsTruncations() {
 		s.diverged(r, capture.RemovedRows)
 		return nil

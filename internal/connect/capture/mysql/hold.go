@@ -27,6 +27,7 @@ func (s *stream) noteHolds(st statement.Statement) error {
 			return err
 		}
 	}
+	silenced := s.Silenced // a tool for migrations swaps a table with its copy in one statement
 	for i, r := range st.Renames {
 		from, to := relationOf(r.From), relationOf(r.To)
 		if from == to {
@@ -36,6 +37,9 @@ func (s *stream) noteHolds(st statement.Statement) error {
 		wasHeld := s.HeldNames.Has(to.hash().short())
 		if s.IsHeld(from) || !s.captures(from) && s.arrivesHeld(to, vacated) || wasHeld && r.Migrates() {
 			s.holdTable(to)
+			if s.isHidden(from) || r.Migrates() && slices.Contains(silenced, to) {
+				s.Silence(to)
+			}
 		} else {
 			s.releaseTable(to)
 		}
@@ -45,6 +49,11 @@ func (s *stream) noteHolds(st statement.Statement) error {
 		})
 	}
 	return nil
+}
+
+// isHidden reports whether the user has excluded a table, under this name or a former one.
+func (s *stream) isHidden(r relation) bool {
+	return s.frame.ExcludesTable(r.Database, r.Name) || s.IsSilenced(r)
 }
 
 // arrivesHeld reports whether a table that gets a name by a rename or a detach is held. vacated says that the same statement has renamed
@@ -60,6 +69,12 @@ func (s *stream) noteMove(move statement.Move, partitioned, partner relation) er
 	holdsPartitioned := move != statement.Detach && s.IsHeld(partner)
 	holdsPartner := move != statement.Attach && s.IsHeld(partitioned) || move == statement.Detach && s.arrivesHeld(partner, false)
 	var err error
+	silencesPartner := holdsPartner && move == statement.Detach && s.IsSilenced(partitioned)
+	if holdsPartner && move == statement.Detach && !silencesPartner {
+		if silencesPartner, err = s.reveals(partitioned, partner); err != nil {
+			return err
+		}
+	}
 	if !holdsPartitioned && move != statement.Detach {
 		if holdsPartitioned, err = s.reveals(partner, partitioned); err != nil {
 			return err
@@ -75,6 +90,9 @@ func (s *stream) noteMove(move statement.Move, partitioned, partner relation) er
 	}
 	if holdsPartner {
 		s.holdTable(partner)
+	}
+	if silencesPartner {
+		s.Silence(partner)
 	}
 	if move == statement.Attach {
 		s.ForgetHeld(func(held relation) bool { return held == partner })

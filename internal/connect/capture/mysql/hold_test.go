@@ -134,3 +134,34 @@ func TestAnOffsetOfTheLastReleaseHoldsOnlyAnUnknownTable(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// The table x is excluded, unless a case has other lists. The task restarts after each statement.
+func TestWhichHeldTablesAreSilenced(t *testing.T) {
+	const arrive, include = "RENAME TABLE x TO u", "table.exclude.list= table.include.list=shop.[tu] "
+	for _, c := range []struct {
+		script, settings string
+		silenced         bool
+	}{
+		{arrive, "", true},
+		{"RENAME TABLE x TO v | RENAME TABLE v TO u", "", true},
+		{arrive + " | RENAME TABLE u TO _u_del, _u_gho TO u", "", true},
+		{arrive + " | DROP TABLE u | CREATE TABLE u (id int)", "", false},
+		{arrive, include + "column.mask.with.1.chars=shop.t.v", false},
+		{"RENAME TABLE t TO u | RENAME TABLE u TO v, x TO u", "", false},
+		{"ALTER TABLE x CONVERT PARTITION p TO TABLE u", "", true},
+		{"ALTER TABLE t CONVERT PARTITION p TO TABLE u", "column.mask.with.1.chars=shop.t.v", true},
+		{"ALTER TABLE t CONVERT PARTITION p TO TABLE u", "column.mask.with.1.chars=shop.other.v", false},
+		{"ALTER TABLE u EXCHANGE PARTITION p WITH TABLE x", "", false},
+	} {
+		b := benchOf("BEGIN; COMMIT", strings.Fields(c.settings)...)
+		b.adopt(listsOf(b.config), shop("t"))
+		for i, sql := range strings.Split(c.script, " | ") {
+			b.source.log(i+2, sql)
+			sure(0, b.readAll())
+			b = newBench(b.config, b.source, b.offset())
+		}
+		if got := b.DropsChange(relation{"shop", "u"}); got != c.silenced {
+			t.Errorf("%+v: the changes of u are dropped: %t", c, got)
+		}
+	}
+}

@@ -19,16 +19,10 @@ func (f *format) isString(table relation, a mytypes.Attribute) bool {
 	return err == nil && c.Schema != nil && c.Schema.Type() == connect.TypeString
 }
 
-// layoutOf also remembers which protected columns are strings.
 func (f *format) layoutOf(d *definition) capture.Layout {
 	l := capture.Layout{Table: d.String()}
 	for _, a := range d.columns {
-		text := f.isString(d.relation, a)
-		protected := f.protects(d.relation, a.Name, text)
-		l.Add(a.Name, protected)
-		if protected && text {
-			f.protected.Strings = f.protected.Strings.With(hashOfColumn(l.Table + "." + a.Name))
-		}
+		l.Add(a.Name, f.protects(d.relation, a.Name, f.isString(d.relation, a)))
 	}
 	return l
 }

@@ -131,8 +131,16 @@ func (s *survey) canCapture(outline *definition) bool {
 	if outline == nil || outline.columns == nil {
 		return false
 	}
-	_, err := s.format.table(outline)
-	return err == nil
+	return s.checkDefinition(outline) == nil
+}
+
+// checkDefinition returns the reason why a table would give no records.
+func (s *survey) checkDefinition(d *definition) error {
+	t, err := s.format.table(d)
+	if err != nil {
+		return err
+	}
+	return t.writer.KeyError()
 }
 
 func (s *survey) checkTable(ctx context.Context, t relation, tryReading bool) error {
@@ -143,7 +151,7 @@ func (s *survey) checkTable(ctx context.Context, t relation, tryReading bool) er
 	}
 	d, err := describe(ctx, s.conn, t)
 	if d != nil {
-		_, err = s.format.table(d)
+		err = s.checkDefinition(d)
 	}
 	return err
 }

@@ -14,9 +14,6 @@ import (
 type protections struct {
 	Renames renames         `json:"renames,omitempty"`
 	Layouts capture.Layouts `json:"layouts,omitempty"`
-	// Strings has the protected columns that have been strings. Without it: 1. a mask matches a text and a number, 2. MODIFY makes both
-	// a BIGINT, 3. the binlog does not say which of them has values that the mask has hidden.
-	Strings capture.NameSet `json:"strings,omitempty"`
 }
 
 // rename is DDL that may take columns out of the reach of a mask or an exclusion. Its JSON is part of stored offsets.
@@ -89,24 +86,16 @@ func (all renames) former(table relation, column string) (names []string) {
 	return names
 }
 
-func hashOfColumn(name string) uint32 { return capture.HashName(strings.ToLower(name)) }
-
-// formerNames is renames.former for a column of records. A mask has never hidden a column that has never been a string, so DDL does not
-// withhold it.
+// formerNames is renames.former for a column of records. Truncation does not apply to a column that is neither a string nor bytes.
 func (f *format) formerNames(table relation, c envelope.Column) []string {
 	names := f.protected.Renames.former(table, c.Name)
-	if c.Schema == nil || c.Schema.Type() == connect.TypeString {
+	if c.Schema == nil || c.Schema.Type() == connect.TypeString || c.Schema.Type() == connect.TypeBytes && c.Schema.Name() == "" {
 		return names
 	}
-	all := append(slices.Clip(names), table.String()+"."+c.Name)
-	if slices.ContainsFunc(all, func(name string) bool { return f.protected.Strings.Has(hashOfColumn(name)) }) {
-		return all
-	}
-	binary := c.Schema.Type() == connect.TypeBytes && c.Schema.Name() == "" // column.truncate.* applies to it
-	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) && (!binary || f.frame.Hides(name)) })
+	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) })
 }
 
-// protects reports whether a setting names a column by its present name or a former one. Masks count only for text.
+// protects reports whether a setting names a column by its present name or a former one. Truncation counts only for text.
 func (f *format) protects(table relation, column string, text bool) bool {
 	names := append(f.protected.Renames.former(table, column), table.String()+"."+column)
 	return slices.ContainsFunc(names, func(name string) bool { return f.frame.Protects(name, text) })

@@ -5,37 +5,46 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
-func TestARenamedTableKeepsANumberThatNoMaskAppliedTo(t *testing.T) {
-	for rule, want := range map[string]bool{"column.mask.with.3.chars": true, "column.exclude.list": false} {
+func TestWhichRulesFollowANumberIntoARenamedTable(t *testing.T) {
+	for rule, want := range map[string]bool{"column.truncate.to.3.chars": true, "column.mask.with.3.chars": false, "column.exclude.list": false} {
 		b := benchOf("BEGIN; COMMIT", rule+"=shop.t.v")
 		b.source.log(2, "RENAME TABLE t TO u")
 		sure(0, b.readAll())
-		if used := sure(b.logged(mapOf("u"), nil)).writer.Uses(1); used != want {
-			t.Errorf("with %s, the records have the column: %t", rule, used)
+		if got := publishesV(b, "u"); got != want {
+			t.Errorf("with %s, the records have the value: %t", rule, got)
 		}
 	}
 }
 
-func TestAMaskWithholdsOnlyAColumnThatWasAString(t *testing.T) {
+// publishesV reports whether the records of a table have the values of its integer column v.
+func publishesV(b *bench, table string) bool {
+	row := sure(capture.NewRow(sure(b.logged(mapOf(table), nil)).writer, nil,
+		[]envelope.Cell{{Text: []byte("1")}, {Text: []byte("4711")}}, connect.Value{}))
+	after, _ := row.Record.Value.Field("after")
+	return strings.Contains(after.Text(), "4711")
+}
+
+func TestAMaskFollowsAColumnOfAnyType(t *testing.T) {
 	const swap = "RENAME TABLE t TO o, n TO t"
 	const modify, rename = "ALTER TABLE t MODIFY v bigint", "ALTER TABLE t RENAME COLUMN v TO w"
 	for _, c := range []struct {
 		before, script, after string
 		published             bool
 	}{
-		{"v decimal(5,2)", modify, "v bigint", true},
-		{"v double", modify + " | " + modify, "v bigint", true},
-		{"v varbinary(9)", rename, "w varbinary(9)", true},
+		{"v decimal(5,2)", modify, "v bigint", false},
+		{"v varbinary(9)", rename, "w varbinary(9)", false},
 		{"v varchar(9) utf8mb4", swap, "w text utf8mb4", false},
-		{"v varchar(9) utf8mb4", swap, "v bigint", false},
+		{"v varchar(9) utf8mb4", swap, "w bigint", false},
 		{"v varchar(9) utf8mb4", "DROP TABLE t | CREATE TABLE t (id int, w text)", "w text utf8mb4", false},
 		{"v varchar(9) utf8mb4", rename + " | " + swap, "x text utf8mb4", false},
 		{"v varchar(9) utf8mb4", "ALTER TABLE t DROP v, ADD w text", "w text utf8mb4", true},
-		{"v int", swap, "w text utf8mb4", true},
-		{"v year", rename, "w year", true},
+		{"v int", swap, "w text utf8mb4", false},
+		{"v year", rename, "w year", false},
 		{"v varchar(9) utf8mb4", modify, "v bigint", false},
 		{"v int", "ALTER TABLE t MODIFY v text | " + rename, "w text utf8mb4", false},
 	} {
@@ -47,10 +56,10 @@ func TestAMaskWithholdsOnlyAColumnThatWasAString(t *testing.T) {
 		}
 		sure(0, b.readAll())
 		b = newBench(b.config, b.source, b.offset())
-		after := shopTable(b.format, "id int", c.after)
-		event := readRow(b.format, after, "1", "2020").Record.Value
-		if got := after.writer.Uses(1) && !strings.Contains(event.Text(), "***"); got != c.published {
-			t.Errorf("%+v: %s", c, event.Text())
+		after, _ := readRow(b.format, shopTable(b.format, "id int", c.after), "1", "2020").Record.Value.Field("after")
+		value := after.StructFields()[1]
+		if got := value.Int() != 0 || len(value.Bytes()) > 0 || value.Str() == "2020"; got != c.published {
+			t.Errorf("%+v: %s", c, after.Text())
 		}
 	}
 }
@@ -76,14 +85,13 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 		for _, rule := range []string{"column.exclude.list=shop.t.ssn", "column.mask.with.3.chars=shop.t.ssn",
 			"transforms=r,m transforms.r.type=ExtractNewRecordState transforms.m.type=MaskField$Value transforms.m.fields=ssn"} {
 			b := benchOf("BEGIN; COMMIT", strings.Fields(rule)...)
-			b.Strings = b.Strings.With(hashOfColumn("shop.t.ssn"))
 			for i, sql := range strings.Split(c.script, " | ") {
 				b.source.log(i+2, sql)
 				sure(0, b.readAll())
 				b = newBench(b.config, b.source, b.offset())
 			}
-			if used := sure(b.logged(mapOf(c.table), nil)).writer.Uses(1); used == c.hidden {
-				t.Errorf("%s with %s: the records of %s have the column: %t", c.script, rule, c.table, used)
+			if got := publishesV(b, c.table); got == c.hidden {
+				t.Errorf("%s with %s: the records of %s have the value: %t", c.script, rule, c.table, got)
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func (s *state) broughtRows(t, root *listed) bool {
 	return hasSorted(s.Tables, root.oid) || s.Horizon != 0 && t.since(s.Horizon, t.attachedBy)
 }
 
-// columnNames is empty unless the table is captured, and the connector hides columns.
+// columnNames is empty unless readSightings has read the table.
 func (t *listed) columnNames() (names []string) {
 	for _, c := range t.sightings {
 		names = append(names, strings.TrimPrefix(c.name, t.String()+"."))
@@ -70,7 +70,8 @@ func (all protections) has(table uint32, column string) bool {
 }
 
 func (s *session) protects(t *listed, column string) bool {
-	return s.format.frame.Protects(t.String()+"."+column, true) || s.at.Protected.has(t.oid, column)
+	inherits := slices.ContainsFunc(t.above, func(r relation) bool { return s.format.frame.ProtectsAny(r.String() + "." + column) })
+	return inherits || s.format.frame.Protects(t.String()+"."+column, true) || s.at.Protected.has(t.oid, column)
 }
 
 // clearColumns returns the columns that the records of a table have without a mask.

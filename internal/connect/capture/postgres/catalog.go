@@ -179,7 +179,7 @@ WITH keys AS (SELECT indisprimary, indisreplident, indimmediate, ARRAY(
     WHERE place <= indnkeyatts ORDER BY place) AS names
   FROM pg_index WHERE indrelid = $1 AND (indisprimary OR indisreplident))
 SELECT (SELECT names FROM keys WHERE indisprimary), (SELECT names FROM keys WHERE indimmediate ORDER BY indisreplident DESC LIMIT 1),
-  EXISTS (SELECT FROM pg_class WHERE oid = $1 AND relkind = 'p'),
+  EXISTS (SELECT FROM pg_class WHERE oid = $1 AND relkind = 'p'), EXISTS (SELECT FROM pg_class WHERE oid = $1 AND relispartition),
   (SELECT count(*) FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped)`
 
 // operatorsQuery finds the schema of the operators that compare a type as ORDER BY does.
@@ -202,17 +202,30 @@ func (k *catalog) define(r relation) (d definition, err error) {
 		d.columns[i].Type, err = k.typeOf(d.columns[i].Type.OID)
 	}
 	var all int
+	var partition bool
 	if err == nil {
-		err = k.db.QueryRow(k.ctx, keysQuery, r.oid).Scan(&d.primary, &d.identity, &d.partitioned, &all)
+		err = k.db.QueryRow(k.ctx, keysQuery, r.oid).Scan(&d.primary, &d.identity, &d.partitioned, &partition, &all)
 	}
 	d.fullHarms = k.server.publishesGenerated() && all > len(d.columns)
 	if err == nil {
 		err = k.findOperators(&d)
 	}
+	if err == nil && partition {
+		d.ancestors, err = k.ancestorsOf(r.oid)
+	}
 	if err != nil {
 		return d, fmt.Errorf("reading the columns of %s: %w", r, err)
 	}
 	return d, nil
+}
+
+func (k *catalog) ancestorsOf(partition uint32) ([]relation, error) {
+	rows, _ := k.db.Query(k.ctx, `SELECT c.oid, nspname, relname FROM pg_partition_ancestors($1::oid) JOIN pg_class c ON c.oid = relid
+		JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid <> $1::oid`, partition) // the rows have the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (r relation, err error) {
+		err = row.Scan(&r.oid, &r.schema, &r.name)
+		return r, err
+	})
 }
 
 // findOperators finds those of the key's types. SQL looks operators up in the search path, and silently compares a citext as text
@@ -269,7 +282,7 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		return now, err
 	}
 	d := definition{relation: now.relation, full: m.ReplicaIdentity == 'f', partitioned: now.partitioned, fullHarms: now.fullHarms,
-		operators: now.operators, unordered: now.unordered}
+		operators: now.operators, unordered: now.unordered, ancestors: now.ancestors}
 	var flagged []string
 	for _, sent := range m.Columns {
 		c, err := k.column(&now, sent.Name, sent.DataType, sent.TypeModifier)

@@ -5,7 +5,7 @@
 // While it follows, its own connection for queries reads only the catalog, and takes no lock of a table; the second read of
 // reread.go is the one exception. All other queries are errands with connections of their own (aside.go).
 //
-//	decide, without I/O   position.go  runs.go  stream.go  chunk.go  listing.go  hindrance.go  gap.go  migration.go
+//	decide, without I/O   position.go  runs.go  stream.go  chunk.go  listing.go  hindrance.go  gap.go  migration.go  hidden.go
 //	talk to the server    session.go  catalog.go  publication.go  slot.go  trail.go  snapshot.go  follow.go  incremental.go
 //	                      reading.go  aside.go  admit.go  reread.go  lookout.go  shape.go  reader.go
 //	talk to the user      config.go  probe.go  inspect.go  large.go  identity.go  progress.go

@@ -31,6 +31,8 @@ type format struct {
 	prefix, database string
 	protected        protections // those of the position
 	ownKeys          bool        // message.key.columns is set
+
+	hiddenInPartitions map[uint32]columnNames // of the last listing
 }
 
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {

@@ -86,3 +86,21 @@ func TestWhichTablesHaveReceivedAPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichChangesAreOfAHiddenTable(t *testing.T) {
+	s := &session{catalog: &catalog{c: configOf()}, task: &task{format: must(quietFormat(configOf("table.exclude.list=public.x.*")))}}
+	s.at.Tables = []uint32{300}
+	table := func(oid uint32, name string) *listed {
+		return &listed{relation: relation{oid, "public", name}, lineage: lineage{next: 100}}
+	}
+	s.listing = listing{table(70_000, "x"), table(300, "x_archived"), table(5, "outside")}
+	s.noteHidden(nil)
+	s.listing = nil // the tables are dropped, and the WAL still has their changes
+	s.noteHidden([]uint32{9})
+	stored := must(parsePosition(s.at.fields()))
+	for c, want := range map[[2]uint32]bool{{70_000, 1}: true, {300, 99}: false, {300, 100}: true, {5, 100}: false, {9, 1}: true} {
+		if got := stored.hides(c[0], c[1]); got != want {
+			t.Errorf("table %d is hidden in transaction %d: %t", c[0], c[1], got)
+		}
+	}
+}

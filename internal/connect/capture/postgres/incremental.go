@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -52,7 +53,17 @@ func (f *follower) look() error {
 
 // adopt is that of the session. A job that has no rows yet also serves a table that joins again, so its window must open anew.
 func (f *follower) adopt(tables listing) error {
+	before := f.format.hiddenInPartitions
 	joined, err := f.session.adopt(tables, false)
+	for oid, t := range f.stream.tables {
+		if t == nil || err != nil {
+			continue
+		}
+		t.hidden = t.hidden && f.byOID[oid] == nil // the listing has judged it
+		if !maps.EqualFunc(before[oid], f.format.hiddenInPartitions[oid], slices.Equal) {
+			err = t.build()
+		}
+	}
 	table := f.stream.window.table
 	rejoined := slices.ContainsFunc(joined, func(t *listed) bool { return t.oid == table || slices.Contains(t.ancestors, table) })
 	if rejoined || f.byOID[table] == nil {

@@ -15,9 +15,10 @@ import (
 type listed struct {
 	relation
 	partitioned                 bool
-	ancestors                   []uint32 // the partitioned tables above it, the nearest first
-	partitions                  listing  // the tables below it, at all levels, including foreign tables
-	parents                     []uint32 // the tables that its INHERITS names
+	ancestors                   []uint32   // the partitioned tables above it, the nearest first
+	above                       []relation // their names
+	partitions                  listing    // the tables below it, at all levels, including foreign tables
+	parents                     []uint32   // the tables that its INHERITS names
 	logged                      bool
 	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
 	keyed                       bool   // it has a primary key that is not deferrable
@@ -110,6 +111,7 @@ func (l listing) markPartitions() {
 		for _, oid := range t.ancestors {
 			if above := all[oid]; above != nil {
 				above.partitions = append(above.partitions, t)
+				t.above = append(t.above, above.relation)
 				t.publishedElsewhere = t.publishedElsewhere || above.publishedElsewhere
 				t.limitedElsewhere = t.limitedElsewhere || above.limitedElsewhere
 				t.narrowedElsewhere = t.narrowedElsewhere || above.narrowedElsewhere

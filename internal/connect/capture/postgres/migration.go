@@ -40,7 +40,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 	p.FormerKeys = p.FormerKeys[max(0, len(p.FormerKeys)-maxFormerKeys):]
 	lostPartition := slices.ContainsFunc(p.Partitions, func(oid uint32) bool { return all[oid] == nil || len(all[oid].ancestors) == 0 })
 	watched := tables.where(func(t *listed) bool { return t.outline != nil })
-	room := min(maxBytes, (capture.OffsetBytes-bytesPerTable*(len(watched)+len(p.Partitions)))*3/4)
+	room := min(maxBytes, (capture.OffsetBytes-bytesPerTable*(len(watched)+len(p.Partitions)))*3/4-len(p.Hidden))
 	var packed []byte
 	for _, t := range watched {
 		now, m := t.outline, migration{table: t}

@@ -2,15 +2,17 @@ package postgres
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/shellword"
 	"github.com/millrace-io/millrace/internal/connect/capture"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
-// Settings name tables, but the rows of a partition can be published under its own name or under that of an ancestor. This file finds the
-// settings that name only one of the two. It holds a table if only its snapshot would publish the data, and otherwise raises a finding.
+// Settings name tables, but the rows of a partition can be published under its own name or under that of an ancestor. This file handles the
+// settings that name only a partition. For those that name only an ancestor, see definition.inAncestors and holdBelowExcluded.
 
 // maxPartitionFindings limits the findings of each kind.
 const maxPartitionFindings = 10
@@ -75,73 +77,99 @@ func (s *session) heldRootFindings() (found capture.Findings, others capture.Cop
 		}
 		root := s.byOID[d.Table].String()
 		found = append(found, fmt.Sprintf("The topic of %s lacks the table's existing rows. The table is held, because its snapshot would "+
-			"publish what is excluded, masked or held in its partitions %s. Captured partitions have their own topics. Add %[1]s to "+
-			"table.exclude.list, or make table.include.list stop matching it. `millrace capture copy %[3]s --name %[4]s` would publish "+
+			"publish what is excluded, masked or held in its partitions %s. Captured partitions have their own topics. Make "+
+			"table.include.list match the partitions, and not %[1]s. `millrace capture copy %[3]s --name %[4]s` would publish "+
 			"the hidden data of those partitions.", root, reasons, shellword.Quote(root), shellword.Quote(s.Host.Connector)))
 	}
 	return found, others
 }
 
-// findBypassedSettings describes the masks and exclusions that miss rows, because those are published under another name.
-func (s *session) findBypassedSettings() (found capture.Findings) {
-	if !s.format.frame.Excludes() {
-		return nil
+// columnNames has further names of the columns of a table, by their own.
+type columnNames map[string][]string
+
+// hiddenInPartitions returns the columns of partitioned tables that the settings hide only in a partition. The WAL does not say from which
+// partition a row comes, so such a column is hidden in all rows of the table.
+func (l listing) hiddenInPartitions(frame *envelope.Frame) map[uint32]columnNames {
+	found := map[uint32]columnNames{}
+	for _, root := range l.where(func(t *listed) bool { return t.captured && t.partitioned }) {
+		for _, column := range root.columnNames() {
+			if frame.ProtectsAny(root.String()+"."+column) || !frame.CapturesColumn(root.schema, root.name, column) {
+				continue
+			}
+			at := slices.IndexFunc(root.partitions, func(p *listed) bool { return frame.ProtectsAny(p.String() + "." + column) })
+			if at < 0 {
+				continue
+			}
+			if found[root.oid] == nil {
+				found[root.oid] = columnNames{}
+			}
+			found[root.oid][column] = []string{root.partitions[at].String() + "." + column}
+		}
 	}
+	return found
+}
+
+// partitionSettings describes each setting that names only partitions of a table under whose name their rows are published.
+func partitionSettings(roots listing, hidden map[uint32]columnNames) (found capture.Findings) {
 	var further listing
-	for _, root := range s.listing.where(func(t *listed) bool { return t.partitioned }) {
-		texts := slices.Concat(s.bypassedByPartitions(root), s.bypassedByRoot(root))
+	for _, root := range roots {
+		var texts capture.Findings
+		excluded := root.excludedPartitions()
+		texts.Add(len(excluded) > 0, "The topic of %s gets the rows of the excluded partitions %s, because they are published under the name "+
+			"of that table. Publish the partitions under their own names, or remove the exclusion.", root, excluded)
+		columns := slices.Sorted(maps.Keys(hidden[root.oid]))
+		texts.Add(len(columns) > 0, "The settings hide columns of %s only in some of its partitions: %s. Those are published under the name "+
+			"of that table, so the columns are hidden in all its rows. Use a pattern that also matches %[1]s, or publish the partitions "+
+			"under their own names.", root, strings.Join(columns, ", "))
 		if len(found) < maxPartitionFindings {
 			found = append(found, texts...)
 		} else if len(texts) > 0 {
 			further = append(further, root)
 		}
 	}
-	found.Add(len(further) > 0, "Masks or exclusions also miss rows of the partitioned tables %s.", further)
+	found.Add(len(further) > 0, "Masks or exclusions also name only partitions of %s.", further)
 	return found
 }
 
-// bypassedByPartitions describes the columns that the settings hide in root, and that the topics of its partitions have.
-func (s *session) bypassedByPartitions(root *listed) (found capture.Findings) {
-	partitions, columns := root.partitionsWith(func(t *listed) []string {
-		if s.byOID[t.oid] == nil {
-			return nil
-		}
-		return s.revealedColumns(t, root, false)
+// findPartitionSettings is partitionSettings for the last listing. For other partitioned tables, holdUnstreamedRoots applies.
+func (s *session) findPartitionSettings() capture.Findings {
+	roots := s.listing.copyable().where(func(t *listed) bool {
+		return t.partitioned && (t.published || s.publishesViaRoot() && capture.OverrideOf(s.c, t.String()) == "")
 	})
-	alternative := "set publish.via.partition.root=true (in an existing publication, publish_via_partition_root)"
-	if !s.mode.Streams || s.publishesViaRoot() {
-		alternative = "exclude the partitions"
-	}
-	found.Add(len(partitions) > 0, "The topics of the partitions %s have columns in clear text that the settings hide only in %s: %s. "+
-		"Use a pattern that also matches the partitions, or %s. Then remove the values that were published.",
-		partitions, root, columns, alternative)
-	return found
+	return partitionSettings(roots, s.format.hiddenInPartitions)
 }
 
-// bypassedByRoot describes what the settings hide in partitions, and the topic of root has. Otherwise holdUnstreamedRoots applies.
-func (s *session) bypassedByRoot(root *listed) (found capture.Findings) {
-	copiesPartitions := s.publishesViaRoot() && capture.OverrideOf(s.c, root.String()) == ""
-	if s.byOID[root.oid] == nil || !root.published && !copiesPartitions {
-		return nil
-	}
-	excluded := root.excludedPartitions()
-	found.Add(len(excluded) > 0, "The topic of %s has the rows of the excluded partitions %s, because they are published under the name "+
-		"of that table. Exclude %[1]s too, and publish its other partitions under their own names, or remove the exclusion.", root, excluded)
-	partitions, columns := root.partitionsWith(func(t *listed) []string { return s.revealedColumns(root, t, false) })
-	found.Add(len(partitions) > 0, "The topic of %s has columns in clear text that the settings hide only in its partitions %s: %s. "+
-		"Use a pattern that also matches %[1]s. Then remove the values that were published.", root, partitions, columns)
-	return found
+// opensPartitions reports whether a setting names a partition of an excluded table, and not that table. The user then wants the other
+// partitions in topics of their own.
+func (s *session) opensPartitions(root *listed) bool {
+	frame, columns := s.format.frame, root.columnNames()
+	included := envelope.List(s.c, "table.include.list") != ""
+	return slices.ContainsFunc(root.partitions, func(p *listed) bool {
+		return p.excluded || included && p.captured || slices.ContainsFunc(columns, func(column string) bool {
+			return frame.ProtectsAny(p.String()+"."+column) && !frame.ProtectsAny(root.String()+"."+column)
+		})
+	})
 }
 
-// partitionsWith returns the partitions for which columnsOf returns any columns, and the names of all those columns.
-func (t *listed) partitionsWith(columnsOf func(*listed) []string) (partitions listing, names string) {
-	var all []string
-	for _, p := range t.partitions {
-		if columns := columnsOf(p); len(columns) > 0 {
-			partitions = append(partitions, p)
-			all = append(all, columns...)
+// holdBelowExcluded holds and silences the partitions of excluded tables, and returns them. It must precede state.join.
+func (s *session) holdBelowExcluded() (held listing) {
+	before := s.at.ExcludedRoots
+	s.at.ExcludedRoots = map[uint32]bool{}
+	for _, root := range s.listing.where(func(t *listed) bool { return t.partitioned && s.format.frame.ExcludesTable(t.schema, t.name) }) {
+		open, known := before[root.oid]
+		s.at.ExcludedRoots[root.oid] = open || s.opensPartitions(root)
+		if s.at.ExcludedRoots[root.oid] {
+			continue
+		}
+		for _, t := range root.partitions {
+			attached := t.attachedBy != 0 && t.since(s.at.Horizon, t.attachedBy)
+			arrived := attached || !s.at.knows(t.oid) // any other was held before, so the user has released it
+			if s.byOID[t.oid] != nil && (!known || arrived) {
+				s.at.Hold(t.oid, t.nameHash())
+				s.at.Silence(t.oid)
+				held = append(held, t)
+			}
 		}
 	}
-	slices.Sort(all)
-	return partitions, strings.Join(slices.Compact(all), ", ")
+	return held
 }

@@ -60,6 +60,14 @@ type state struct {
 	// Horizon is the oldest transaction that was open at the last listing, or 0. Without it: 1. a table changes its owner, which the catalog
 	// shows like a rename, 2. years later the user adds it to the lists, 3. it is held.
 	Horizon uint32 `json:"horizon,omitempty"`
+	// Hidden and Leaving describe the tables that were seen to match an exclusion or a mask: see hidden.go.
+	Hidden  oidSet    `json:"hidden,omitempty"`
+	Leaving []leaving `json:"leaving,omitempty"`
+	// SilencedNames has the names of the silenced tables. Without it: 1. a dump restores the database, 2. they have other OIDs.
+	SilencedNames capture.NameSet `json:"silenced_names,omitempty"`
+	// ExcludedRoots has the excluded partitioned tables, with true if a setting has named one of their partitions. Without it: 1. the user
+	// excludes a table and its oldest partition, 2. that partition is dropped, 3. the others are silenced.
+	ExcludedRoots map[uint32]bool `json:"excluded_roots,omitempty"`
 
 	// FormerKeys has the keys of the latest dropped tables. Without it: 1. a table with REPLICA IDENTITY FULL changes, so the WAL does not
 	// name its key, 2. it is dropped, 3. the task reads the change, and its record has no key and stops a sink.
@@ -126,9 +134,9 @@ func (p *position) move(keepsOIDs bool) {
 	*p = position{initial: p.initial, state: p.state}
 	p.Runs, p.Trail, p.LastCommit, p.moved = runs{}, trail{}, 0, true
 	p.shapes, p.FormerKeys = "", nil
-	p.Horizon = 0
+	p.Horizon, p.Leaving = 0, nil
 	if !keepsOIDs {
-		p.Held = nil
+		p.Held, p.Silenced, p.Hidden, p.ExcludedRoots = nil, nil, nil, nil
 		p.Protected = slices.Clone(p.Protected)
 		for i := range p.Protected {
 			p.Protected[i].Table = 0

@@ -100,6 +100,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	if m.Copies && initialStatements.Get(c) == "" { // these may change the role
 		note(s.checkReading(c))
 	}
+	all = append(all, capture.KeyErrors(hostname, k.checkHiding(s)...)...)
 	if m.Streams {
 		for _, err := range s.checkStreaming(c) {
 			note(err)

@@ -54,7 +54,7 @@ func (s *session) progress(jobs []job, streaming bool) connect.Report {
 		}
 		return fmt.Sprint("OID ", oid) // until the next listing
 	})...)
-	findings = append(findings, s.bypassedSettings...)
+	findings = append(findings, s.partitionFindings...)
 	findings = append(findings, s.at.Protected.findings(s.byOID, s.format.frame)...)
 	findings.Add(len(s.unwatched) > 0, "Schema changes of %s are not detected, because the offset has no room for so many columns. "+
 		"Divide the tables among several connectors, or set schema.change.handling.mode=ignore.", s.unwatched)

@@ -37,12 +37,15 @@ type sighting struct {
 	number int
 	name   string // SCHEMA.TABLE.COLUMN
 	text   bool   // its values become strings
+	// inAncestors are its names in the partitioned tables above its table, whose masks and exclusions it inherits.
+	inAncestors []string
 }
 
-// namesOf returns the names under which a column has been protected.
-func (all protections) namesOf(c sighting) (names []string) {
+// namesOf returns the names under which a column has been protected, itself or in an ancestor. Truncation is not inherited.
+func (all protections) namesOf(c sighting, frame *envelope.Frame) (names []string) {
 	for _, p := range all {
-		if (p.Table == c.table && p.Number == c.number || p.lastName() == c.name) && !slices.Contains(names, p.Name) {
+		same := p.Table == c.table && p.Number == c.number || p.lastName() == c.name
+		if (same || slices.Contains(c.inAncestors, p.lastName()) && frame.ProtectsAny(p.Name)) && !slices.Contains(names, p.Name) {
 			names = append(names, p.Name)
 		}
 	}
@@ -63,10 +66,16 @@ func (all protections) with(seen []sighting, frame *envelope.Frame) (next protec
 			next = append(next, p)
 		}
 	}
+	// Thousands of partitions must not displace the other tables. They inherit from the catalog while they are attached.
+	seen = slices.Clone(seen)
+	slices.SortStableFunc(seen, func(a, b sighting) int { return len(a.inAncestors) - len(b.inAncestors) })
 	for _, c := range seen {
-		names := all.namesOf(c)
+		names := all.namesOf(c, frame)
 		if frame.Protects(c.name, c.text) {
 			names = append(names, c.name)
+		}
+		if at := slices.IndexFunc(c.inAncestors, func(name string) bool { return frame.ProtectsAny(name) }); at >= 0 && !frame.ProtectsAny(c.name) {
+			names = append(names, c.inAncestors[at])
 		}
 		for _, name := range names {
 			p := protectedColumn{Table: c.table, Number: c.number, Name: name}
@@ -83,13 +92,14 @@ func (all protections) with(seen []sighting, frame *envelope.Frame) (next protec
 }
 
 func (d *definition) sighting(at int) sighting {
-	return sighting{table: d.oid, number: d.columns[at].number, name: d.String() + "." + d.columns[at].Name}
+	c := d.columns[at]
+	return sighting{table: d.oid, number: c.number, name: d.String() + "." + c.Name, inAncestors: d.inAncestors(c.Name)}
 }
 
 // former is namesOf for a column of a definition. The WAL has no attnums, so a column that the catalog no longer has under its name may
 // be any missing protected column between its neighbours.
-func (all protections) former(d *definition, at int) []string {
-	names := all.namesOf(d.sighting(at))
+func (all protections) former(d *definition, at int, frame *envelope.Frame) []string {
+	names := all.namesOf(d.sighting(at), frame)
 	if d.columns[at].number != 0 {
 		return names
 	}
@@ -110,18 +120,22 @@ func (all protections) former(d *definition, at int) []string {
 	return names
 }
 
-// readSightings gives each captured table its columns.
+// readSightings gives its columns to each table that is captured, or has a captured partition.
 func (k *catalog) readSightings(tables listing) error {
-	captured := tables.where(func(t *listed) bool { return t.captured }).byOID()
+	isCaptured := func(t *listed) bool { return t.captured }
+	captured := tables.where(func(t *listed) bool { return t.captured || slices.ContainsFunc(t.partitions, isCaptured) }).byOID()
 	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, attnum, attname,
 			typcategory IN ('S', 'E', 'I') OR typname IN ('json', 'jsonb', 'uuid', 'xml')
 		FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = ANY($1) AND attnum > 0 ORDER BY attnum`,
 		slices.Collect(maps.Keys(captured))) // the rows have the error
 	var c sighting
 	_, err := pgx.ForEachRow(rows, []any{&c.table, &c.number, &c.name, &c.text}, func() error {
-		t := captured[c.table]
-		c.name = t.String() + "." + c.name
-		t.sightings = append(t.sightings, c)
+		t, seen := captured[c.table], c
+		seen.name = t.String() + "." + c.name
+		for _, above := range t.above {
+			seen.inAncestors = append(seen.inAncestors, above.String()+"."+c.name)
+		}
+		t.sightings = append(t.sightings, seen)
 		return nil
 	})
 	return err
@@ -130,14 +144,20 @@ func (k *catalog) readSightings(tables listing) error {
 // protect takes a listing. A column that stays excluded leaves the outline, so its rename causes no snapshot.
 func (f *format) protect(at *position, tables listing) {
 	var seen []sighting
+	published := tables.where(func(t *listed) bool { return t.published }).byOID()
 	for _, t := range tables {
-		seen = append(seen, t.sightings...)
+		for _, c := range t.sightings {
+			if t.below(published) { // its rows have the name of an ancestor
+				c.inAncestors = nil
+			}
+			seen = append(seen, c)
+		}
 	}
 	at.Protected = at.Protected.with(seen, f.frame)
 	f.protected = at.Protected
 	for _, t := range tables {
 		for _, c := range t.sightings {
-			if t.outline != nil && c.number <= len(t.outline.columns) && f.frame.Withholds(c.name, f.protected.namesOf(c)) {
+			if t.outline != nil && c.number <= len(t.outline.columns) && f.frame.Withholds(c.name, f.protected.namesOf(c, f.frame)) {
 				t.outline.columns[c.number-1] = shapeColumn{}
 			}
 		}
@@ -155,7 +175,8 @@ func (s *stream) protectNew(d *definition) {
 		c, schema := d.sighting(at), s.types.Column(column.Attribute).Schema
 		c.text = schema != nil && schema.Type() == connect.TypeString
 		t.sightings = append(t.sightings, c)
-		if c.number != 0 && s.at.Protected.namesOf(c) == nil && s.frame.Protects(c.name, c.text) {
+		unknown := s.at.Protected.namesOf(c, s.frame) == nil
+		if c.number != 0 && unknown && (s.frame.Protects(c.name, c.text) || s.frame.ProtectsAny(c.inAncestors...)) {
 			seen = append(seen, c)
 		}
 	}
@@ -171,9 +192,13 @@ func (all protections) findings(tables map[uint32]*listed, frame *envelope.Frame
 	var renamed []string
 	existing := 0
 	for _, p := range all {
-		if t := tables[p.Table]; t != nil && slices.ContainsFunc(t.sightings, func(c sighting) bool { return c.number == p.Number }) {
+		t := tables[p.Table]
+		if t == nil {
+			continue
+		}
+		if at := slices.IndexFunc(t.sightings, func(c sighting) bool { return c.number == p.Number }); at >= 0 {
 			existing++
-			if p.Renamed != "" && !frame.Protects(p.Renamed, true) {
+			if p.Renamed != "" && !frame.Protects(p.Renamed, true) && !frame.ProtectsAny(t.sightings[at].inAncestors...) {
 				renamed = append(renamed, p.Name+" is now "+p.Renamed)
 			}
 		}

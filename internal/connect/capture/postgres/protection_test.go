@@ -197,3 +197,52 @@ func TestHidingOneCandidateCorrectsASinkAfterAReplacement(t *testing.T) {
 		}
 	}
 }
+
+func TestAMaskHidesEveryType(t *testing.T) {
+	f := must(quietFormat(configOf("column.mask.with.3.chars=s.t.v", "include.unknown.datatypes=true", "hstore.handling.mode=map")))
+	plain := must(quietFormat(configOf("include.unknown.datatypes=true", "hstore.handling.mode=map")))
+	for name, text := range map[string]string{
+		"bool": "t", "int2": "7", "int4": "7", "int8": "7", "float4": "7", "float8": "7", "numeric": "7", "money": "$7.00", "text": "7",
+		"jsonb": "7", "bytea": `\x07`, "varbit": "1", "date": "2007-07-07", "time": "07:07:07", "timestamp": "2007-07-07 07:07:07",
+		"timestamptz": "2007-07-07 07:07:07+00", "timetz": "07:07:07+00", "interval": "7 days", "point": "(7,7)", "box": "(7,7),(1,1)",
+		"tsquery": "7", "_int4": "{7}", "+hstore": `"a"=>"7"`, "+vector": "[7]", "+sparsevec": "{1:7}/7",
+		"+geometry": "0101000000000000000000F03F000000000000F03F",
+	} {
+		kind := &pgtypes.Type{Name: strings.TrimPrefix(name, "+")}
+		if name[0] == '+' {
+			kind.OID = firstUserOID
+		} else if name[0] == '_' {
+			kind.Element = &pgtypes.Type{Name: name[1:]}
+		}
+		for _, notNull := range []bool{false, true} {
+			d := definition{relation: relation{1, "s", "t"},
+				columns: []column{{Attribute: pgtypes.Attribute{Name: "v", Type: kind, Modifier: -1, NotNull: notNull}}}}
+			after := func(f *format) connect.Value {
+				row := must(capture.NewRow(must(f.table(d)).writer, nil, []envelope.Cell{{Text: []byte(text)}}, connect.Value{}))
+				return field(row.Record.Value.Value, "after")
+			}
+			masked := after(f)
+			if err := masked.StructSchema().Check(masked); err != nil || field(masked, "v").Equal(field(after(plain), "v")) {
+				t.Errorf("%s, NOT NULL %t: %s, %v", name, notNull, masked.Text(), err)
+			}
+		}
+	}
+}
+
+func TestAPartitionKeepsTheProtectionOfItsTable(t *testing.T) {
+	for rule, hides := range map[string]bool{"column.exclude.list": true, "column.mask.with.3.chars": true, "column.truncate.to.3.chars": false} {
+		f, at := must(quietFormat(configOf(rule+"=s.root.ssn"))), position{}
+		d, cells, tables := versionOf("1 part *ssn:1")
+		d.ancestors = []relation{{2, "s", "root"}}
+		tables[0].sightings[0].inAncestors = d.inAncestors("ssn")
+		for _, state := range []string{"unlisted", "detached"} {
+			w := must(f.table(d)).writer
+			got := must(capture.NewRow(w, nil, cells, connect.Value{})).Record.Value.Text()
+			if strings.Contains(got, "secret") == hides || (w.Withheld() != nil) != (hides && state == "detached") {
+				t.Errorf("%s, %s: %s, and withheld are %v", rule, state, got, w.Withheld())
+			}
+			f.protect(&at, tables)
+			d.ancestors = nil
+		}
+	}
+}

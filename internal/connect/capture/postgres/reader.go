@@ -42,10 +42,14 @@ func NewTableReader(ctx context.Context, c connect.Config) (capture.TableReader,
 		return nil, err
 	}
 	all, err := k.listTables(f.frame)
+	if err == nil && f.frame.HidesColumns() {
+		err = k.readSightings(all)
+	}
 	if err != nil {
 		k.close()
 		return nil, err
 	}
+	f.hiddenInPartitions = all.streamed().hiddenInPartitions(f.frame)
 	r := &tableReader{k, f, map[string]*listed{}}
 	for _, t := range all.copyable() {
 		r.tables[t.String()] = t

@@ -101,7 +101,7 @@ func (k *catalog) checkPartitions(t *listed) error {
 
 // overridden returns the definition of the rows of a user's query. They have no order.
 func (k *catalog) overridden(now definition, query string) (definition, error) {
-	d := definition{relation: now.relation, primary: now.recordKey()}
+	d := definition{relation: now.relation, primary: now.recordKey(), ancestors: now.ancestors}
 	result, err := k.db.PgConn().Prepare(k.ctx, "", query, nil)
 	if err != nil {
 		return d, err

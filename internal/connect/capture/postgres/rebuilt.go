@@ -28,7 +28,7 @@ func (t *listed) columnOf(c sighting) string { return strings.TrimPrefix(c.name,
 func (all protections) layoutOf(t *listed, frame *envelope.Frame) capture.Layout {
 	l := capture.Layout{Table: t.String(), OID: t.oid}
 	for _, c := range t.sightings {
-		l.Add(t.columnOf(c), all.namesOf(c) != nil || frame.Protects(c.name, c.text))
+		l.Add(t.columnOf(c), all.namesOf(c, frame) != nil || frame.Protects(c.name, c.text))
 	}
 	return l
 }

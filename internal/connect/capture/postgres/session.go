@@ -41,8 +41,8 @@ type session struct {
 	newlyExposed listing
 
 	// These describe the last listing: see partitions.go.
-	bypassedSettings capture.Findings
-	holdReasons      map[uint32]listing // the partitions because of which a table is held
+	partitionFindings capture.Findings
+	holdReasons       map[uint32]listing // the partitions because of which a table is held
 }
 
 // session connects, and does a run of the snapshot or follows the log. Without an error, the next session begins after the pause.
@@ -183,9 +183,13 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	s.at.Doubts = slices.DeleteFunc(s.at.Doubts, func(d capture.Doubt[uint32]) bool { return s.byOID[d.Table] == nil })
 	s.at.protectRebuilt(tables, s.format.frame)
 	s.format.protect(&s.at, tables)
-	s.bypassedSettings = s.findBypassedSettings()
+	s.format.hiddenInPartitions = nil
+	if s.publishesViaRoot() {
+		s.format.hiddenInPartitions = tables.hiddenInPartitions(s.format.frame)
+	}
+	s.partitionFindings = s.findPartitionSettings()
 	if !s.mode.Streams {
-		return s.holdUnstreamedRoots(copiesAll), nil
+		return slices.Concat(s.holdBelowExcluded(), s.holdUnstreamedRoots(copiesAll)), nil
 	}
 	if capture.MigrationMode.Get(s.c) == "ignore" {
 		s.at.shapes = ""
@@ -194,7 +198,10 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	var migrations []migration
 	migrations, s.unwatched = s.at.migrate(tables)
 	s.newlyExposed = s.noteExposures(migrations, previous)
+	silenced := s.at.Silenced
 	held := s.holdArrivals(migrations, previous, receivers)
+	s.noteHidden(silenced)
+	held = append(held, s.holdBelowExcluded()...)
 	held = append(held, s.holdUnstreamedRoots(copiesAll)...)
 	if copiesAll {
 		s.at.Filter = 0 // no table joins

@@ -28,6 +28,8 @@ type stream struct {
 	tables      map[uint32]*table // nil for a table that is not captured
 	window      window
 	shapes      shapeIndex
+	// isHidden, if set, reports whether a table with a captured name was hidden, and no listing has captured it since: see hidden.go.
+	isHidden func(*definition) (bool, error)
 	// reread, if set, fills in the large values that an update did not change.
 	reread func(*table, []envelope.Cell) error
 	unfit  error // why the next logical message was not read whole, or nil
@@ -103,12 +105,28 @@ func (s *stream) describe(m *pglogrepl.RelationMessage) error {
 	if d.keyUnknown && d.full {
 		s.at.recallKey(&d)
 	}
-	if err == nil {
-		s.protectNew(&d)
-		s.noteSent(&d)
-		s.tables[m.RelationID], err = s.table(d)
+	hidden := false
+	if err == nil && s.isHidden != nil {
+		hidden, err = s.isHidden(&d)
 	}
+	if err != nil {
+		return err
+	}
+	s.protectNew(&d)
+	s.noteSent(&d)
+	t, err := s.table(d)
+	t.hidden = hidden
+	s.tables[m.RelationID] = t
 	return err
+}
+
+// published returns the table of a change, or nil if the change gives no record.
+func (s *stream) published(oid uint32) *table {
+	t := s.tables[oid]
+	if t == nil || t.hidden || s.at.DropsChange(oid) {
+		return nil
+	}
+	return t
 }
 
 func (s *stream) label(at lsn) string { return fmt.Sprintf("%d:%d", s.from.xid, uint64(at)) }
@@ -167,7 +185,8 @@ func (s *stream) change(kind string, at lsn, write func() error) error {
 
 // load returns the table of a change and its rows, either of which may be nil. The table is nil if it is not captured.
 func (s *stream) load(oid uint32, old, current *pglogrepl.TupleData) (t *table, before, after []envelope.Cell, err error) {
-	t, known := s.tables[oid]
+	_, known := s.tables[oid]
+	t = s.published(oid)
 	switch {
 	case !known:
 		return nil, nil, nil, fmt.Errorf("the server sent a change of table %d without its description", oid)
@@ -286,7 +305,7 @@ func (s *stream) update(m *pglogrepl.UpdateMessage, now time.Time) error {
 }
 
 func (s *stream) truncate(oid uint32, now time.Time) {
-	t := s.tables[oid]
+	t := s.published(oid)
 	if t == nil || s.at.Runs.has(t, nil, s.open) {
 		return
 	}

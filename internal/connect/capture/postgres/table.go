@@ -32,6 +32,7 @@ type definition struct {
 	full       bool // the log has whole old rows
 	keyUnknown bool // the table has a key or may have had one, and the log's columns do not tell it
 
+	ancestors   []relation // the partitioned tables above it
 	partitioned bool
 	fullHarms   bool   // it has a generated column that the log lacks, so REPLICA IDENTITY FULL would make its updates fail
 	condition   string // the publication's row filter; only lock reads it
@@ -48,6 +49,14 @@ type column struct {
 
 func (d *definition) index(name string) int {
 	return slices.IndexFunc(d.columns, func(c column) bool { return c.Name == name })
+}
+
+// inAncestors returns the names that a column has in the partitioned tables above its table.
+func (d *definition) inAncestors(column string) (names []string) {
+	for _, above := range d.ancestors {
+		names = append(names, above.String()+"."+column)
+	}
+	return names
 }
 
 // formerNames returns the names that some columns of now have in d, which is an earlier state of the table.
@@ -84,6 +93,7 @@ type table struct {
 	definition
 	format *format
 	writer *envelope.Writer
+	hidden bool // see stream.isHidden
 
 	key     []int    // the indexes of the identity's columns, in whose order the table is copied; nil: it has no order
 	order   string   // their names and types: a stored key holds only while this stays the same
@@ -126,7 +136,8 @@ func (t *table) build() (err error) {
 	}
 	for i, c := range t.columns {
 		form := t.format.types.Column(c.Attribute)
-		form.Former = t.format.protected.former(&t.definition, i)
+		form.Former = t.format.protected.former(&t.definition, i, t.format.frame)
+		form.Related = append(t.inAncestors(c.Name), t.format.hiddenInPartitions[t.oid][c.Name]...)
 		form.Omitted = !t.full && !slices.Contains(t.identity, c.Name)
 		described.Columns = append(described.Columns, form)
 	}

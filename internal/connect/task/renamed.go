@@ -1,0 +1,97 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// A sink's settings hide fields by name, and records do not name renames. If one schema change removes a hidden field and adds another,
+// the new field may have the hidden values. The task then fails until its settings hide or confirm the new field.
+
+// fieldHistory is what a sink has accepted of one source table. Its JSON is stored among the KeySchemas, under historyPrefix and layoutKey.
+type fieldHistory struct {
+	Latest []string `json:"latest"` // the fields of the newest version
+	// Versions has a hash of the fields of each version. Without it: 1. the user confirms a new field, 2. another partition still has the
+	// former version, 3. the next record of the first one stops the task again.
+	Versions []uint32 `json:"versions"`
+}
+
+const (
+	historyPrefix = "fields of "
+	maxVersions   = 64
+)
+
+// identifiesTable reports whether records with the same layoutKey are of one table. A topic that merges tables alternates between schemas,
+// which would look like renames. Converters give some schemas a name that says nothing.
+func identifiesTable(v tableVersion) bool {
+	return v.table[2] != "" || !slices.Contains([]string{"", "Value"}, v.schema.Name()) && !strings.Contains(v.schema.Name(), "ConnectDefault")
+}
+
+// checkRenames takes a record before and after its transforms. It returns an error if the record may have a hidden field under a new name.
+func (g *withholder) checkRenames(ctx context.Context, mark connect.Mark, original connect.Record, record *connect.Record) error {
+	if g.hidden == nil || g.KeySchemas == nil || original.Value.Schema == nil || original.Value.Type() != connect.TypeStruct {
+		return nil
+	}
+	version := tableVersion{tableOf(&original), original.Value.Schema}
+	if g.accepted[version] || !identifiesTable(version) {
+		return nil
+	}
+	key, fields := historyPrefix+layoutKey(&original, version.table), fieldNames(rowSchema(version.schema))
+	var history fieldHistory
+	_ = json.Unmarshal([]byte(g.KeySchemas.Load(key)), &history) // the first record of a table has none
+	if hash := crc32.ChecksumIEEE([]byte(strings.Join(fields, "\x00"))); !slices.Contains(history.Versions, hash) {
+		if gone, exposed := g.renameCandidates(history.Latest, fields, original, record); exposed != nil {
+			return fmt.Errorf("record %s lacks the fields %q, which the sink hides, and has the new fields %q, which may have the same "+
+				"values. %s", mark, gone, exposed, withheldAdvice(exposed[0]))
+		}
+		history = fieldHistory{fields, append(history.Versions[max(0, len(history.Versions)-maxVersions+1):], hash)}
+		entry, _ := json.Marshal(history) // strings and numbers
+		if err := g.KeySchemas.Store(ctx, key, string(entry)); err != nil {
+			return fmt.Errorf("storing the fields of record %s: %w", mark, err)
+		}
+	}
+	if g.accepted == nil {
+		g.accepted = map[tableVersion]bool{}
+	}
+	g.accepted[version] = true
+	return nil
+}
+
+// renameCandidates returns the hidden fields that a record has lost, and the new fields that the sink would write. Both are nil if the
+// sink hides a new field for each lost one.
+func (g *withholder) renameCandidates(before, now []string, original connect.Record, record *connect.Record) (gone, exposed []string) {
+	hidden, successors := g.hiddenIn(original), 0
+	for _, name := range before {
+		if !slices.Contains(now, name) && namesField(hidden, record.Topic, name) {
+			gone = append(gone, name)
+		}
+	}
+	for _, name := range now {
+		switch {
+		case slices.Contains(before, name):
+		case namesField(hidden, record.Topic, name):
+			successors++
+		case !g.confirms(record, name) && !g.ignores(record, name) && !g.leavesOut(record, name):
+			exposed = append(exposed, name)
+		}
+	}
+	if len(gone) <= successors || exposed == nil {
+		return nil, nil
+	}
+	return gone, exposed
+}
+
+// fieldNames returns the sorted names of the fields of a struct.
+func fieldNames(s *connect.Schema) (names []string) {
+	for _, f := range s.Fields() {
+		names = append(names, f.Name)
+	}
+	slices.Sort(names)
+	return names
+}
