@@ -15,7 +15,7 @@ func TestHandBackToDebeziumInsideACopy(t *testing.T) {
 	c := startCluster(t)
 	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker("exactly.once.source.support", "enabled")}
 	r.exec("CREATE TABLE a (id serial PRIMARY KEY, v bigserial, n numeric(5,2) NOT NULL)")
-	r.put("max.batch.size=10")
+	r.put("max.batch.size=10", "event.converting.failure.handling.mode=fail")
 	r.drain()
 	good := strings.Repeat("1\n", 255)
 	_, err := r.conn.PgConn().CopyFrom(t.Context(), strings.NewReader(good+"NaN\n"+good), "COPY a (n) FROM STDIN")

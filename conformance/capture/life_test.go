@@ -359,11 +359,11 @@ func narrowedSnapshots(r rig) {
 
 func badRow(r rig) {
 	r.exec("CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2) NOT NULL)")
-	r.put()
+	r.put("event.converting.failure.handling.mode=fail")
 	r.drain()
 	r.exec("INSERT INTO a VALUES (1, 'NaN'), (2, 2)")
 	r.says(`has failed.*table public.a, column n, key \(id=1\)`)
-	r.put("event.processing.failure.handling.mode=skip")
+	r.put("event.converting.failure.handling.mode=fail", "event.processing.failure.handling.mode=skip")
 	r.says("It runs.*skipped 1 record")
 	r.drain()
 	r.wrote(1, `"id":2`)
@@ -372,7 +372,8 @@ func badRow(r rig) {
 func incompleteRecords(r rig) {
 	r.exec(`CREATE TYPE pair AS (x int); CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2), p pair, pin int);
 		INSERT INTO a VALUES (1, 'NaN'), (2, 'NaN')`)
-	r.put("column.mask.hash.v2.SHA-256.with.salt.pepper=public.a.pin")
+	r.refuses("does not know the types of the columns public.a.p")
+	r.put("column.mask.hash.v2.SHA-256.with.salt.pepper=public.a.pin", "include.unknown.datatypes=false")
 	r.drain()
 	if text := r.call("GET", "/explain") + r.call("GET", "/status"); strings.Contains(text, "pepper") {
 		r.t.Errorf("the salt shows: %s", text)
@@ -380,17 +381,27 @@ func incompleteRecords(r rig) {
 	r.says(`a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
 }
 
-// The finding comes before the first loss. A partition has a replica identity of its own.
+// Only a value without a placeholder is read again. The records name the columns that still lack their values.
 func withoutPlaceholder(r rig) {
-	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2), floats float8[], note text, hidden bool[]) PARTITION BY LIST (id);
-		CREATE TABLE part PARTITION OF a DEFAULT; ALTER TABLE a REPLICA IDENTITY FULL;
-		CREATE TABLE b (id int PRIMARY KEY, small float8[]); CREATE TABLE c (LIKE a); ALTER TABLE c REPLICA IDENTITY FULL;
-		INSERT INTO a SELECT 1, 0, array_agg(sin(i)) FROM generate_series(1, 1000) i; INSERT INTO c TABLE a`)
-	r.exec("VACUUM a, b, c")
-	r.watch("table.include.list=public.[abc]", "column.exclude.list=public.a.hidden")
-	r.says(`Updates of public.part can erase a large value in sinks.* \(floats\).*REPLICA IDENTITY FULL`)
-	r.exec("UPDATE a SET n = 1; INSERT INTO a VALUES (2, 'NaN')")
-	r.says(`cannot be converted.*id=2.*an update lacks a large value.*REPLICA IDENTITY FULL.*column: floats, key: .id=1`)
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2) NOT NULL, floats float8[], note text, span interval);
+		INSERT INTO a SELECT id, 0, array_agg(1 + sin(i) / 9), string_agg(md5(i::text), '') FROM generate_series(1, 1000) i,
+		generate_series(1, 2) id GROUP BY id`)
+	r.watch("snapshot.mode=no_data", "skipped.operations=d")
+	r.meanwhile("UPDATE a SET n = 1 WHERE id = 1", "UPDATE a SET n = 1 WHERE id = 2", "DELETE FROM a WHERE id = 2",
+		"INSERT INTO a (id, n, span) VALUES (3, 'NaN', '1 month'), (4, 4, '1 day')")
+	r.wrote(4, `"floats":[1.09`, `"note":"__debezium_unavailable_value"`)
+	var got []string
+	for _, record := range r.c.records(r.name() + ".public.a") {
+		for _, h := range record.Headers {
+			if name, own := strings.CutPrefix(h.Key, "__millrace."); own {
+				got = append(got, fmt.Sprintf("%s %s=%s", record.Key, name, h.Value))
+			}
+		}
+	}
+	want := `{"id":1} unchanged=note | {"id":2} lost=floats | {"id":2} unchanged=floats,note | {"id":3} lost=n,span`
+	if strings.Join(got, " | ") != want {
+		r.t.Errorf("the headers are %q", got)
+	}
 }
 
 func refusedBeforeAnother(r rig) {

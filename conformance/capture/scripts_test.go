@@ -131,7 +131,8 @@ func runScripts(scripts []*script, sides ...side) {
 		}
 	}
 	each(scripts, func(on side, s *script) {
-		own := []string{"slot.name=" + on.slot(s), "publication.name=" + on.name, "slot.drop.on.stop=true"}
+		own := []string{"slot.name=" + on.slot(s), "publication.name=" + on.name, "slot.drop.on.stop=true",
+			"include.unknown.datatypes=false", "reselect.unavailable.values=false"} // Debezium's defaults
 		on.create(s.name, s.db.settings(append(own, s.settings...)...))
 	})
 	each(scripts, func(on side, s *script) {
@@ -194,7 +195,9 @@ func (on side) transcript(s *script) (lines []string) {
 func (f format) line(r *kgo.Record) string {
 	line := fmt.Sprintf("%s\t%s\t%s", r.Topic, f.show(r.Key), f.show(r.Value))
 	for _, h := range r.Headers {
-		line += fmt.Sprintf("\t%s=%s", h.Key, plainJSON.show(h.Value))
+		if !strings.HasPrefix(h.Key, "__millrace.") {
+			line += fmt.Sprintf("\t%s=%s", h.Key, plainJSON.show(h.Value))
+		}
 	}
 	line = strings.ReplaceAll(line, `"snapshot":null`, `"snapshot":"false"`) // Debezium leaves the field to its default
 	return ownTimes.ReplaceAllString(line, "$1$2")

@@ -126,7 +126,7 @@ func (w *worker) answer(c call, group, in, out string) string {
 	}
 	ours := func(c any) bool { // keys that Apache Kafka lacks
 		return strings.Contains(fmt.Sprint(c), "name:errors.restart") || strings.Contains(fmt.Sprint(c), "name:topics.identity") ||
-			strings.Contains(fmt.Sprint(c), "name:predecessor.group.id")
+			strings.Contains(fmt.Sprint(c), "name:predecessor.group.id") || strings.Contains(fmt.Sprint(c), "name:lost.values.handling.mode")
 	}
 	if m, ok := v.(map[string]any); ok {
 		if configs, ok := m["configs"].([]any); ok {

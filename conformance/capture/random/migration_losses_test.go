@@ -306,6 +306,8 @@ func (p *pipeline) lossyValues() {
 	p.exec(`CREATE TABLE a (id int PRIMARY KEY, v numeric, grid int[], at timestamp, bits varbit, g int GENERATED ALWAYS AS (id) STORED);
 		INSERT INTO a VALUES (1, 'NaN', '{{1},{2}}', '294276-01-01', '01')`)
 	p.start("a", "varbit.handling.mode=bits")
+	p.sinkHasStopped("could not convert or fetch the values of v, grid, at, bits")
+	p.configureSink("lost.values.handling.mode", "write")
 	p.says(p.name, "length of a bit string")
 	p.await("the generated column is named", func() bool {
 		return strings.Contains(p.worker.explain(p.name).text, "Records lack the generated columns "+p.name+".a.g,")
@@ -326,6 +328,8 @@ func inexact(sqlType, value, key, lossy, exact string) func(*pipeline) {
 		p.exec("CREATE TABLE a (id int PRIMARY KEY, v %s); CREATE TABLE b (id int PRIMARY KEY, v %[1]s)", sqlType)
 		p.exec("INSERT INTO a VALUES (1, %s)", value)
 		p.start("a,b", key+"="+lossy)
+		p.sinkHasStopped("could not convert or fetch the values of v")
+		p.configureSink("lost.values.handling.mode", "write")
 		p.exec("INSERT INTO b VALUES (1, %s)", value)
 		p.says(p.name, key+"="+exact)
 		p.says(p.name, `\.a lacks values`)

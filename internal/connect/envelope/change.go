@@ -7,6 +7,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
+// The methods that take a new row need it to be the last result of Row, whose substitutes they name in headers.
+
 // change is the content of one record of a table.
 type change struct {
 	op                 string
@@ -67,6 +69,12 @@ func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Val
 	headers := f.headers
 	if c.header.Key != "" {
 		headers = slices.Clip(append([]connect.Header{c.header}, headers...))
+	}
+	if len(w.substituted)+len(w.unchanged) > 0 && !c.after.IsNull() {
+		headers = slices.Concat(headers, w.substitutes())
+	}
+	if c.op == opDelete && f.LogsCascades {
+		headers = append(slices.Clip(headers), connect.Header{Key: cascadesHeader, Value: connect.String("logged")})
 	}
 	var transaction connect.Value
 	if c.op != opRead {

@@ -57,8 +57,8 @@ var (
 		"What replaces a character that Avro forbids in a schema's name: an underscore (avro), or _uXXXX (avro_unicode).", adjustments)
 	fieldNames  = connect.Optional("field.name.adjustment.mode", "none", "As schema.name.adjustment.mode, for fields.", adjustments)
 	failureMode = connect.Optional("event.converting.failure.handling.mode", "warn",
-		"With fail, a value that cannot be converted stops the task. With warn and skip it is logged and becomes null, "+
-			"unless its column is NOT NULL or in the key.", connect.AnyCase("fail", "warn", "skip"))
+		"With fail, a value that cannot be converted stops the task. With warn and skip it becomes null or zero, "+
+			"and sinks stop at its record. A value of the key always stops the task.", connect.AnyCase("fail", "warn", "skip"))
 )
 
 // Dialect has what differs between Debezium's connectors.

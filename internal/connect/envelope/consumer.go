@@ -54,6 +54,17 @@ func OriginOf(event connect.Value) Origin {
 // SharedHeader marks a truncate event whose topic also gets the changes of another table.
 const SharedHeader = "__millrace.shared"
 
+// cascadesHeader marks the deletions of a frame with LogsCascades.
+const cascadesHeader = "__millrace.cascades"
+
+// LacksCascades reports whether a record is from MySQL before 9.6 or from MariaDB, whose binlog lacks the changes that foreign keys make.
+func LacksCascades(r *connect.Record) bool {
+	source, _ := r.Value.Field("source")
+	connector, _ := source.Field("connector")
+	names := append(FieldsIn(r.Headers, "__debezium.context.connectorName"), connector.Str())
+	return FieldsIn(r.Headers, cascadesHeader) == nil && (slices.Contains(names, MySQL.Name) || slices.Contains(names, MariaDB.Name))
+}
+
 // DroppedTruncation describes a truncate event that did not take effect. It has the time, so that a verification that began earlier does
 // not clear it.
 func DroppedTruncation(who, topic string) connect.Loss {

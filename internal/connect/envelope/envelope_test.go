@@ -132,11 +132,15 @@ func TestChanges(t *testing.T) {
 		{"", "d 1,-,-", "{id:1} d {id:1,v:,n:null} null | {id:1}"},
 		{onlyV + "tombstones.on.delete=false", "d 1,a,-", "{id:1} d {v:a} null"},
 		{onlyV, "c 1,a,not-a-number", "{id:1} c null {v:a}"},
-		{onlyV, "u 1,~,2", "{id:1} u null {v:unsent}"},
+		{onlyV, "u 1,~,2", "{id:1} u null {v:unsent} __millrace.unchanged=v"},
 		{onlyV, "u 1,-,- 2,~,2", "{id:1} d {v:} null __debezium.newkey={id:2} | {id:1} __debezium.newkey={id:2} | " +
-			"{id:2} c null {v:unsent} __debezium.oldkey={id:1}"},
+			"{id:2} c null {v:unsent} __debezium.oldkey={id:1} __millrace.unchanged=v"},
 		{onlyV + "skip.messages.without.change=true", "u 1,a,1 1,a,2", ""},
 		{onlyV + "skip.messages.without.change=true", "u 1,a,2", "{id:1} u null {v:a}"},
+		{onlyV + "column.mask.with.2.chars=.*v", "u 1,~,2", "{id:1} u null {v:**}"},
+		{"", "u 1,a,NaN 1,a,2", "{id:1} u {id:1,v:a,n:null} {id:1,v:a,n:2}"},
+		{"", "u 1,~,~", "{id:1} u null {id:1,v:unsent,n:null} __millrace.lost=n __millrace.unchanged=v,n"},
+		{"tombstones.on.delete=false", "d 1,a,NaN", "{id:1} d {id:1,v:a,n:null} null"},
 		{"skipped.operations=u", "u 1,a,1 2,a,1", ""},
 		{"skipped.operations=c,d", "d 1,a,1", ""},
 		{"", "t", ""},
@@ -150,10 +154,10 @@ func TestChanges(t *testing.T) {
 		{onlyV + "column.mask.with.2.chars=.*id", "u 1,a,2 2,a,2", ""},
 		{"column.mask.with.2.chars=.*id message.key.columns=.*:n", "c 1,a,2", "{n:2} c null {id:null,v:a,n:2}"},
 		{onlyV + "column.truncate.to.2.chars=.*", "c 1,é😀,2", "{id:1} c null {v:é}"},
-		{onlyV + "column.truncate.to.2.chars=.*", "u 1,~,2", "{id:1} u null {v:unsent}"},
+		{onlyV + "column.truncate.to.2.chars=.*", "u 1,~,2", "{id:1} u null {v:unsent} __millrace.unchanged=v"},
 		{onlyV + "column.mask.hash.SHA-256.with.salt.pepper=.*v", "c 1,é😀,2", "{id:1} c null {v:86a68953}"},
 		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "c 1,é😀,2", "{id:1} c null {v:0cfeacc5}"},
-		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "u 1,~,2", "{id:1} u null {v:unsent}"},
+		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "u 1,~,2", "{id:1} u null {v:unsent} __millrace.unchanged=v"},
 	} {
 		f, _ := newFrame(c.settings)
 		expect(t, c.settings+" "+c.change, show(t, apply(must(f.Table(orders())), nil, c.change), "op", "before", "after"), c.want)
@@ -186,7 +190,7 @@ func TestAnOldRowThatLacksPartOfTheKey(t *testing.T) {
 func TestValueThatCannotBeConverted(t *testing.T) {
 	f, log := newFrame("")
 	w := must(f.Table(orders()))
-	expect(t, "an optional column", show(t, apply(w, nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:null}")
+	expect(t, "an optional column", show(t, apply(w, nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:null} __millrace.lost=n")
 	expectPart(t, log, `table=public.orders column=n key="(id=7)"`)
 	apply(w, nil, "u 8,a,~")
 	expectPart(t, log, "an update lacks a large value")
@@ -200,7 +204,8 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	required, stale := orders(), orders()
 	required.Columns[2].Schema, required.Columns[2].Zero = connect.Int64Schema, connect.Int64Value(0)
 	stale.Columns[2].Decode = func([]byte) (connect.Value, error) { return connect.Value{}, ErrStale }
-	for _, w := range []*Writer{must(strict.Table(orders())), must(f.Table(required)), must(f.Table(stale))} {
+	expect(t, "a required column", show(t, apply(must(f.Table(required)), nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:0} __millrace.lost=n")
+	for _, w := range []*Writer{must(strict.Table(orders())), must(f.Table(stale))} {
 		_, err = w.Row(cells("7,a,NaN"))
 		expectPart(t, err, "table public.orders, column n, key (id=7)")
 	}
@@ -333,7 +338,7 @@ func TestACautionKeepsItsValueAndIsLoggedOnce(t *testing.T) {
 	table := orders()
 	table.Columns[0].Decode = func([]byte) (connect.Value, error) { return connect.Int64Value(-1), Caution("it wraps") }
 	w := must(f.Table(table))
-	expect(t, "keys", show(t, apply(w, apply(w, nil, "c \xFF,a,2"), "c 2,a,2")), "{id:-1} | {id:-1}")
+	expect(t, "keys", show(t, apply(w, apply(w, nil, "c \xFF,a,2"), "c 2,a,2")), "{id:-1} __millrace.lost=id | {id:-1} __millrace.lost=id")
 	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "it wraps")), "1")
 	expectPart(t, log, "id=0xff")
 	expect(t, "lost", fmt.Sprint(w.Lost()), "[id]")
@@ -347,7 +352,7 @@ func TestAZeroDateRaisesOneNote(t *testing.T) {
 	table := orders()
 	table.Columns[1].Decode = func([]byte) (connect.Value, error) { return connect.Value{}, ErrZeroDate }
 	w := must(f.Table(table))
-	apply(w, apply(w, nil, "c 1,a,2"), "c 2,a,2")
+	expect(t, "the headers", show(t, apply(w, apply(w, nil, "c 1,a,2"), "c 2,a,2")), "{id:1} | {id:2}")
 	expect(t, "the notes and the warning", fmt.Sprint(expected, w.LacksValues()), "[true] false")
 	expect(t, "the log", log.String(), "")
 }

@@ -54,6 +54,8 @@ type Frame struct {
 	HiddenColumns func(topic string) []string
 	// ReportLoss gets each column that has had an ErrZeroDate. It may be nil.
 	ReportLoss func(connect.Loss)
+	// LogsCascades is set for a MySQL server whose binlog has the changes that foreign keys make.
+	LogsCascades bool
 
 	log                              *slog.Logger
 	dialect                          *Dialect

@@ -25,11 +25,12 @@ import (
 // mask hides or shortens the values of some columns. Unlike Debezium's, it neither cuts nor hashes Column.Unavailable, which a sink
 // would then take for a value.
 type mask struct {
-	columns Patterns
-	param   connect.Param // marks the schemas of the columns
-	cuts    bool          // it shortens bytes and text to length
-	length  int
-	apply   func(c *Column, v connect.Value) connect.Value
+	columns  Patterns
+	param    connect.Param // marks the schemas of the columns
+	cuts     bool          // it shortens bytes and text to length
+	length   int
+	constant bool // its result does not depend on the value
+	apply    func(c *Column, v connect.Value) connect.Value
 }
 
 var (
@@ -94,7 +95,7 @@ func parseMask(key string) (mask, error) {
 		return mask{}, fmt.Errorf("a mask has at most %d characters", asterisksMax)
 	}
 	asterisks := connect.StringValue(strings.Repeat("*", n))
-	return mask{param: masked, apply: func(*Column, connect.Value) connect.Value { return asterisks }}, nil
+	return mask{param: masked, constant: true, apply: func(*Column, connect.Value) connect.Value { return asterisks }}, nil
 }
 
 // truncate keeps n bytes, or n UTF-16 units of a text. It never splits a character.

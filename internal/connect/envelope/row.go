@@ -39,21 +39,26 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 	if len(cells) != len(w.columns) {
 		return nil, fmt.Errorf("table %s has %d columns, and a row has %d", w.id, len(w.columns), len(cells))
 	}
-	w.lost, w.zeroDates = nil, 0
+	w.lost, w.zeroDates, w.substituted, w.unchanged = nil, 0, nil, nil
 	row := make(Row, len(cells))
 	for i, cell := range cells {
 		var err error
 		switch c := &w.columns[i]; {
-		case !w.used[i], w.blank[i], w.maskedKey != "":
-		case cell.Unchanged && c.Unavailable.IsNull():
-			row[i], err = c.Zero, errUnavailable
+		case !w.NeedsValue(i):
 		case cell.Unchanged:
+			w.unchanged = append(w.unchanged, i)
 			row[i] = c.Unavailable
+			if !w.HasPlaceholder(i) {
+				err = errUnavailable
+			}
 		case cell.Text != nil:
 			row[i], err = c.Decode(cell.Text)
 		}
 		if err != nil {
-			if err = w.report(cells, i, row[i], err); err != nil {
+			if !errors.Is(err, ErrZeroDate) {
+				w.substituted = append(w.substituted, i)
+			}
+			if err = w.report(cells, i, err); err != nil {
 				return nil, err
 			}
 		}
@@ -82,7 +87,7 @@ func (w *Writer) noteZeroDate(at int) {
 }
 
 // report returns the error of a cell, or logs it if the record may have the substitute.
-func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
+func (w *Writer) report(cells []Cell, at int, err error) error {
 	if caution, is := errors.AsType[Caution](err); is {
 		w.lost = append(w.lost, w.columns[at].Name)
 		if caution == ErrZeroDate {
@@ -94,18 +99,18 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 		return nil
 	}
 	c, key := &w.columns[at], w.KeyText(cells)
-	if w.frame.strict || w.InKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
+	if w.frame.strict || w.InKey(at) || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
 	}
 	w.lost = append(w.lost, c.Name)
 	if cells[at].Unchanged {
-		w.frame.log.Warn("an update lacks a large value (TOAST) that it did not change, so a sink may erase that value. The WAL omits "+
-			"the value, and the column's type has no placeholder for it. To send the value again, snapshot the table with "+
+		w.frame.log.Warn("an update lacks a large value (TOAST) that it did not change, so a sink stops at it unless it keeps its stored "+
+			"value. The WAL omits the value, and the column's type has no placeholder for it. To send the value again, snapshot the table with "+
 			"`millrace capture copy`. Advice for this table: "+w.wholeRows,
 			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}
-	w.frame.log.Warn("a value cannot be converted, so the change event is sent without the value of this column",
+	w.frame.log.Warn("a value cannot be converted, so the change event is sent without the value of this column, and sinks stop at it",
 		"table", w.id, "column", c.Name, "key", key, "error", err)
 	return nil
 }

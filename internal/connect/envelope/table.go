@@ -61,6 +61,8 @@ type Writer struct {
 	noted       []int    // the columns whose zero date is reported
 	lost        []string // see Lost
 	zeroDates   int      // among lost
+	// These are the columns of the last result of Row for LostHeader and UnchangedHeader.
+	substituted, unchanged []int
 	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
 	partialKeys map[string]*connect.Schema
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 	"github.com/millrace-io/millrace/internal/connect/unavailable"
 )
 
@@ -19,7 +20,7 @@ type field struct {
 	epoch  bool // timestamp.fields.list names it
 
 	logical     string // the SQL type of a logical type of Debezium; the value is then in text form
-	unavailable bool   // the value is a placeholder
+	unavailable bool   // the value is a placeholder, or a header says that it was not sent
 	lacksSRID   bool   // the value is a point that has had one
 }
 
@@ -105,12 +106,13 @@ func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err e
 	if len(out.fields) == 0 {
 		return out, errors.New("the record has no field for a column")
 	}
+	unchanged := envelope.FieldsIn(r.Headers, envelope.UnchangedHeader)
 	for i, f := range out.fields {
 		if f.name == "" || strings.ContainsRune(f.name, 0) {
 			return out, fmt.Errorf("a column can't have the name %q", f.name)
 		}
 		out.fields[i].epoch = slices.Contains(w.epochs, f.name)
-		out.fields[i].unavailable = w.unavailable.Is(f.value)
+		out.fields[i].unavailable = w.unavailable.Is(f.value) || slices.Contains(unchanged, f.name)
 		if out.fields[i].unavailable && f.key {
 			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, unavailable.Advice)
 		}

@@ -14,6 +14,9 @@ const (
 	inherited  = "a key has changed to one that the table has, and the large value there may be that of another row; " + unavailable.Advice
 )
 
+// KeepsUnchanged implements task.Keeper. A sink that appends has no stored value to keep.
+func (s *sink) KeepsUnchanged() bool { return s.mode != "insert" && s.mapper.mode != "kafka" }
+
 // modeOf returns the insert.mode of a row. An upsert that lacks values is an update first: both databases check NOT NULL before
 // they look for the existing row.
 func (s *sink) modeOf(r *row) string {

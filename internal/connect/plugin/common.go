@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/expression"
+	"github.com/millrace-io/millrace/internal/connect/unavailable"
 )
 
 // The keys that every connector has. Names, types, defaults and groups are Kafka's; consoles show them in this order.
@@ -103,7 +104,8 @@ var (
 	common = connect.ConfigDef{Name, Class, ClassVersion, TasksMax, TasksEnforce, KeyConverter, KeyVersion, ValueConverter, ValueVersion,
 		HeadConverter, HeadVersion, Transforms, Predicates, ReloadAction,
 		RetryTimeout, RetryDelay, Tolerance, LogErrors, LogRecords}
-	sinkKeys   = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart, TopicsIdentity, Predecessor}
+	sinkKeys = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart, TopicsIdentity, Predecessor,
+		unavailable.LostMode}
 	sourceKeys = connect.ConfigDef{CreationGroups, ExactlyOnce, Boundary, BoundaryTime, OffsetsTopic, Restart}
 )
 

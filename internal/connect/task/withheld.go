@@ -80,6 +80,9 @@ func (g *withholder) apply(ctx context.Context, mark connect.Mark, record *conne
 		if err := g.checkRenames(ctx, mark, original, record); err != nil {
 			return false, nil, err
 		}
+		if keep, err = g.checkLost(mark, original, record); !keep {
+			return false, nil, err
+		}
 	}
 	if t == nil || !keep {
 		return keep, failed, nil

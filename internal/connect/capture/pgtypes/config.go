@@ -20,8 +20,10 @@ var (
 	hstoreMode  = connect.Optional("hstore.handling.mode", "json", "The representation of hstore: JSON text, or a map.", connect.AnyCase("json", "map"))
 	moneyDigits = connect.Optional[int16]("money.fraction.digits", 2, "The number of fractional digits of money values.",
 		connect.AtLeast(0), connect.AtMost(18))
-	unknownTypes = connect.Optional("include.unknown.datatypes", false,
-		"Capture a column of an unknown type as the bytes of its text. Otherwise the column is left out, with a warning.")
+	// UnknownTypes must be written if a captured column has an unknown type.
+	UnknownTypes = connect.Optional("include.unknown.datatypes", false,
+		"true captures a column of an unknown type as the bytes of its text, and false leaves it out. Not set: the validation refuses such "+
+			"a column, and a task leaves out one that is added later, with a warning.")
 	placeholder = connect.Optional("unavailable.value.placeholder", "__debezium_unavailable_value",
 		"The placeholder for a TOAST value that an update did not change, unless the replica identity is FULL. Bytes may be written as hex:00ff.",
 		connect.Formerly("toasted.value.placeholder"), connect.Check(func(text string) error { _, err := placeholderBytes(text); return err }))
@@ -29,7 +31,7 @@ var (
 
 // Config has the keys that New reads.
 var Config = connect.ConfigDef{
-	logical.DecimalMode, timeMode, intervalMode, varbitMode, logical.BinaryMode, hstoreMode, moneyDigits, unknownTypes, placeholder,
+	logical.DecimalMode, timeMode, intervalMode, varbitMode, logical.BinaryMode, hstoreMode, moneyDigits, UnknownTypes, placeholder,
 }
 
 // Session has the run-time parameters under which the server writes the texts that this package reads.

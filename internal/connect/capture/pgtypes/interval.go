@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/capture/logical"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
 // secondsPerMonth is a twelfth of 365.25 days.
@@ -37,17 +38,23 @@ func (m *Mapping) interval() codec {
 	if m.intervalMode == "string" {
 		return codec{schema: logical.Named(connect.StringSchema, "time.Interval"), decode: decodeIntervalText}
 	}
-	return codec{schema: logical.Named(connect.Int64Schema, "time.MicroDuration"), decode: decodeIntervalMicros}
+	return codec{schema: logical.Named(connect.Int64Schema, "time.MicroDuration"), decode: m.decodeIntervalMicros}
 }
 
-func decodeIntervalMicros(text []byte) (connect.Value, error) {
+const errMonths = envelope.Caution("the months of an interval are captured as 30.4375 days each; interval.handling.mode=string keeps them")
+
+func (m *Mapping) decodeIntervalMicros(text []byte) (connect.Value, error) {
 	s := scanner{rest: text}
 	v := s.interval()
 	seconds := (v.years*12+v.months)*secondsPerMonth + v.days*secondsPerDay + v.seconds
 	if !s.done() || max(seconds, -seconds) >= math.MaxInt64/1_000_000 {
 		return logical.Malformed(text, "an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
 	}
-	return connect.Int64Value(seconds*1e6 + v.micros), nil
+	micros := connect.Int64Value(seconds*1e6 + v.micros)
+	if (v.years != 0 || v.months != 0) && !m.intervalChosen {
+		return micros, errMonths
+	}
+	return micros, nil
 }
 
 func decodeIntervalText(text []byte) (connect.Value, error) {

@@ -35,17 +35,19 @@ type Mapping struct {
 	modes                                logical.Modes
 	intervalMode, varbitMode, hstoreMode string
 
-	moneyDigits  int
-	unknownTypes bool
-	placeholder  []byte
+	moneyDigits    int
+	unknownTypes   bool
+	intervalChosen bool // the user has written interval.handling.mode, and so accepts what it changes
+	placeholder    []byte
 }
 
 // New reads the keys of Config.
 func New(c connect.Config) *Mapping {
 	m := &Mapping{
 		modes: logical.NewModes(c, timeMode), intervalMode: intervalMode.Get(c), varbitMode: varbitMode.Get(c),
-		hstoreMode: hstoreMode.Get(c), moneyDigits: int(moneyDigits.Get(c)), unknownTypes: unknownTypes.Get(c),
+		hstoreMode: hstoreMode.Get(c), moneyDigits: int(moneyDigits.Get(c)), unknownTypes: UnknownTypes.Get(c),
 	}
+	m.intervalChosen = intervalMode.IsSet(c)
 	m.placeholder, _ = placeholderBytes(placeholder.Get(c))
 	return m
 }

@@ -63,7 +63,7 @@ var values = []struct{ column, text, want string }{
 	{"timestamp", "1969-12-31 23:59:59.999999", "-1"}, {"timestamp", "294276-12-31 00:00:00", "null!"},
 	{"millis", "1970-01-01 00:00:01.5", "1500"}, {"timestamp time.precision.mode=nanoseconds", "9999-12-31 00:00:00", "null!"},
 	{"timestamptz", "12345-01-01 00:00:00.5+00", `"+12345-01-01T00:00:00.500000Z"`},
-	{"interval", "1 year 2 mons 3 days 04:05:06.5", "37091106500000"}, {"interval", "178000000 years", "null!"},
+	{"interval", "1 year 2 mons 3 days 04:05:06.5", "37091106500000!"}, {"interval", "178000000 years", "null!"},
 	{"interval interval.handling.mode=string", "-1 mons +2 days -100:01:00.25", `"P0Y-1M2DT-100H-1M-0.25S"`},
 	{"text[]", `{a,"",NULL,"NULL","\"\\,}"}`, `["a","",null,"NULL","\"\\,}"]`}, {"int4[]", "[0:1]={7,8}", "[7,8]"},
 	{"int4[]", "{{1},{2}}", "[null,null]!"}, {"int4[]", "{1,", "null!"}, {"price[]", "{NaN,0.01}", `[null,"AQ=="]!`},

@@ -323,13 +323,21 @@ func (k *catalog) view(which string) (v view, end lsn, err error) {
 
 // awaitVisible waits until the catalog has the DDL of a transaction. The server sends a transaction before queries see it.
 func (k *catalog) awaitVisible(xid uint32) error {
-	pauses := retry.Between(time.Millisecond, 100*time.Millisecond)
-	for deadline := time.Now().Add(quietLimit); time.Now().Before(deadline); _ = retry.Sleep(k.ctx, pauses.Next()) {
-		if v, _, err := k.view("flush"); err != nil || v.sees(transactionID{xid: xid}) {
-			return err
-		}
+	if visible, err := k.becomesVisible(xid, quietLimit); visible || err != nil {
+		return err
 	}
 	return connect.Retry(fmt.Errorf("transaction %d waits for a synchronous standby; synchronous_standby_names must not match this connector", xid))
+}
+
+// becomesVisible reports whether queries see a transaction within a timeout.
+func (k *catalog) becomesVisible(xid uint32, timeout time.Duration) (bool, error) {
+	pauses := retry.Between(time.Millisecond, 100*time.Millisecond)
+	for deadline := time.Now().Add(timeout); ; _ = retry.Sleep(k.ctx, pauses.Next()) { // after the end of ctx the next query fails
+		v, _, err := k.view("flush")
+		if visible := err == nil && v.sees(transactionID{xid: xid}); visible || err != nil || time.Now().After(deadline) {
+			return visible, err
+		}
+	}
 }
 
 // firstUserOID is the first OID of objects that can change.

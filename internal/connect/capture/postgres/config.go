@@ -119,8 +119,8 @@ var (
 // Records.
 var (
 	reselect = connect.Optional("reselect.unavailable.values", false,
-		"Whether a TOAST value that an update did not change is read from its table, in place of the placeholder. Streaming waits for that "+
-			"query. Debezium has this key in a post-processor.")
+		"Whether a TOAST value that an update did not change is read from its table. Streaming waits for that query. "+
+			"Not set: only if its type has no placeholder. Debezium has this key in a post-processor.")
 )
 
 var otherKeys = connect.ConfigDef{

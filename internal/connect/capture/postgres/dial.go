@@ -126,9 +126,7 @@ func majorVersion(conn *pgconn.PgConn) (major int) {
 
 // The SQLSTATEs that the connector tells apart.
 const (
-	badData      = "22" // a class
 	readOnly     = "25006"
-	noOperator   = "42883"
 	canceled     = "57014"
 	noPrivilege  = "42501"
 	noColumn     = "42703"

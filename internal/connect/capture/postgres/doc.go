@@ -8,7 +8,7 @@
 //	decide, without I/O   position.go  runs.go  stream.go  chunk.go  listing.go  hindrance.go  gap.go  migration.go  hidden.go
 //	talk to the server    session.go  catalog.go  publication.go  slot.go  trail.go  snapshot.go  follow.go  incremental.go
 //	                      reading.go  aside.go  admit.go  reread.go  lookout.go  shape.go  reader.go
-//	talk to the user      config.go  probe.go  inspect.go  large.go  identity.go  progress.go
+//	talk to the user      config.go  probe.go  probe_columns.go  inspect.go  identity.go  progress.go
 //
 // The task confirms only positions that the worker has stored. So a slot that is ahead of the stored position proves that changes are
 // missing.

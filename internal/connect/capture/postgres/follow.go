@@ -39,6 +39,9 @@ type follower struct {
 	behind   time.Duration // between the last commit and its sending, by the server's clock
 	answered bool          // a keepalive has shown that the server has sent all before the position
 	visible  uint32        // the last transaction that reread has waited for
+	// invisible says that reread has waited in vain. Without it: 1. synchronous_standby_names matches this connector, 2. each commit waits
+	// for the connector, which waits for that commit until the timeout.
+	invisible bool
 
 	// The errands, each with the finding about its last try, or "". While one is busy, only it uses its connection and format.
 	looking      capture.Errand[look]
@@ -61,7 +64,7 @@ func (s *session) follow() (err error) {
 	if f.readerFormat, err = quietFormat(s.c); err != nil {
 		return err
 	}
-	if reselect.Get(s.c) {
+	if reselect.Get(s.c) || !reselect.IsSet(s.c) {
 		f.stream.reread = f.reread
 		if _, err := s.db.Exec(s.ctx, "SET row_security = off"); err != nil { // a hidden row would count as deleted, so the query must fail
 			return err

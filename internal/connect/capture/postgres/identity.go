@@ -52,3 +52,16 @@ func (k *catalog) miskeyed(s survey) (all capture.Findings, err error) {
 		"a column outside the replica identity. %s", wrong, s.fullAdvice(wrong))
 	return all, err
 }
+
+// streamedAs returns, by the OID of a table or a partition, the streamed table under whose name its changes come.
+func (l listing) streamedAs() map[uint32]*listed {
+	all := l.streamed().byOID()
+	for _, t := range l {
+		for _, oid := range t.ancestors {
+			if all[oid] != nil {
+				all[t.oid] = all[oid]
+			}
+		}
+	}
+	return all
+}

@@ -39,12 +39,11 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 	if s.publication == nil {
 		return r, nil
 	}
-	erasable, err := k.erasable(s)
 	miskeyed, errKeys := k.miskeyed(s)
-	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable, miskeyed)
+	r.Findings = slices.Concat(r.Findings, s.findings(c), miskeyed)
 	unpublished, errColumns := k.unpublished(s)
 	r.Progress = append(r.Progress, unpublished...)
-	return r, cmp.Or(err, errKeys, errColumns)
+	return r, cmp.Or(errKeys, errColumns)
 }
 
 func (s *slot) describe(c connect.Config, r *connect.Report) {

@@ -101,6 +101,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 		note(s.checkReading(c))
 	}
 	all = append(all, capture.KeyErrors(hostname, k.checkHiding(s)...)...)
+	note(k.checkTypes(s))
 	if m.Streams {
 		for _, err := range s.checkStreaming(c) {
 			note(err)

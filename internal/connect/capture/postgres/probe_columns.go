@@ -1,8 +1,13 @@
 package postgres
 
 import (
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/millrace-io/millrace/internal/connect/capture/pgtypes"
 	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
@@ -49,4 +54,46 @@ func (k *catalog) checkKey(f *format, from *listed) error {
 		return err
 	}
 	return t.writer.KeyError()
+}
+
+// checkTypes refuses the captured columns that records would lack because of their types, unless the user has chosen that.
+func (k *catalog) checkTypes(s survey) error {
+	f, err := quietFormat(k.c)
+	if err != nil || pgtypes.UnknownTypes.IsSet(k.c) {
+		return err
+	}
+	type typed struct {
+		Table, Type uint32
+		Name        string
+	}
+	tables := s.withTopics(k.c).copyable().byOID()
+	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, atttypid, attname FROM pg_attribute
+		WHERE attrelid = ANY($1) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attrelid, attnum`,
+		slices.Collect(maps.Keys(tables))) // the rows have the error
+	columns, err := pgx.CollectRows(rows, pgx.RowToStructByPos[typed])
+	if err != nil {
+		return err
+	}
+	known := map[uint32]bool{}
+	var unknown []string
+	for _, c := range columns {
+		if _, asked := known[c.Type]; !asked {
+			kind, err := k.typeOf(c.Type)
+			if err != nil {
+				return err
+			}
+			known[c.Type] = f.types.Column(pgtypes.Attribute{Type: kind, Modifier: -1}).Schema != nil
+		}
+		t := tables[c.Table]
+		hiddenAbove := func(r relation) bool { return f.frame.ProtectsAny(r.String() + "." + c.Name) }
+		if !known[c.Type] && f.frame.CapturesColumn(t.schema, t.name, c.Name) && (t.shown == nil || slices.Contains(t.shown, c.Name)) &&
+			!slices.ContainsFunc(t.above, hiddenAbove) {
+			unknown = append(unknown, t.String()+"."+c.Name)
+		}
+	}
+	if unknown == nil {
+		return nil
+	}
+	return keyError(pgtypes.UnknownTypes, "the connector does not know the types of the columns %.1000s. Set include.unknown.datatypes=true "+
+		"to capture them as bytes. To leave them out, add them to column.exclude.list, or set it to false", strings.Join(unknown, ", "))
 }

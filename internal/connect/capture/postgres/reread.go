@@ -10,23 +10,24 @@ import (
 )
 
 // reread replaces the unchanged large values of a row with those that the table has now. If the row has changed again, a later
-// record has that change, so the last record of each key is right. A value stays unknown if its row, column or table is gone.
+// record has that change, so the last record of each key is right. A value stays unknown if its row, column or table is gone, or if
+// the server refuses the query. The task then continues, and the record names the column.
 func (f *follower) reread(t *table, row []envelope.Cell) error {
 	var wanted []int
 	var names []string
 	for i, cell := range row {
-		if cell.Unchanged && t.writer.Uses(i) {
+		if cell.Unchanged && t.writer.NeedsValue(i) && (!t.writer.HasPlaceholder(i) || reselect.Get(f.c)) {
 			wanted, names = append(wanted, i), append(names, quote(t.columns[i].Name))
 		}
 	}
 	if wanted == nil || t.identity == nil {
 		return nil
 	}
-	if xid := f.stream.open.xid; xid != f.visible { // an earlier change of the transaction may have written the value
-		if err := f.awaitVisible(xid); err != nil {
-			return err
+	if visible, err := f.awaitOpen(); !visible {
+		if err == nil {
+			f.warnUnread(t, "its transaction waits for a synchronous standby; synchronous_standby_names must not match this connector")
 		}
-		f.visible = xid
+		return err
 	}
 	from := listed{relation: t.relation, partitioned: t.partitioned}
 	query := fmt.Sprintf("SELECT %s FROM %s WHERE to_regclass($1) = %d::oid", strings.Join(names, ", "), from.only(), t.oid)
@@ -67,11 +68,29 @@ func (f *follower) reread(t *table, row []envelope.Cell) error {
 	switch state := sqlState(err); {
 	case err == nil:
 		return t.allowNulls(row)
-	case state == noTable || state == noColumn || state == noOperator || strings.HasPrefix(state, badData): // DDL has come since
+	case state != "" && !f.db.IsClosed() && state != lockTimedOut: // DDL has come since, or the user may not read the row
 		f.warnUnread(t, err.Error())
 		return nil
 	}
 	return fmt.Errorf("reading the unchanged large values of %s again: %w", t.relation, err)
+}
+
+// awaitOpen waits until queries see the stream's transaction, in which an earlier change may have written a value.
+func (f *follower) awaitOpen() (visible bool, err error) {
+	xid := f.stream.open.xid
+	if xid == f.visible {
+		return true, nil
+	}
+	timeout := quietLimit / 3
+	if f.invisible {
+		timeout = 0
+	}
+	visible, err = f.becomesVisible(xid, timeout)
+	f.invisible = !visible
+	if visible {
+		f.visible = xid
+	}
+	return visible, err
 }
 
 func (f *follower) warnUnread(t *table, why string) {

@@ -1,0 +1,53 @@
+package envelope
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// The source must not stop at a value that it cannot convert or fetch, because the database keeps its log meanwhile. It sends a substitute,
+// and names the field in a header, so that sinks can stop instead. Each header has names between commas.
+const (
+	// LostHeader names the fields of the new row that have a substitute which looks like a value, such as null or zero.
+	LostHeader = "__millrace.lost"
+	// UnchangedHeader names the fields whose large values an update has neither changed nor sent. Those that LostHeader lacks have the placeholder.
+	UnchangedHeader = "__millrace.unchanged"
+)
+
+// FieldsIn returns the names in one of these headers, or nil.
+func FieldsIn(headers []connect.Header, key string) []string {
+	at := slices.IndexFunc(headers, func(h connect.Header) bool { return h.Key == key })
+	if at < 0 {
+		return nil
+	}
+	return strings.Split(headers[at].Value.Value.String(), ",") // a converter may have taken a name for a number
+}
+
+// substitutes returns the headers for the last result of Row.
+func (w *Writer) substitutes() (headers []connect.Header) {
+	add := func(key string, columns []int) {
+		var names []string
+		for i, f := range w.value.fields {
+			replaced := f.mask != nil && f.mask.constant
+			if slices.Contains(columns, f.at) && !replaced && !w.frame.hiddenByTransform(w.id+"."+f.Name) {
+				names = append(names, w.value.schema.Fields()[i].Name)
+			}
+		}
+		if names != nil {
+			headers = append(headers, connect.Header{Key: key, Value: connect.String(strings.Join(names, ","))})
+		}
+	}
+	add(LostHeader, w.substituted)
+	add(UnchangedHeader, w.unchanged)
+	return headers
+}
+
+// NeedsValue reports whether records have the values of the column at this place, and not a constant in their place.
+func (w *Writer) NeedsValue(column int) bool {
+	return w.used[column] && !w.blank[column] && w.maskedKey == ""
+}
+
+// HasPlaceholder reports whether the type of the column at this place has a placeholder for a value that was not sent.
+func (w *Writer) HasPlaceholder(column int) bool { return !w.columns[column].Unavailable.IsNull() }
