@@ -27,7 +27,8 @@ var commonCases = map[string]func(*testing.T, anyDatabase){
 	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents, "Truncation": testTruncation,
 	"SplitKeyChange": testSplitKeyChange, "ConcurrentTasks": testConcurrentTasks, "DroppedTask": testDroppedTask,
 	"Defaults": testDefaults, "ExistingColumns": testExistingColumns, "IntendedText": testIntendedText, "MissingRows": testMissingRows,
-	"LetterCase": testLetterCase,
+	"LetterCase": testLetterCase, "Cascades": testCascades, "ReplayWithASecondKey": testReplayWithASecondKey,
+	"ProgressThatCannotBeStored": testProgressThatCannotBeStored, "UnchangedWithoutAPlaceholder": testUnchangedWithoutAPlaceholder,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {

@@ -21,6 +21,8 @@ type Subscription interface {
 	Routes(context.Context) (map[string]string, error)
 	// HasConsumed reports whether the connector has committed an offset after a record of a topic.
 	HasConsumed(ctx context.Context, topic string) (bool, error)
+	// OwnOffsets returns the committed offsets that a task has committed itself, and that no reset has changed since.
+	OwnOffsets(context.Context) (map[connect.TopicPartition]int64, error)
 }
 
 // listedTopics is the Subscription of a task outside a worker.
@@ -38,6 +40,10 @@ func (l listedTopics) Routes(context.Context) (map[string]string, error) {
 }
 
 func (listedTopics) HasConsumed(context.Context, string) (bool, error) { return false, nil }
+
+func (listedTopics) OwnOffsets(context.Context) (map[connect.TopicPartition]int64, error) {
+	return nil, nil
+}
 
 // collisions is the state of the check.
 type collisions struct {

@@ -13,6 +13,10 @@ type fixedRoutes map[string]string
 
 func (r fixedRoutes) Routes(context.Context) (map[string]string, error) { return r, nil }
 
+func (fixedRoutes) OwnOffsets(context.Context) (map[connect.TopicPartition]int64, error) {
+	return nil, nil
+}
+
 func (fixedRoutes) HasConsumed(context.Context, string) (bool, error) { return false, nil }
 
 // Each case is a new task, which has no memory of another name for the table customer.

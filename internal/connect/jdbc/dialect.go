@@ -70,6 +70,8 @@ type writer interface {
 	auditing
 	// lookUp finds a table. If there is none, the result has the name to create.
 	lookUp(ctx context.Context, name string) (*target, error)
+	// references returns the foreign keys by which a deletion from a table changes other rows.
+	references(ctx context.Context, t *target) ([]foreignKey, error)
 	// respells reports whether other names than this one may reach a table that has it.
 	respells(name string) bool
 	// column finds the column of a field.

@@ -120,9 +120,11 @@ func (f Feed) formatOf(topic string) string {
 	return (&rowMapper{table: collection.Get(f.Config), events: &eventRules{}}).tableOf(f.Routes[topic])
 }
 
-// tableOf returns the table of a topic. It takes the source's schema and table from a topic of the form PREFIX.SCHEMA.TABLE.
-func (f Feed) tableOf(topic string) string {
-	name := f.formatOf(topic)
+// tableOf returns the table of a topic.
+func (f Feed) tableOf(topic string) string { return withSourceOf(topic, f.formatOf(topic)) }
+
+// withSourceOf replaces ${source.FIELD} in the name of a table. It takes the schema and the table from a topic of the form PREFIX.SCHEMA.TABLE.
+func withSourceOf(topic, name string) string {
 	if parts := strings.Split(topic, "."); len(parts) >= 3 {
 		name = strings.NewReplacer("${source.schema}", parts[len(parts)-2], "${source.table}", parts[len(parts)-1]).Replace(name)
 	}

@@ -26,6 +26,7 @@ func (e refusedChange) Unwrap() error      { return e.error }
 func (e refusedChange) Loss() connect.Loss { return e.loss }
 
 func (s *sink) reject(r *row, m connect.Mark, cause error) error {
+	s.progress.frozen = true
 	if s.mapper.events != nil {
 		const text = "lacks changes that were refused and skipped (the last is record %s). Remove the cause, and %s."
 		cause = refusedChange{cause, tableLoss(r, "refused", text, m, repairAdvice)}
@@ -55,6 +56,7 @@ func (s *sink) skipUnwritable(r *row, m connect.Mark, cause error) bool {
 	default:
 		return false
 	}
+	s.progress.frozen = true
 	s.t.Done(m)
 	return true
 }

@@ -1,7 +1,6 @@
 package jdbc
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -106,10 +105,7 @@ func (s *sink) findIncompleteChanges(records []connect.SinkRecord) {
 	}
 }
 
-func (s *sink) Assigned(context.Context, []connect.TopicPartition) error { return nil }
-
-// Revoked forgets the changes in these partitions. The table may be different when their records come again.
-func (s *sink) Revoked(_ context.Context, partitions []connect.TopicPartition, _ bool) error {
+// forgetChanges takes revoked partitions. The table may be different when their records come again.
+func (s *sink) forgetChanges(partitions []connect.TopicPartition) {
 	maps.DeleteFunc(s.changes, func(p place, _ *incompleteChange) bool { return slices.Contains(partitions, p.TopicPartition) })
-	return nil
 }

@@ -118,6 +118,7 @@ func (s *mysqlWriter) describe(ctx context.Context, t *target) error {
 		byName[index] = append(byName[index], s.quote(strings.ToLower(column)))
 	}
 	t.unique = slices.Collect(maps.Values(byName))
+	t.secondKey = len(t.unique) > 1
 	return err
 }
 

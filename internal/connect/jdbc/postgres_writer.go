@@ -46,7 +46,8 @@ SELECT c.oid, c.relkind::text, coalesce(a.attname::text, ''), coalesce(t.typoutp
 	coalesce(a.attnotnull, false), coalesce(a.atthasdef OR a.attidentity <> '', false),
 	EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY(conkey)),
 	coalesce(col_description(c.oid, a.attnum) = '` + managedComment + `', false),
-	coalesce(a.attidentity = 'a', false), coalesce(to_jsonb(a)->>'attgenerated' <> '', false)
+	coalesce(a.attidentity = 'a', false), coalesce(to_jsonb(a)->>'attgenerated' <> '', false),
+	(SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion))
 FROM pg_class c LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
 	LEFT JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type e ON e.oid = t.typelem
 WHERE c.oid = to_regclass($1) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`
@@ -72,7 +73,7 @@ func (s *postgresWriter) lookUp(ctx context.Context, name string) (*target, erro
 				return nil
 			}
 			into := []any{&oid, &kind, &column, &c.array, &c.json, &c.time, &c.declared, &c.notNull, &c.hasDefault, &c.primary, &c.managed,
-				&c.identity, &c.generated}
+				&c.identity, &c.generated, &t.secondKey}
 			if _, err := pgx.ForEachRow(rows, into, add); err != nil {
 				return nil, err
 			}

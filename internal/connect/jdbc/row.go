@@ -33,6 +33,10 @@ type row struct {
 	rekeyed bool              // the row had another key before
 	change  *incompleteChange // nil: the record is not part of one
 	skipped string            // why a change is ignored; "": the record is no change
+
+	// These are zero in a row that is no record of a topic.
+	mark         connect.Mark
+	checkCascade bool
 }
 
 type action uint8

@@ -35,6 +35,7 @@ type sink struct {
 	round  int                // counts transactions
 
 	collisions collisions
+	progress   progress
 
 	worker  Worker             // zero except in a worker's task
 	rounded map[[2]string]bool // the tables and columns that reportLoss has reported in this call of Put
@@ -77,6 +78,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.changes = map[place]*incompleteChange{}
 	s.rounded, s.refused = map[[2]string]bool{}, map[string]error{}
 	s.collisions.claims = map[string]string{}
+	s.progress.partitions = map[connect.TopicPartition]*partitionProgress{}
 	s.origins = map[string][]envelope.Origin{}
 	s.evolves = autoEvolve.Get(c)
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
@@ -101,6 +103,11 @@ func (s *sink) Close() error { return s.db.hangUp() }
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 	clear(s.rounded)
+	defer s.t.Retrying(nil)
+	records, err := s.withoutWritten(ctx, records)
+	if err != nil {
+		return err
+	}
 	s.findIncompleteChanges(records)
 	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
 		if err := s.put(ctx, batch); err != nil {
@@ -154,6 +161,8 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 		}
 		s.noteOrigin(&r, records[i].Value.Value)
 		r.change = s.changes[placeOf(records[i].Mark)]
+		r.mark = records[i].Mark
+		r.checkCascade = r.action != store && !allowCascades.Get(s.c) && !envelope.LacksCascades(&records[i].Record)
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
 	return s.write(ctx, rows, marks)
@@ -211,6 +220,7 @@ func (s *sink) retryLater(ctx context.Context, cause error) error {
 	if s.failures == 1 { // in later pauses the worker reports the error
 		s.t.Retrying(cause)
 	}
+	s.progress.reread()
 	_ = s.db.hangUp() // tables may have changed, or another host may be the primary
 	return cmp.Or(retry.Sleep(ctx, backoff.Get(s.c)), connect.Retry(cause))
 }
@@ -225,6 +235,7 @@ func (s *sink) ensureConnected(ctx context.Context) error {
 	clear(s.tables)
 	clear(s.refused)
 	clear(s.collisions.claims)
+	s.progress.table, s.progress.refused = nil, false
 	err := redial(ctx, &s.t.TaskContext, s.c, s.db)
 	if classify(err) == badRecord { // a wrong setting of the session has the class of wrong data, and so has a login trigger
 		return errorf(fatal, "%w", err)
@@ -253,19 +264,33 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 			s.warnOnce(st.row, "", oneByOne)
 			return errorf(badRecord, oneByOne)
 		}
+		if st.row.checkCascade && st.row.change == nil { // the deletion of an incomplete change deletes nothing
+			if st.cascades, err = s.cascadesOf(ctx, st.table); err != nil {
+				return err
+			}
+		}
 		all = append(all, st)
 	}
-	return s.commit(ctx, all)
+	notes, err := s.progressOf(ctx, all)
+	if err != nil {
+		return err
+	}
+	return s.commit(ctx, all, notes...)
 }
 
-// commit runs statements in a transaction, if the task still has its partitions.
-func (s *sink) commit(ctx context.Context, all []*statement) error {
+// commit runs statements in a transaction, if the task still has its partitions. notes are the result of progressOf.
+func (s *sink) commit(ctx context.Context, all []*statement, notes ...*statement) error {
 	if err := s.t.Confirm(ctx); err != nil { // a table may have no rollback
 		return err
 	}
 	send := func() error {
 		if err := s.sendAll(ctx, all); err != nil || len(all) == 1 && all[0].table.noRollback { // a retry would double that row
 			return err
+		}
+		if len(notes) > 0 {
+			if err := s.db.send(ctx, notes); err != nil {
+				return err
+			}
 		}
 		return s.t.Confirm(ctx) // the rows are locked now, so a later owner of their partition writes after this commit
 	}
@@ -295,8 +320,8 @@ func (s *sink) plan(ctx context.Context, r *row) (*statement, error) {
 // errRowsMissing rolls a transaction back, so that it is repeated with more statements that are awaited.
 var errRowsMissing = errors.New("an update has found no row")
 
-// sendAll sends the statements together, but waits for the result of a change of a key. An upsert that is sent as an update almost always
-// finds its row, so it is awaited only after an attempt in which it has not.
+// sendAll sends the statements together, but waits for the result of a change of a key, and before it checks cascades.
+// An upsert that is sent as an update almost always finds its row, so it is awaited only after an attempt in which it has not.
 func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 	lacksRow := func(i int) bool {
 		return all[i].matched == 0 && s.modeOf(all[i].row) != s.mode && !removedBy(all[i+1:], all[i].row)
@@ -307,8 +332,13 @@ func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 		if r.change != nil && r.change.oldExists {
 			return r.change.refusal
 		}
+		if st.cascades != nil {
+			if err := s.checkCascades(ctx, st); err != nil {
+				return err
+			}
+		}
 		inherits := r.rekeyed && s.modeOf(r) != s.mode
-		if !st.awaited && !inherits && r.change == nil && i < len(all)-1 {
+		if !st.awaited && !inherits && r.change == nil && i < len(all)-1 && all[i+1].cascades == nil {
 			continue
 		}
 		err := s.db.send(ctx, all[first:i+1])

@@ -21,6 +21,8 @@ type statement struct {
 
 	matched int64 // the rows that an UPDATE or a DELETE has found
 	awaited bool  // see sendAll
+
+	cascades []cascade // that checkCascades must check before this DELETE
 }
 
 func (st *statement) sql() string { return st.head + st.tuple + st.tail }

@@ -21,6 +21,8 @@ type target struct {
 	fitting []field           // the fields, without values, of the last row that needed no alteration
 
 	noRollback bool // its engine has no transactions, like MyISAM
+	secondKey  bool // it has more than one unique index or exclusion constraint: see progress.go
+	cascades   cascades
 }
 
 // prepare returns the table of a row. It creates the table or adds columns, if the settings allow it.

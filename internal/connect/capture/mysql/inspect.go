@@ -92,9 +92,12 @@ func (s *survey) findings(c connect.Config, cascading []relation) capture.Findin
 	return all
 }
 
+// logsCascades reports whether the binlog has the changes that foreign keys make, as that of MySQL 9.6 does.
+func (s server) logsCascades() bool { return s.variables["innodb_native_foreign_keys"] == "OFF" }
+
 // cascading returns the captured tables that InnoDB changes by itself.
 func (s *survey) cascading(ctx context.Context) (all []relation, err error) {
-	if s.server.variables["innodb_native_foreign_keys"] == "OFF" { // MySQL 9.6 logs these changes
+	if s.server.logsCascades() {
 		return nil, nil
 	}
 	// MariaDB hides REFERENTIAL_CONSTRAINTS, which has the actions, from a user who may only read.

@@ -61,6 +61,7 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 		return 0, err
 	}
 	s.link, s.stream.server = chosen.link, chosen.link.server
+	t.format.frame.LogsCascades = s.stream.server.logsCascades()
 	defer s.link.close()
 	if err := s.start(chosen); err != nil {
 		return 0, err

@@ -1,0 +1,141 @@
+package connect
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	sdk "github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/jdbc"
+	"github.com/millrace-io/millrace/internal/connectors/postgres"
+)
+
+// The sink has the topics of shop_t and shop_lines. Their keys reach shop_lines directly, and through a table that the sink does not write.
+func testCascades(t *testing.T, db anyDatabase) {
+	db.exec(`CREATE TABLE shop_t (id INT PRIMARY KEY);
+		CREATE TABLE own (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES shop_t (id) ON DELETE CASCADE);
+		CREATE TABLE shop_lines (id INT PRIMARY KEY, t INT, o INT, CONSTRAINT direct FOREIGN KEY (t) REFERENCES shop_t (id) ON DELETE CASCADE,
+			CONSTRAINT indirect FOREIGN KEY (o) REFERENCES own (id) ON DELETE SET NULL);
+		INSERT INTO shop_t VALUES (1), (2), (3), (4), (5), (6), (7); INSERT INTO own VALUES (2, 2), (4, 4);
+		INSERT INTO shop_lines VALUES (3, 3, NULL), (4, NULL, 4), (5, 5, NULL), (6, 6, NULL), (7, 7, NULL)`)
+	sink := func(more string) sinkTask {
+		return debeziumSink(t, db, "delete.enabled=true; truncate.enabled=true; topics=shop.t,shop.lines;"+more)
+	}
+	deletion := func(id int32, headers ...string) []sdk.SinkRecord {
+		records := changeEvent("d", id)
+		for pair := range slices.Chunk(headers, 2) {
+			records[0].Headers = append(records[0].Headers, sdk.Header{Key: pair[0], Value: sdk.String(pair[1])})
+		}
+		return records
+	}
+	truncation := changeEvent("t", 0)
+	truncation[0].Key = sdk.Datum{}
+	const connector = "__debezium.context.connectorName"
+
+	sink("").Put(slices.Concat(changeEvent("c", 8), deletion(1), deletion(8), deletion(2), changeEvent("u", 3))...)
+	mentions(t, sink("").Err(deletion(3)...).Error(), "direct", `id="3"`, "delete.cascade.enabled")
+	mentions(t, sink("").Err(deletion(4)...).Error(), "indirect")
+	mentions(t, sink("").Err(truncation...).Error(), "foreign key")
+	mentions(t, sink("").Err(deletion(3, connector, "mysql", "__millrace.cascades", "logged")...).Error(), "direct")
+	sink("").Put(deletion(5, connector, "mariadb")...)
+	sink("delete.cascade.enabled=true").Put(deletion(6)...)
+	sink("topics=shop.t").Put(deletion(7)...)
+	db.expect("SELECT id FROM shop_t ORDER BY id", "(3) (4)")
+	db.expect("SELECT * FROM shop_lines ORDER BY id", "(3,3,) (4,,4)")
+}
+
+// simulatedWorker gives a task what only a worker knows.
+type simulatedWorker struct {
+	jdbc.Subscription
+	topicID byte
+	reset   bool
+	late    time.Duration // is added to the timestamps of records
+}
+
+func (w *simulatedWorker) Routes(context.Context) (map[string]string, error) { return nil, nil }
+
+func (w *simulatedWorker) OwnOffsets(context.Context) (map[sdk.TopicPartition]int64, error) {
+	if w.reset {
+		return nil, nil
+	}
+	return map[sdk.TopicPartition]int64{{Topic: "shop.t"}: 0}, nil
+}
+
+type assigneeTask interface {
+	sdk.SinkTask
+	sdk.Assignee
+	Close() error
+}
+
+type taskInWorker struct {
+	assigneeTask
+	worker *simulatedWorker
+}
+
+func (k taskInWorker) Put(ctx context.Context, records []sdk.SinkRecord) error {
+	for i, r := range records {
+		records[i].Mark, records[i].Time = r.Mark.WithTopic(&sdk.MarkTopic{ID: [16]byte{k.worker.topicID}}), r.Time.Add(k.worker.late)
+	}
+	return k.assigneeTask.Put(ctx, records)
+}
+
+func (w *simulatedWorker) sink(t *testing.T, db anyDatabase) sinkTask {
+	class := postgres.DebeziumSink
+	class.Open = func(ctx context.Context, c sdk.Config, host *sdk.SinkContext) (sdk.SinkTask, error) {
+		task, err := postgres.DebeziumSink.Open(jdbc.WithWorker(ctx, jdbc.Worker{Subscription: w}), c, host)
+		if err != nil {
+			return nil, err
+		}
+		return taskInWorker{task.(assigneeTask), w}, nil
+	}
+	k := newSinkTask(t, class, db.settings("insert.mode=upsert; primary.key.mode=record_key; delete.enabled=true; batch.size=2"))
+	k.Strict = true
+	return k
+}
+
+// An address moves from one account to another. After a crash, the records come again, and only a crash alone may skip them.
+func testReplayWithASecondKey(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 VARCHAR(9) UNIQUE)")
+	records := slices.Concat(changeEvent("c", 1, sdk.String("a")), changeEvent("d", 1), changeEvent("c", 2, sdk.String("a")))
+	for i, between := range []func(*simulatedWorker, sinkTask){
+		nil,
+		func(w *simulatedWorker, _ sinkTask) { w.reset = true },
+		func(w *simulatedWorker, _ sinkTask) { w.topicID = 99 },
+		func(w *simulatedWorker, _ sinkTask) { w.late = time.Hour },
+		func(_ *simulatedWorker, k sinkTask) { k.Revoke() },
+	} {
+		db.exec("DELETE FROM shop_t")
+		w := &simulatedWorker{topicID: byte(1 + i)}
+		k := w.sink(t, db)
+		k.Put(records...)
+		if between != nil { // the user empties the table, and wants all records again
+			between(w, k)
+			db.exec("DELETE FROM shop_t")
+		}
+		k.Crash()
+		w.sink(t, db).Put(append(slices.Clone(records), changeEvent("c", 3, sdk.String("b"))...)...)
+		db.expect("SELECT * FROM shop_t ORDER BY id", "(2,a) (3,b)")
+	}
+}
+
+// Another table has the name that the sink needs for its progress.
+func testProgressThatCannotBeStored(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 VARCHAR(9) UNIQUE); CREATE TABLE millrace_sink_progress (other INT)")
+	k := (&simulatedWorker{topicID: 1}).sink(t, db)
+	k.Put(changeEvent("c", 1, sdk.String("a"))...)
+	db.expect("SELECT * FROM shop_t", "(1,a)")
+	if !strings.Contains(k.log.String(), "cannot store its progress") {
+		t.Errorf("the log has no warning: %s", k.log)
+	}
+}
+
+// The null stands for a large value of a type that has no placeholder.
+func testUnchangedWithoutAPlaceholder(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT, c1 INT); INSERT INTO shop_t VALUES (1, 'large', 0)")
+	update := changeEvent("u", 1, sdk.Datum{Schema: sdk.StringSchema.Optional()}, sdk.Int32(1))
+	update[0].Headers = []sdk.Header{{Key: "__millrace.unchanged", Value: sdk.String("c0")}}
+	debeziumSink(t, db, "").Put(update...)
+	db.expect("SELECT * FROM shop_t", "(1,large,1)")
+}

@@ -1,0 +1,271 @@
+package jdbc
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// After a crash, the records since the last commit come again. In a table with a second unique key, an old version of one row can then
+// conflict with a new version of another, at each restart. For such a table the sink stores in each transaction how far it has written, and
+// skips those records. It must never skip a record that the user wants again, so a row of progressTable counts only if:
+//
+//   - the topic has the same id;
+//   - the committed offset is the task's own. Otherwise it was reset, and the partition's rows are deleted;
+//   - the record is not newer than those that were written. Otherwise a failover has given its offset to another record.
+//
+// A task also deletes the rows when it gives up a partition, since the offsets can be reset only after that.
+// If the database refuses the table, the sink writes records again, as it does in other tables.
+const progressTable = "millrace_sink_progress"
+
+// The columns reader and target have hashes: of the connector, the topic's id and the partition, and of the table's name.
+var progressColumns = []string{
+	"reader CHAR(32) NOT NULL", "target CHAR(32) NOT NULL", "next_offset BIGINT NOT NULL", "max_timestamp BIGINT NOT NULL",
+	"PRIMARY KEY (reader, target)",
+}
+
+// progress is the state of that mechanism.
+type progress struct {
+	partitions map[connect.TopicPartition]*partitionProgress
+	table      *target // nil until it is looked up on this connection
+	refused    bool    // the database does not let the sink use it
+	// frozen stops the progress for the rest of a Put. Without it: 1. a record is rejected, 2. a later one is written, 3. the worker crashes
+	// before it has stored the finding or the dead-letter record, 4. both records are skipped.
+	frozen bool
+}
+
+type partitionProgress struct {
+	resumes bool // the committed offset was the task's own
+	topicID string
+	reader  string             // "" until the rows are read
+	stored  map[string]written // by target, as the first record has found them
+	latest  time.Time          // of the records that the task has got
+	next    int64              // after those records
+}
+
+// follow starts anew if the topic has been recreated.
+func (p *partitionProgress) follow(topicID string) {
+	if p.topicID != "" && p.topicID != topicID {
+		*p = partitionProgress{}
+	}
+	p.topicID = topicID
+}
+
+// reread has the next Put read the rows again. A transaction may have been committed although its connection was lost.
+func (p *progress) reread() {
+	for _, partition := range p.partitions {
+		partition.reader = ""
+	}
+}
+
+// written says that the records of a partition below an offset are in a table.
+type written struct{ next, maxTimestamp int64 }
+
+func digest(parts ...string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
+	return fmt.Sprintf("%x", sum[:16])
+}
+
+// Assigned implements connect.Assignee. It looks for a reset before the task's first commit could hide it.
+func (s *sink) Assigned(ctx context.Context, partitions []connect.TopicPartition) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	own, err := s.subscription().OwnOffsets(ctx)
+	if err != nil {
+		s.t.Log.Warn("cannot read the committed offsets, so the sink writes all uncommitted records again", "err", err)
+	}
+	for _, tp := range partitions {
+		next, resumes := own[tp]
+		s.progress.partitions[tp] = &partitionProgress{resumes: resumes, next: next}
+	}
+	return nil
+}
+
+// Revoked implements connect.Assignee. A row that is ahead of the task stays, because the next task needs it.
+func (s *sink) Revoked(ctx context.Context, partitions []connect.TopicPartition, lost bool) error {
+	s.forgetChanges(partitions)
+	for _, tp := range partitions {
+		p := s.progress.partitions[tp]
+		delete(s.progress.partitions, tp)
+		if lost || p == nil || p.reader == "" || !s.db.connected() || !s.progress.usable() {
+			continue
+		}
+		if err := s.forgetProgress(ctx, fmt.Sprintf("reader = '%s' AND next_offset <= %d", p.reader, p.next)); err != nil {
+			s.t.Log.Warn("cannot delete the sink's progress", "table", progressTable, "err", err)
+		}
+	}
+	return nil
+}
+
+func (p *progress) usable() bool { return p.table != nil && p.table.kind != "" && !p.refused }
+
+func (s *sink) forgetProgress(ctx context.Context, condition string) error {
+	return s.db.send(ctx, []*statement{{table: s.progress.table, head: "DELETE FROM " + s.progress.table.name + " WHERE " + condition}})
+}
+
+// withoutWritten completes the records that an earlier task has written, and returns the others.
+func (s *sink) withoutWritten(ctx context.Context, records []connect.SinkRecord) ([]connect.SinkRecord, error) {
+	s.progress.frozen = false
+	skips := false
+	for i := range records {
+		m := records[i].Mark
+		p := s.progress.partitions[m.TopicPartition()]
+		if p == nil {
+			continue
+		}
+		if i == 0 || m.TopicPartition() != records[i-1].Mark.TopicPartition() {
+			p.follow(m.TopicID())
+		}
+		if p.reader == "" && p.topicID != "" {
+			if err := s.readProgress(ctx, p, m); err != nil {
+				return nil, s.failure(ctx, err)
+			}
+		}
+		p.next, skips = max(p.next, m.Offset()+1), skips || len(p.stored) > 0
+		if records[i].Time.After(p.latest) {
+			p.latest = records[i].Time
+		}
+	}
+	if !skips {
+		return records, nil
+	}
+	return slices.DeleteFunc(slices.Clone(records), func(record connect.SinkRecord) bool {
+		p := s.progress.partitions[record.Mark.TopicPartition()]
+		if p == nil || len(p.stored) == 0 {
+			return false
+		}
+		r, err := s.mapper.row(&record)
+		target := digest(r.table)
+		if err != nil || r.action == ignore {
+			return false
+		}
+		if w, has := p.stored[target]; has && record.Mark.Offset() < w.next && record.Time.UnixMilli() <= w.maxTimestamp {
+			s.t.Done(record.Mark)
+			return true
+		}
+		delete(p.stored, target)
+		return false
+	}), nil
+}
+
+// readProgress takes the first record of a partition.
+func (s *sink) readProgress(ctx context.Context, p *partitionProgress, m connect.Mark) error {
+	if err := s.ensureConnected(ctx); err != nil {
+		return err
+	}
+	if err := s.openProgress(ctx, false); err != nil {
+		return err
+	}
+	reader := digest(s.t.Connector, m.TopicID(), fmt.Sprint(m.TopicPartition().Partition))
+	condition := "reader = '" + reader + "'"
+	switch t := s.progress.table; {
+	case !s.progress.usable():
+	case !p.resumes:
+		if err := s.forgetProgress(ctx, condition); err != nil {
+			return err
+		}
+	default:
+		query := "SELECT target, next_offset, max_timestamp FROM " + t.name + " WHERE " + condition
+		rows, err := s.db.selectAll(ctx, []*statement{{table: t, head: query}})
+		if err != nil {
+			return err
+		}
+		p.stored = map[string]written{}
+		for _, r := range rows {
+			next, _ := strconv.ParseInt(r[1], 10, 64) // a row that is no number skips nothing
+			maxTimestamp, _ := strconv.ParseInt(r[2], 10, 64)
+			if next > m.Offset() {
+				p.stored[r[0]] = written{next, maxTimestamp}
+			}
+		}
+	}
+	p.reader = reader
+	return nil
+}
+
+// openProgress looks up the table of the progress, and may create it. It returns only errors that a retry may cure.
+func (s *sink) openProgress(ctx context.Context, create bool) error {
+	p := &s.progress
+	if p.refused || p.usable() || p.table != nil && !create {
+		return nil
+	}
+	t, err := s.db.lookUp(ctx, progressTable)
+	if err == nil && t.kind == "" && create {
+		sql := s.db.definition(t, progressColumns)
+		var raced bool
+		if raced, err = s.db.define(ctx, sql); err == nil {
+			s.logChange(t, sql)
+		}
+		if err == nil || raced {
+			t, err = s.db.lookUp(ctx, progressTable)
+		}
+	}
+	if err == nil && t.kind != "" { // these change nothing, and need all permissions
+		const none = " WHERE reader IS NULL"
+		err = s.db.send(ctx, []*statement{{table: t, head: "INSERT INTO " + t.name + " SELECT * FROM " + t.name + none},
+			{table: t, head: "UPDATE " + t.name + " SET next_offset = 0, max_timestamp = 0" + none}, {table: t, head: "DELETE FROM " + t.name + none}})
+	}
+	if err != nil && classify(err) == transient {
+		return err
+	}
+	p.table, p.refused = t, err != nil && create
+	if err != nil && !create {
+		p.table = &target{}
+	}
+	if p.refused {
+		const text = "the sink cannot store its progress, so a crash can stop it at a duplicate key in a table with a second unique key; " +
+			"let its user create and write the table " + progressTable
+		s.t.Log.Warn(text, "err", err)
+		s.t.Event(text, "error", err)
+	}
+	return nil
+}
+
+// progressOf returns the statements that store how far some others have written the tables with a second unique key.
+func (s *sink) progressOf(ctx context.Context, all []*statement) (notes []*statement, _ error) {
+	tuples := map[string]string{}
+	for _, st := range slices.Backward(all) {
+		if !st.table.secondKey || st.table.noRollback || s.progress.frozen {
+			continue
+		}
+		p := s.progress.partitions[st.row.mark.TopicPartition()]
+		if p == nil || p.reader == "" || tuples[p.reader+st.row.table] != "" {
+			continue
+		}
+		tuples[p.reader+st.row.table] = fmt.Sprintf("('%s', '%s', %d, %d)", p.reader, digest(st.row.table), st.row.mark.Offset()+1,
+			p.latest.UnixMilli())
+		if !p.resumes { // the progress counts only once the task has committed an offset
+			p.resumes = true
+			s.t.RequestCommit()
+		}
+	}
+	if len(tuples) == 0 {
+		return nil, nil
+	}
+	if err := s.openProgress(ctx, true); err != nil || !s.progress.usable() {
+		return nil, err
+	}
+	t, quote := s.progress.table, s.db.quote
+	tail, err := s.db.onConflict(t, []string{quote("reader"), quote("target")}, []string{quote("next_offset"), quote("max_timestamp")})
+	for _, key := range slices.Sorted(maps.Keys(tuples)) {
+		notes = append(notes, &statement{table: t, head: "INSERT INTO " + t.name + " VALUES ", tuple: tuples[key], tail: tail})
+	}
+	return notes, err
+}
+
+// failure returns the result of Put for an error that is no record's fault.
+func (s *sink) failure(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case classify(err) == transient:
+		return s.retryLater(ctx, err)
+	}
+	return s.reworded(err)
+}
