@@ -207,7 +207,7 @@ func maskedKey(r rig) {
 	r.drain()
 	r.exec("CREATE TABLE people (email text PRIMARY KEY); INSERT INTO people VALUES ('secret'); INSERT INTO a VALUES (2, 4111111111111111)")
 	r.drain()
-	r.says("It runs.*were withheld, because a mask matches")
+	r.says("were withheld, because a mask matches.*It runs")
 	r.lacks("secret")
 	r.lacks("4111111111111111")
 	r.wrote(2, `"id":2,"card":0`)

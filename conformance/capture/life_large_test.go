@@ -49,7 +49,7 @@ func secondReadOfAHiddenRow(r rig) {
 		INSERT INTO a SELECT 1, 0, array_agg(sin(i)) FROM generate_series(1, 1000) i; CREATE PUBLICATION dbz_publication FOR TABLE a`)
 	r.watch("snapshot.mode=no_data", "reselect.unavailable.values=true", "database.initial.statements=SET ROLE pg_read_all_data")
 	r.exec("UPDATE a SET n = 1")
-	r.says("It runs.*cannot be read again.*row-level security")
+	r.says("cannot be read again.*row-level security.*It runs")
 }
 
 func secondReadAfterDDL(r rig) {

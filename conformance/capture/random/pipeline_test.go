@@ -24,7 +24,7 @@ import (
 //  2. No copy lacks a row that it is meant to keep, whatever the findings say.
 //  3. Each copy is right, or a lasting finding says that it may not be. No finding is an excuse while DDL has changed no row.
 //  4. An exclusive mirror equals the source in every column that no setting hides, also after its topic has expired.
-//  5. A renamed excluded table and a detached partition get no snapshot, and a table in another letter case overwrites no row.
+//  5. A renamed excluded table and a detached partition publish no secret, and a table in another letter case overwrites no row.
 func TestRandomPipelines(t *testing.T) {
 	products := []mysqlserver.Product{postgreSQL, mysqlserver.MariaDB, mysqlserver.MySQL8}
 	first, seeds := testrun.Seed(t), setting(t, "SEEDS", 70)

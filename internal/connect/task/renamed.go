@@ -34,7 +34,8 @@ func identifiesTable(v tableVersion) bool {
 }
 
 // checkRenames takes a record before and after its transforms. It returns an error if the record may have a hidden field under a new name.
-func (g *withholder) checkRenames(ctx context.Context, mark connect.Mark, original connect.Record, record *connect.Record) error {
+// stored is the result of lookUp: a column that it withholds is not written either.
+func (g *withholder) checkRenames(ctx context.Context, stored *storedTable, mark connect.Mark, original connect.Record, record *connect.Record) error {
 	if g.hidden == nil || g.KeySchemas == nil || original.Value.Schema == nil || original.Value.Type() != connect.TypeStruct {
 		return nil
 	}
@@ -46,7 +47,9 @@ func (g *withholder) checkRenames(ctx context.Context, mark connect.Mark, origin
 	var history fieldHistory
 	_ = json.Unmarshal([]byte(g.KeySchemas.Load(key)), &history) // the first record of a table has none
 	if hash := crc32.ChecksumIEEE([]byte(strings.Join(fields, "\x00"))); !slices.Contains(history.Versions, hash) {
-		if gone, exposed := g.renameCandidates(history.Latest, fields, original, record); exposed != nil {
+		gone, exposed := g.renameCandidates(history.Latest, fields, original, record)
+		exposed = slices.DeleteFunc(exposed, func(name string) bool { return stored != nil && slices.Contains(stored.withheld, name) })
+		if len(exposed) > 0 {
 			return fmt.Errorf("record %s lacks the fields %q, which the sink hides, and has the new fields %q, which may have the same "+
 				"values. %s", mark, gone, exposed, withheldAdvice(exposed[0]))
 		}

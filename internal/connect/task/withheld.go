@@ -77,7 +77,7 @@ func (g *withholder) apply(ctx context.Context, mark connect.Mark, record *conne
 	t, original := g.lookUp(record), *record
 	keep, failed = g.transform(ctx, record)
 	if keep {
-		if err := g.checkRenames(ctx, mark, original, record); err != nil {
+		if err := g.checkRenames(ctx, t, mark, original, record); err != nil {
 			return false, nil, err
 		}
 		if keep, err = g.checkLost(mark, original, record); !keep {
