@@ -1,6 +1,7 @@
 package pgtypes
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -38,12 +39,18 @@ func (m *Mapping) interval() codec {
 	if m.intervalMode == "string" {
 		return codec{schema: logical.Named(connect.StringSchema, "time.Interval"), decode: decodeIntervalText}
 	}
-	return codec{schema: logical.Named(connect.Int64Schema, "time.MicroDuration"), decode: m.decodeIntervalMicros}
+	return codec{schema: logical.Named(connect.Int64Schema, "time.MicroDuration"), decode: func(text []byte) (connect.Value, error) {
+		v, err := decodeIntervalMicros(text)
+		if m.intervalChosen && errors.Is(err, errMonths) {
+			err = nil
+		}
+		return v, err
+	}}
 }
 
 const errMonths = envelope.Caution("the months of an interval are captured as 30.4375 days each; interval.handling.mode=string keeps them")
 
-func (m *Mapping) decodeIntervalMicros(text []byte) (connect.Value, error) {
+func decodeIntervalMicros(text []byte) (connect.Value, error) {
 	s := scanner{rest: text}
 	v := s.interval()
 	seconds := (v.years*12+v.months)*secondsPerMonth + v.days*secondsPerDay + v.seconds
@@ -51,7 +58,7 @@ func (m *Mapping) decodeIntervalMicros(text []byte) (connect.Value, error) {
 		return logical.Malformed(text, "an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
 	}
 	micros := connect.Int64Value(seconds*1e6 + v.micros)
-	if (v.years != 0 || v.months != 0) && !m.intervalChosen {
+	if v.years != 0 || v.months != 0 {
 		return micros, errMonths
 	}
 	return micros, nil
