@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/task"
 )
 
 // subscription implements jdbc.Subscription. It has the credentials of the sink's consumer, so it needs no further permission.
@@ -52,7 +53,6 @@ func (s subscription) HasConsumed(ctx context.Context, topic string) (bool, erro
 	return false, err
 }
 
-// OwnOffsets goes by the leader epoch. A task commits that of its last record, and a reset has none.
 func (s subscription) OwnOffsets(ctx context.Context) (map[connect.TopicPartition]int64, error) {
 	admin, err := s.admin()
 	if err != nil {
@@ -62,7 +62,7 @@ func (s subscription) OwnOffsets(ctx context.Context) (map[connect.TopicPartitio
 	committed, err := committedOffsets(ctx, admin, groupOf(s.connector, s.props))
 	own := map[connect.TopicPartition]int64{}
 	committed.Each(func(o kadm.OffsetResponse) {
-		if o.Err == nil && o.At >= 0 && o.LeaderEpoch >= 0 {
+		if o.Err == nil && task.IsOwnCommit(o.Offset) {
 			own[connect.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.At
 		}
 	})

@@ -107,6 +107,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		Assigned: func(added []cursor.Partition) { r.inLoop(func() { r.assigned(added) }) },
 		Revoked:  func(gone []cursor.Partition, lost bool) { r.inLoop(func() { r.revoked(gone, lost) }) },
 		Prepare:  r.prepare,
+		Metadata: func(cursor.Partition) string { return commitMetadata },
 	})
 	r.growth.pool = work.Process().Converted
 	defer r.growth.close()
