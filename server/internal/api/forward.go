@@ -32,8 +32,9 @@ func forward[P wire.Message](c *call, request P, refuse func(request P, code kaf
 	caller := c.caller()
 	caller.Late = new(bool)
 	response, err := c.t.o.Forwarder.Forward(ctx, caller, request, version)
-	if c.t.ofBroker && (*caller.Late || kafka.CodeOf(err) == kafka.RequestTimedOut) {
-		c.DropQueued() // a queued DeleteTopics could otherwise delete a topic that its client has created again through another broker
+	unanswered := kafka.CodeOf(err) == kafka.RequestTimedOut || *caller.Late && err != nil
+	if c.t.ofBroker && (unanswered || *caller.Late && createdByOthers(c.image, c.t.o.Image(), response)) {
+		c.DropQueued() // see queued.go
 	}
 	if err != nil {
 		return refuse(request, kafka.CodeOf(err), kafka.MessageOf(err))

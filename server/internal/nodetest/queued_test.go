@@ -30,14 +30,14 @@ func countResponses(conn net.Conn) (n int) {
 
 // The client never closes its connection here, as when the network does not deliver the close. While its DeleteTopics waits, it may have
 // deleted the topic through another broker, and created it again.
-func TestARequestBehindOneThatWaitedForTheControllerDoesNotRun(t *testing.T) {
+func TestARequestBehindOneThatTimedOutDoesNotRun(t *testing.T) {
 	for name, c := range map[string]struct {
 		outage    time.Duration
 		timeoutMs int32 // of the first request
 		responses int
 	}{
 		"the controller answers at once": {0, 30_000, 2},
-		"the controller answers late":    {time.Second, 30_000, 1},
+		"the controller answers late":    {time.Second, 30_000, 2},
 		"the first request times out":    {time.Second, 100, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
