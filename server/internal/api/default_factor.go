@@ -17,13 +17,13 @@ import (
 const brokersPoll = 50 * time.Millisecond
 
 // awaitBrokers delays the creation of topics with the default replication factor while the other voters of a new cluster have yet to
-// register as brokers, because the topics would keep too few replicas. A voter may never become a broker. So the wait ends brokersWait
-// after this listener began to serve, and leaves half of the request's timeout for the creation.
+// register as brokers, because the topics would keep too few replicas. A voter may never become a broker. So only a cluster without
+// topics counts as new, the wait ends brokersWait after this listener began to serve, and it leaves half of the request's timeout.
 func (t *Table) awaitBrokers(ctx context.Context, request *wire.CreateTopicsRequest, voters []int32) {
 	usesDefault := func(t wire.CreateTopicsRequestTopics) bool {
 		return t.ReplicationFactor == -1 && len(t.Assignments) == 0
 	}
-	if t.ownDefault(controller.DefaultFactorKey) != -1 || !slices.ContainsFunc(request.Topics, usesDefault) {
+	if t.ownDefault(controller.DefaultFactorKey) != -1 || t.o.Image().NumTopics() > 0 || !slices.ContainsFunc(request.Topics, usesDefault) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(brokersWait-time.Since(t.opened), time.Duration(request.TimeoutMs)*time.Millisecond/2))

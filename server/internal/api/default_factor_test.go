@@ -46,3 +46,17 @@ func TestATopicWaitsForTheVotersOfANewCluster(t *testing.T) {
 		})
 	}
 }
+
+// Voter 3 is only a controller, which a node that has just restarted cannot know.
+func TestAClusterWithTopicsDoesNotWaitForVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(t)
+		g.apply(aBroker(1, "one", false), aBroker(2, "two", false), &wire.TopicRecord{Name: "old", TopicID: [16]byte{7}})
+		g.o.Image = func() *metadata.Image { return g.image }
+		begun, topics := time.Now(), []wire.CreateTopicsRequestTopics{{Name: "t", ReplicationFactor: -1}}
+		New(g.o).awaitBrokers(t.Context(), &wire.CreateTopicsRequest{TimeoutMs: 60_000, Topics: topics}, []int32{1, 2, 3})
+		if waited := time.Since(begun); waited != 0 {
+			t.Errorf("the request waited for %v", waited)
+		}
+	})
+}
