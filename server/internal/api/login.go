@@ -37,6 +37,7 @@ type entrance struct {
 	// storedUser is the user whose removal ends the connection, or "". It is set if a stored SCRAM credential has authenticated the
 	// client. The owner of a delegation token need not have one, and a mistaken removal of the nodes' user must not split the cluster.
 	storedUser string
+	userOffset int64 // tells storedUser from a later user of the same name
 }
 
 // againAfter is the shortest time between two renewals of a login. The first renewal may come at any time: a client whose token
@@ -69,7 +70,7 @@ func (d *Door) Handle(r *listener.Request) {
 		d.authenticate(r, v)
 	case v.inside && !v.until.IsZero() && r.Received.After(v.until):
 		r.Fail(errors.New("the SASL session has expired (connections.max.reauth.ms), and the client did not reauthenticate"))
-	case v.storedUser != "" && !d.sasl.HasCredential(v.storedUser):
+	case v.storedUser != "" && d.sasl.IsRemoved(v.storedUser, v.userOffset):
 		r.Fail(errors.New("the user has been removed"))
 	case v.inside || key == wire.KeyApiVersions:
 		d.t.Handle(r)
@@ -169,7 +170,7 @@ func (d *Door) next(r *listener.Request, v *entrance, said []byte) ([]byte, erro
 	v.exchange, v.inside, v.until, v.byToken = nil, true, time.Time{}, session.ByToken
 	v.storedUser = ""
 	if session.ByCredential && !d.sasl.IsOwnUser(v.mechanism, user) {
-		v.storedUser = user
+		v.storedUser, v.userOffset = user, session.UserOffset
 	}
 	if lifetime := d.sasl.Lifetime(v.mechanism); lifetime > 0 {
 		v.until = r.Received.Add(lifetime)

@@ -134,6 +134,8 @@ type Session struct {
 	ByToken bool
 	// ByCredential says that a SCRAM credential of the user's has authenticated the client.
 	ByCredential bool
+	// UserOffset is that credential's metadata.ScramCredential.UserOffset.
+	UserOffset int64
 }
 
 // lasting is the Session of a login by a password.

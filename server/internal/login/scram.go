@@ -167,7 +167,7 @@ func (e *scram) last(said string) ([]byte, string, error) {
 // Session implements Exchange.
 func (e *scram) Session() Session {
 	if e.token == nil {
-		return Session{ByCredential: true}
+		return Session{ByCredential: true, UserOffset: e.credential.UserOffset}
 	}
 	return Session{Until: time.UnixMilli(e.token.ExpirationTimestamp), ByToken: true}
 }
@@ -178,7 +178,11 @@ func saslName(text string) (string, bool) {
 	return name, strings.Count(text, "=") == strings.Count(text, "=2C")+strings.Count(text, "=3D")
 }
 
-// HasCredential reports whether a user has a credential for any SCRAM mechanism.
-func (s *SASL) HasCredential(user string) bool {
-	return s.credential(user, scramNumber(scramSHA512)) != nil || s.credential(user, scramNumber(scramSHA256)) != nil
+// IsRemoved reports whether a user has lost all its SCRAM credentials since a login with that Session.UserOffset, even if it has new ones.
+func (s *SASL) IsRemoved(user string, userOffset int64) bool {
+	c := s.credential(user, scramNumber(scramSHA512))
+	if c == nil {
+		c = s.credential(user, scramNumber(scramSHA256))
+	}
+	return c == nil || c.UserOffset > userOffset
 }

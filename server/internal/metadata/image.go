@@ -382,6 +382,9 @@ type ScramCredential struct {
 	StoredKey  []byte
 	ServerKey  []byte
 	Iterations int32
+	// UserOffset rises when a user is removed and created again, and stays when its password changes. It is an offset of the metadata log
+	// from before the user's creation, or 0 for a user from a snapshot. Without it, an idle connection would outlast its user's removal.
+	UserOffset int64
 }
 
 func (c *ScramCredential) compare(other *ScramCredential) int {

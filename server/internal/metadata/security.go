@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -51,7 +52,11 @@ func (d *Delta) copyScramOnWrite() {
 
 func (d *Delta) replayScram(m *wire.UserScramCredentialRecord) error {
 	d.copyScramOnWrite()
-	d.next.scram.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations})
+	userOffset := d.base.Offset() + 1
+	if known := cmp.Or(d.next.ScramCredential(m.Name, 1), d.next.ScramCredential(m.Name, 2)); known != nil { // of either mechanism
+		userOffset = known.UserOffset
+	}
+	d.next.scram.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations, userOffset})
 	markTouched(&d.touched.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }

@@ -19,12 +19,14 @@ import (
 // The client does not repeat a request to a given broker, so one that succeeds has used the connection from before the change.
 func TestOnlyTheRemovalOfAStoredUserEndsItsConnections(t *testing.T) {
 	const sha256, sha512 = kadm.ScramSha256, kadm.ScramSha512
+	const addedAgain = "a removed user that is added again"
 	for name, c := range map[string]struct {
 		user, login string
 		remove      []kadm.ScramMechanism // none: the password changes
 		stays       bool
 	}{
 		"a removed user":                  {"ada", "SCRAM", []kadm.ScramMechanism{sha256, sha512}, false},
+		addedAgain:                        {"ada", "SCRAM", []kadm.ScramMechanism{sha256, sha512}, false},
 		"a changed password":              {"ada", "SCRAM", nil, true},
 		"a user with another mechanism":   {"ada", "SCRAM", []kadm.ScramMechanism{sha256}, true},
 		"the user of the nodes":           {"node", "SCRAM", []kadm.ScramMechanism{sha256, sha512}, true},
@@ -70,6 +72,9 @@ func TestOnlyTheRemovalOfAStoredUserEndsItsConnections(t *testing.T) {
 				must(access.SetPassword(t.Context(), admin, c.user, "another", sha256, sha512))
 			}
 			must(access.RemovePassword(t.Context(), admin, c.user, c.remove...))
+			if name == addedAgain {
+				must(access.SetPassword(t.Context(), admin, c.user, "another", sha256, sha512))
+			}
 			if err := request(); (err == nil) != c.stays {
 				t.Errorf("%s: the next request ends with %v", name, err)
 			}
