@@ -168,7 +168,8 @@ var (
 		Code:     "tier.hole",
 		Severity: Error,
 		Meaning:  "Records that the cluster has not deleted are missing from object storage, and consumers get an error for them.",
-		Remedy: "Put the objects back, and exempt them from the store's lifecycle rules. A minute later, run `millrace cluster verify {topic}` " +
+		Remedy: "If tier.locations_differ is reported too, correct that first: the objects may only be in another location. Otherwise " +
+			"put the objects back, and exempt them from the store's lifecycle rules. A minute later, run `millrace cluster verify {topic}` " +
 			"again. To accept the loss, run kafka-delete-records with the first offset after the gap; this also deletes all earlier records.",
 	})
 	TierStartMissing = define(Kind{

@@ -147,11 +147,7 @@ func (j *judgement) partition(p PartitionView) {
 	}
 	switch {
 	case p.Leader < 0 && len(p.Uncompared) > 0:
-		report(PartitionNoLeader, false, "is without a leader: the log on %[1]s may be restored, after a crash with "+
-			"unclean.shutdown.trust.enable=false, and no other replica has confirmed it. Start all of %[2]s. If that is impossible or "+
-			"does not help, `millrace kafka-leader-election --election-type unclean --topic %[3]s --partition %[4]d` accepts that log; "+
-			"if its disk was restored, stop %[1]s first, so that the longest other log is elected",
-			brokers(p.Uncompared), brokers(p.Replicas), p.Topic, p.Partition)
+		report(PartitionNoLeader, false, "is without a leader: %s", j.comparisonChoices(p))
 	case p.Leader < 0:
 		report(PartitionNoLeader, false, "is without a leader; its replicas are on %s", brokers(p.Replicas))
 	case len(p.InSync) < min(p.MinInSync, factor):
@@ -160,6 +156,19 @@ func (j *judgement) partition(p PartitionView) {
 	case len(behind) > 0:
 		report(PartitionUnderReplicated, expected, "is not in sync on %s", brokers(behind))
 	}
+}
+
+// comparisonChoices says why a partition waits for a comparison of logs, and what an operator can do. While a replica is down, the other
+// running logs are usually shorter, so it must not suggest them.
+func (j *judgement) comparisonChoices(p PartitionView) string {
+	eligible := brokers(p.Uncompared)
+	cause := "the log on " + eligible + " may be restored, after a crash with unclean.shutdown.trust.enable=false"
+	elect := fmt.Sprintf("`millrace kafka-leader-election --election-type unclean --topic %s --partition %d`", p.Topic, p.Partition)
+	if down := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !j.nodes[id].Down }); len(down) > 0 {
+		return fmt.Sprintf("%s. Start %s, so that the logs can be compared. If that is impossible, %s accepts that log", cause, brokers(down), elect)
+	}
+	return fmt.Sprintf("%s, and another log is corrupt, or longer with a later leader epoch. %s accepts the log on %s. Only if its disk was "+
+		"restored and no replica is corrupt, stop %s first, so that the longest other log is elected", cause, elect, eligible, eligible)
 }
 
 func brokers(ids []int32) string {

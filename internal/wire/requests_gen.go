@@ -6184,6 +6184,7 @@ type BrokerHeartbeatRequest struct {
 	LogEnds               []BrokerHeartbeatRequestLogEnds
 	Objections            []BrokerHeartbeatRequestObjections
 	Unreachable           bool
+	Distrusted            bool
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -6224,6 +6225,8 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 29)
 		case tag == 20015:
 			m.Unreachable = r.Bool()
+		case tag == 20016:
+			m.Distrusted = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -6268,6 +6271,10 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasUnreachable := m.Unreachable
 	if hasUnreachable {
+		tags++
+	}
+	hasDistrusted := m.Distrusted
+	if hasDistrusted {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -6326,6 +6333,12 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20015)
 		at := len(dst)
 		dst = appendBool(dst, m.Unreachable)
+		dst = closeTag(dst, at)
+	}
+	if hasDistrusted {
+		dst = openTag(dst, 20016)
+		at := len(dst)
+		dst = appendBool(dst, m.Distrusted)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -7905,6 +7905,7 @@ type BrokerHeartbeatResponse struct {
 	HandOvers      []BrokerHeartbeatResponseHandOvers
 	LogStarts      []BrokerHeartbeatResponseLogStarts
 	Probe          []int32
+	KnowsDistrust  bool
 }
 
 func NewBrokerHeartbeatResponse() *BrokerHeartbeatResponse {
@@ -7941,6 +7942,8 @@ func (m *BrokerHeartbeatResponse) Decode(r *Reader, version int16) {
 			m.LogStarts = decodeArray[BrokerHeartbeatResponseLogStarts](r, version, true, never, 37)
 		case tag == 20015:
 			m.Probe = r.int32s(true, never)
+		case tag == 20016:
+			m.KnowsDistrust = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -7977,6 +7980,10 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasProbe := len(m.Probe) > 0
 	if hasProbe {
+		tags++
+	}
+	hasKnowsDistrust := m.KnowsDistrust
+	if hasKnowsDistrust {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -8020,6 +8027,12 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20015)
 		at := len(dst)
 		dst = appendInt32s(dst, m.Probe, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasKnowsDistrust {
+		dst = openTag(dst, 20016)
+		at := len(dst)
+		dst = appendBool(dst, m.KnowsDistrust)
 		dst = closeTag(dst, at)
 	}
 	return dst

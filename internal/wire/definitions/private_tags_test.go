@@ -22,6 +22,7 @@ var privateTags = map[string][]string{
 	},
 	"the tag asks for more in the response, and the sender sees that it is missing": {
 		"AlterReplicaLogDirs: recopy",
+		"BrokerHeartbeat: distrusted",
 		"DescribeCluster: processes findings submission",
 		"DescribeCluster: clients usage inspect",
 		"DescribeConfigs: link",
@@ -71,7 +72,7 @@ var privateResponseTags = map[string][]string{
 		"DescribeShareGroupOffsets: waiting",
 	},
 	"only nodes send the request, or that form of it": {
-		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts probe",
+		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts probe knows_distrust",
 		"Envelope: metadata_offset",
 		"Fetch: flush_awaited basis doubt history_id",
 		"FetchSnapshot: raft_index",

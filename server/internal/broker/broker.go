@@ -186,6 +186,9 @@ func (b *Broker) live(ctx context.Context) {
 				b.obey(r)
 			}
 			b.answered(response, err)
+			if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && err == nil {
+				b.noteDistrust(heartbeat, r)
+			}
 			continue
 		}
 		if wake.IsZero() {

@@ -263,7 +263,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	if changed {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
-	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
+	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop, KnowsDistrust: r.Distrusted}
 	// These steps repair partitions after a disk was, or may have been, restored from an older copy (restored_dirs.go,
 	// restored_metadata.go, distrusted.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image

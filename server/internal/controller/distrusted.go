@@ -86,8 +86,8 @@ func (c *partitionChange) trust(id int32) {
 	c.distrusted = func(other int32) bool { return other != id && distrusted(other) }
 }
 
-// compareLogs returns the best of some reported logs, of which at least one is eligible. complete says whether all replicas have
-// reported. certain is false if the winner may lack committed records.
+// compareLogs returns the best of some reported logs, of which at least one is eligible. complete says whether all registered
+// brokers of the partition have reported. certain is false if the winner may lack committed records.
 func compareLogs(p *metadata.Partition, logs []logEnd, complete bool) (winner logEnd, certain bool) {
 	eligible := slices.DeleteFunc(slices.Clone(logs), func(e logEnd) bool { return !electable(p, e.broker) })
 	own := longestLog(eligible)
@@ -95,7 +95,7 @@ func compareLogs(p *metadata.Partition, logs []logEnd, complete bool) (winner lo
 		return own, true
 	}
 	// The only eligible log may be restored. An ineligible log replaces it only if it provably has all of its records.
-	candidates, certain := []logEnd{own}, complete
+	candidates, certain := []logEnd{own}, complete && len(p.ISR)+len(p.ELR) == 1 // an unregistered broker may have had more
 	for _, e := range logs {
 		switch {
 		case e.offset <= own.offset:

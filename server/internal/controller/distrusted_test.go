@@ -205,3 +205,13 @@ func TestACrashedReplicaWithoutFsyncIsNotEligible(t *testing.T) {
 	k.restartAfterCrash(3)
 	k.expect("alone", "leader=-1 isr=[] recovering")
 }
+
+func TestUnregisteringAnEligibleBrokerConfirmsNoLog(t *testing.T) {
+	k := newThreeReplicas(t, "2", true)
+	k.stopAll(1, 2, 3)
+	k.restartAfterCrash(1, 2)
+	k.must(&wire.UnregisterBrokerRequest{BrokerID: 3})
+	k.reportEnd(1, 0, 5)
+	k.reportEnd(2, 0, 10)
+	k.expectLeader("without the second eligible replica", kafka.NoNode)
+}

@@ -130,7 +130,6 @@ func (d *logDir) forEachReplica(do func(*Partition, *wakeList)) {
 // The following methods implement logdir.Host, through which a log directory reads settings and reports failures.
 
 func (d *logDir) Notices() logdir.Notices { return newWakeList() }
-func (d *logDir) BrokerEpoch() int64      { return d.manager.brokerEpoch.Load() }
 
 func (d *logDir) ProducerExpiration() time.Duration {
 	return time.Duration(d.manager.expiration.now.Load())

@@ -118,7 +118,7 @@ func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 // followers, the objections of replicas to their leader epochs, and the log ends of leaderless replicas. It reads memory only.
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
-	r.Unreachable = len(m.UnreachableFrom()) > 0
+	r.Unreachable, r.Distrusted = len(m.UnreachableFrom()) > 0, m.isDistrusted()
 	s := &m.reports
 	s.mu.Lock()
 	for _, key := range sortedKeys(s.objections) {

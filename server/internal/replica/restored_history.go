@@ -96,6 +96,21 @@ func (m *Manager) RegistersDistrusted() bool {
 	return !m.history.mustRegisterUntrusted && m.broker.DistrustsUncleanStop && m.PreviousBrokerEpoch() < 0
 }
 
+// isDistrusted reports whether the metadata marks this incarnation of the broker as distrusted.
+func (m *Manager) isDistrusted() bool {
+	b := m.image.Load().Broker(m.nodeID)
+	return b != nil && b.Distrusted && b.Epoch == m.brokerEpoch.Load()
+}
+
+// BrokerEpoch returns the epoch for the marker of a clean shutdown. A distrusted broker writes -1, because after a rollback the next
+// controller would take the clean shutdown for proof that its logs are complete.
+func (d *logDir) BrokerEpoch() int64 {
+	if d.manager.isDistrusted() {
+		return -1
+	}
+	return d.manager.brokerEpoch.Load()
+}
+
 // watchHistory maintains the marker file of a broker that started without metadata. It renames unregisteredFile to uncomparedFile at
 // once, because it first runs after a metadata image has shown the broker's registration. It removes uncomparedFile when all replicas
 // are in sync. If a change of the file fails or is lost in a crash, the next start only repeats the untrusted registration or the

@@ -100,7 +100,7 @@ func init() {
 				s.cluster.KillNode(1)
 				s.cluster.KillNode(2)
 				s.cluster.StartNode(1)
-				s.seeSaying("topic/orders/partition/0", "the log on broker 1 may be restored")
+				s.seeSaying("topic/orders/partition/0", "trust.enable=false. Start broker 2")
 				s.millrace("kafka-leader-election", "--bootstrap-server", s.bootstrap(),
 					"--election-type", "unclean", "--topic", "orders", "--partition", "0")
 				s.await("the election", func() bool { return s.leader("orders", 0) == 1 })
