@@ -85,7 +85,7 @@ func inConfluentsKeys(c connect.Config) connect.Config {
 	out := connect.Config{}.With(
 		"pk.mode", strings.Replace(primaryMode.Get(c), "record_header", "record_value", 1), // has the same checks
 		"pk.fields", strings.Join(primaryFields.Get(c), ","), "table.name.format", collection.Get(c),
-		"auto.create", evolves, "auto.evolve", evolves, "db.timezone", useZone.Get(c), "replace.null.with.default", "false",
+		"auto.create", evolves, "auto.evolve", evolves, "db.timezone", useZone.Get(c),
 		"batch.size", strconv.Itoa(flushSize.Get(c)), "max.retries", strconv.Itoa(flushRetries.Get(c)),
 		"retry.backoff.ms", fmt.Sprint(flushDelay.Get(c).Milliseconds()), "unavailable.value.placeholder", placeholderKey.Get(c))
 	const same = "connection.url connection.password insert.mode delete.enabled trim.sensitive.log topics transforms " +
@@ -129,6 +129,10 @@ func newDebeziumSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 		return nil, err
 	}
 	s.encoder.debezium = true
+	// This class lacks replace.null.with.default. A null that a key's converter or a setting has kept must not reach the row of the default.
+	_, json := c.Lookup("value.converter.replace.null.with.default")
+	_, registry := c.Lookup("value.converter.ignore.default.for.nullables")
+	s.mapper.keyDefaults = primaryMode.Get(c) == "record_value" && !json && !registry
 	s.strict, s.terms, s.mapper.mode = true, debeziumTerms, primaryMode.Get(c)
 	s.mapper.events = &eventRules{applyTruncates.Get(c), includeFields.Get(c), excludeFields.Get(c), s.encoder.zone, applyTruncates.IsSet(c)}
 	return s, nil

@@ -71,3 +71,21 @@ func FuzzLogicalTypes(f *testing.F) {
 		}
 	})
 }
+
+func TestANullInAKeyFromTheValueBecomesTheDefault(t *testing.T) {
+	region := connect.Field{Name: "region", Schema: connect.StringSchema.Optional().WithDefault(connect.StringValue("eu"))}
+	d := connect.Struct(connect.StructOf("", region, connect.Field{Name: "other", Schema: region.Schema}), connect.Value{}, connect.Value{})
+	for settings, replaced := range map[string]bool{
+		"record_value": true, "record_key": false, "record_value; value.converter.replace.null.with.default=false": false,
+		"record_value; value.converter.ignore.default.for.nullables=true": false,
+	} {
+		s, err := newDebeziumSink(parsed(t, DebeziumSink.Config, "primary.key.fields=region; primary.key.mode="+settings), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := s.mapper.row(&connect.SinkRecord{Record: connect.Record{Key: d, Value: d}})
+		if err != nil || r.fields[0].value.Equal(connect.StringValue("eu")) != replaced || !r.fields[1].value.IsNull() {
+			t.Errorf("%s: %v, %v", settings, r.fields, err)
+		}
+	}
+}
