@@ -29,6 +29,7 @@ var commonCases = map[string]func(*testing.T, anyDatabase){
 	"Defaults": testDefaults, "ExistingColumns": testExistingColumns, "IntendedText": testIntendedText, "MissingRows": testMissingRows,
 	"LetterCase": testLetterCase, "Cascades": testCascades, "ReplayWithASecondKey": testReplayWithASecondKey,
 	"ProgressThatCannotBeStored": testProgressThatCannotBeStored, "UnchangedWithoutAPlaceholder": testUnchangedWithoutAPlaceholder,
+	"ReplayWithForeignKeys": testReplayWithForeignKeys,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {

@@ -120,6 +120,38 @@ func testReplayWithASecondKey(t *testing.T, db anyDatabase) {
 	}
 }
 
+// Another task writes a row of leaf, and would skip its record after the crash. So the deletion before it must not cascade again.
+func testReplayWithForeignKeys(t *testing.T, db anyDatabase) {
+	db.exec(`CREATE TABLE shop_t (id INT PRIMARY KEY);
+		CREATE TABLE middle (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop_t (id) ON DELETE CASCADE);
+		CREATE TABLE leaf (id INT PRIMARY KEY, m INT UNIQUE, FOREIGN KEY (m) REFERENCES middle (id) ON DELETE CASCADE)`)
+	records := slices.Concat(changeEvent("c", 1), changeEvent("d", 1), changeEvent("c", 1))
+	w := &simulatedWorker{topicID: 1}
+	k := w.sink(t, db)
+	k.Put(records...)
+	db.exec("INSERT INTO middle VALUES (1); INSERT INTO leaf VALUES (1, 1)")
+	k.Crash()
+	w.sink(t, db).Put(append(slices.Clone(records), changeEvent("c", 2)...)...)
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(1) (2)")
+	db.expect("SELECT * FROM leaf", "(1,1)")
+}
+
+func testProgressInAPublishedDatabase(t *testing.T, db *database) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 INT UNIQUE); CREATE SCHEMA other")
+	for i, c := range []struct{ covers, tables string }{
+		{"ALL TABLES", "(0)"}, {"TABLES IN SCHEMA public", "(0)"}, {"TABLE shop_t, TABLES IN SCHEMA other", "(1)"},
+	} {
+		db.exec("DROP PUBLICATION IF EXISTS p; CREATE PUBLICATION p FOR " + c.covers)
+		k := (&simulatedWorker{topicID: 1}).sink(t, db)
+		k.Put(changeEvent("c", int32(i), sdk.Int32(int32(i)))...)
+		db.expect("SELECT count(*) FROM pg_class WHERE relname = 'millrace_sink_progress'", c.tables)
+		if c.tables == "(0)" {
+			mentions(t, k.log.String(), "cannot store its progress", "the publication p")
+		}
+	}
+	db.expect("SELECT count(*) FROM shop_t", "(3)")
+}
+
 // Another table has the name that the sink needs for its progress.
 func testProgressThatCannotBeStored(t *testing.T, db anyDatabase) {
 	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 VARCHAR(9) UNIQUE); CREATE TABLE millrace_sink_progress (other INT)")

@@ -35,7 +35,7 @@ func TestPostgres(t *testing.T) {
 		"WidenedColumns": testWidenedColumns, "SinksInWorker": testSinksInWorker, "RetryLimit": testRetryLimit,
 		"ManyShapes": testManyShapes, "Encoding": testEncoding, "RetriedKeyChange": testRetriedKeyChange,
 		"RevokedKeyChange": testRevokedKeyChange, "NumbersForTimes": testNumbersForTimes, "LargeRows": testPostgresLargeRows,
-		"Vectors": testPostgresVectors,
+		"Vectors": testPostgresVectors, "ProgressInAPublishedDatabase": testProgressInAPublishedDatabase,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

@@ -72,6 +72,10 @@ type writer interface {
 	lookUp(ctx context.Context, name string) (*target, error)
 	// references returns the foreign keys by which a deletion from a table changes other rows.
 	references(ctx context.Context, t *target) ([]foreignKey, error)
+	// links returns all foreign keys that the user can see.
+	links(ctx context.Context) ([]link, error)
+	// checkUnpublished fails if a new table in the default schema would be replicated to subscribers that lack it.
+	checkUnpublished(ctx context.Context) error
 	// respells reports whether other names than this one may reach a table that has it.
 	respells(name string) bool
 	// column finds the column of a field.

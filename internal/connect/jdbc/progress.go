@@ -21,7 +21,7 @@ import (
 //   - the record is not newer than those that were written. Otherwise a failover has given its offset to another record.
 //
 // A task also deletes the rows when it gives up a partition, since the offsets can be reset only after that.
-// If the database refuses the table, the sink writes records again, as it does in other tables.
+// If the database refuses the table, or a publication would cover it, the sink writes records again, as it does in other tables.
 const progressTable = "millrace_sink_progress"
 
 // The columns reader and target have hashes: of the connector, the topic's id and the partition, and of the table's name.
@@ -38,6 +38,9 @@ type progress struct {
 	// frozen stops the progress for the rest of a Put. Without it: 1. a record is rejected, 2. a later one is written, 3. the worker crashes
 	// before it has stored the finding or the dead-letter record, 4. both records are skipped.
 	frozen bool
+
+	linked     map[string]bool // the ids of the tables that foreign keys connect to one with a second unique key
+	linkedRead time.Time
 }
 
 type partitionProgress struct {
@@ -197,6 +200,9 @@ func (s *sink) openProgress(ctx context.Context, create bool) error {
 	}
 	t, err := s.db.lookUp(ctx, progressTable)
 	if err == nil && t.kind == "" && create {
+		err = s.db.checkUnpublished(ctx)
+	}
+	if err == nil && t.kind == "" && create {
 		sql := s.db.definition(t, progressColumns)
 		var raced bool
 		if raced, err = s.db.define(ctx, sql); err == nil {
@@ -220,22 +226,29 @@ func (s *sink) openProgress(ctx context.Context, create bool) error {
 	}
 	if p.refused {
 		const text = "the sink cannot store its progress, so a crash can stop it at a duplicate key in a table with a second unique key; " +
-			"let its user create and write the table " + progressTable
+			"create the table " + progressTable + ", first in any subscribers of the database, and let the sink's user write it"
 		s.t.Log.Warn(text, "err", err)
 		s.t.Event(text, "error", err)
 	}
 	return nil
 }
 
-// progressOf returns the statements that store how far some others have written the tables with a second unique key.
+// progressOf returns the statements that store how far some others have written the tables that need progress.
 func (s *sink) progressOf(ctx context.Context, all []*statement) (notes []*statement, _ error) {
 	tuples := map[string]string{}
+	var needless *target // saves work for the further rows of such a table
 	for _, st := range slices.Backward(all) {
-		if !st.table.secondKey || st.table.noRollback || s.progress.frozen {
+		if st.table.noRollback || s.progress.frozen || st.table == needless {
 			continue
 		}
 		p := s.progress.partitions[st.row.mark.TopicPartition()]
 		if p == nil || p.reader == "" || tuples[p.reader+st.row.table] != "" {
+			continue
+		}
+		if needed, err := s.needsProgress(ctx, st.table); err != nil {
+			return nil, err
+		} else if !needed {
+			needless = st.table
 			continue
 		}
 		tuples[p.reader+st.row.table] = fmt.Sprintf("('%s', '%s', %d, %d)", p.reader, digest(st.row.table), st.row.mark.Offset()+1,
