@@ -154,6 +154,7 @@ func TestChanges(t *testing.T) {
 		{onlyV + "column.mask.with.2.chars=.*id", "u 1,a,2 2,a,2", ""},
 		{"column.mask.with.2.chars=.*id message.key.columns=.*:n", "c 1,a,2", "{n:2} c null {id:null,v:a,n:2}"},
 		{onlyV + "column.truncate.to.2.chars=.*", "c 1,é😀,2", "{id:1} c null {v:é}"},
+		{onlyV + "unavailable.value.placeholder=ab", "u 1,~,2", "{id:1} u null {v:unsent} __millrace.unchanged=v __millrace.placeholder=hex:6162"},
 		{onlyV + "column.truncate.to.2.chars=.*", "u 1,~,2", "{id:1} u null {v:unsent} __millrace.unchanged=v"},
 		{onlyV + "column.mask.hash.SHA-256.with.salt.pepper=.*v", "c 1,é😀,2", "{id:1} c null {v:86a68953}"},
 		{onlyV + "column.mask.hash.v2.MD5.with.salt.a.b=.*v", "c 1,é😀,2", "{id:1} c null {v:0cfeacc5}"},

@@ -52,6 +52,8 @@ type Frame struct {
 	SharesTopic func(schema, table string) bool
 	// HiddenColumns returns the columns that the connector's transforms mask or remove in the records of a topic. It may be nil.
 	HiddenColumns func(topic string) []string
+
+	placeholder []connect.Header // the result of placeholderHeader
 	// ReportLoss gets each column that has had an ErrZeroDate. It may be nil.
 	ReportLoss func(connect.Loss)
 	// LogsCascades is set for a MySQL server whose binlog has the changes that foreign keys make.
@@ -86,7 +88,7 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
-		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail",
+		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail", placeholder: placeholderHeader(c),
 	}
 	if r.err != nil {
 		return nil, r.err

@@ -1,10 +1,12 @@
 package envelope
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/unavailable"
 )
 
 // The source must not stop at a value that it cannot convert or fetch, because the database keeps its log meanwhile. It sends a substitute,
@@ -14,6 +16,8 @@ const (
 	LostHeader = "__millrace.lost"
 	// UnchangedHeader names the fields whose large values an update has neither changed nor sent. Those that LostHeader lacks have the placeholder.
 	UnchangedHeader = "__millrace.unchanged"
+	// PlaceholderHeader accompanies UnchangedHeader if unavailable.value.placeholder is not the default. It has that setting, and no names.
+	PlaceholderHeader = "__millrace.placeholder"
 )
 
 // FieldsIn returns the names in one of these headers, or nil.
@@ -23,6 +27,26 @@ func FieldsIn(headers []connect.Header, key string) []string {
 		return nil
 	}
 	return strings.Split(headers[at].Value.Value.String(), ",") // a converter may have taken a name for a number
+}
+
+// placeholderHeader returns a PlaceholderHeader or nothing. It uses the form "hex:", which no converter takes for another type.
+func placeholderHeader(c connect.Config) []connect.Header {
+	text, set := c.Lookup("unavailable.value.placeholder")
+	if !set || text == unavailable.Default {
+		return nil
+	}
+	if !strings.HasPrefix(text, "hex:") {
+		text = "hex:" + hex.EncodeToString([]byte(text))
+	}
+	return []connect.Header{{Key: PlaceholderHeader, Value: connect.String(text)}}
+}
+
+// PlaceholderOf returns the placeholder of the source that has made a record.
+func PlaceholderOf(headers []connect.Header) unavailable.Placeholder {
+	if custom := FieldsIn(headers, PlaceholderHeader); custom != nil {
+		return unavailable.New(custom[0])
+	}
+	return unavailable.New(unavailable.Default)
 }
 
 // substitutes returns the headers for the last result of Row.
@@ -41,6 +65,9 @@ func (w *Writer) substitutes() (headers []connect.Header) {
 	}
 	add(LostHeader, w.substituted)
 	add(UnchangedHeader, w.unchanged)
+	if FieldsIn(headers, UnchangedHeader) != nil {
+		headers = append(headers, w.frame.placeholder...)
+	}
 	return headers
 }
 

@@ -15,6 +15,10 @@ import (
 
 // transform applies the chain to a record; keep false leaves it out.
 func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err error) {
+	if len(s.Steps) > 0 && envelope.FieldsIn(r.Headers, envelope.LostHeader) != nil {
+		original := *r
+		defer s.forgetRemoved(&original, r)
+	}
 	return s.applySteps(ctx, s.Steps, r)
 }
 

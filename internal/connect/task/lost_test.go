@@ -47,7 +47,8 @@ func TestWhatASinkDoesWithALostValue(t *testing.T) {
 		g := withholder{sink: &sink{Sink: s, hidden: s.hiddenFields(), task: keepingTask{keeps: c.keeps}}}
 		keep, tolerable, err := g.apply(t.Context(), mark, r)
 		got := map[bool]string{true: "written", false: "skipped"}[keep]
-		if err != nil && BadRecordIn(err.Error()).Offset() == 7 && strings.Contains(err.Error(), "lost.values.handling.mode") {
+		if err != nil && BadRecordIn(err.Error()).Offset() == 7 && strings.Contains(err.Error(), "lost.values.handling.mode") &&
+			strings.Contains(err.Error(), "interval.handling.mode") {
 			got = "failed"
 		}
 		if len(s.Losses.pending) > 0 {
@@ -55,6 +56,64 @@ func TestWhatASinkDoesWithALostValue(t *testing.T) {
 		}
 		if got != c.want || tolerable != nil {
 			t.Errorf("%+v: the record is %s: %v, %v", c, got, tolerable, err)
+		}
+	}
+}
+
+// The header names the column b, which the record lacks under that name.
+func TestASinkStopsOnlyAtAPlaceholderThatItGets(t *testing.T) {
+	const absent = "__debezium_unavailable_value"
+	for _, c := range []struct {
+		value       connect.Datum
+		placeholder string
+		stops       bool
+	}{
+		{connect.Int32(1), "", false},
+		{connect.Free(map[string]any{"a": "x"}), "", false},
+		{connect.Free(map[string]any{"a": "x"}), "hex:6162", false},
+		{connect.Free(map[string]any{"renamed": "ab"}), "hex:6162", true},
+		{connect.Free(map[string]any{"renamed": ""}), "hex:", true},
+		{connect.Free(map[string]any{"outer": []any{map[string]any{"renamed": absent}}}), "", true},
+		{connect.String(`{"b":"` + absent + `"}`), "", true},
+		{connect.String(`{"b":[97,98]}`), "hex:6162", true},
+		{connect.Bytes([]byte("\x00" + absent)), "", true},
+	} {
+		r := connect.Record{Value: c.value, Headers: []connect.Header{{Key: envelope.UnchangedHeader, Value: connect.String("b")}}}
+		if c.placeholder != "" {
+			r.Headers = append(r.Headers, connect.Header{Key: envelope.PlaceholderHeader, Value: connect.String(c.placeholder)})
+		}
+		if names := (&sink{Sink: &Sink{}}).lostFields(r, &r); (names != nil) != c.stops {
+			t.Errorf("%v: %q", c.value.Value, names)
+		}
+	}
+}
+
+func TestALostValueThatATransformDropsStopsNoSink(t *testing.T) {
+	for _, c := range []struct {
+		class, settings string
+		result          connect.Datum
+		stops           bool
+	}{
+		{"ExtractField$Value", "transforms.x.field a", connect.Int32(1), false},
+		{"ExtractField$Value", "transforms.x.field b", connect.Int32(0), true},
+		{"ReplaceField$Value", "transforms.x.include a", connect.Free(map[string]any{"a": 1}), false},
+		{"ReplaceField$Value", "transforms.x.renames b:c", connect.Free(map[string]any{"a": 1, "c": 0}), true},
+		{"HoistField$Value", "transforms.x.field c", connect.Free(map[string]any{"c": map[string]any{"a": 1, "b": 0}}), true},
+	} {
+		original := connect.Record{Value: connect.Free(map[string]any{"a": 1, "b": 0}),
+			Headers: []connect.Header{{Key: envelope.LostHeader, Value: connect.String("b")}}}
+		step := Step{Name: "x", Class: c.class, Apply: transformFunc(func(r *connect.Record) (bool, error) {
+			r.Value = c.result
+			return true, nil
+		})}
+		s := &sink{Sink: &Sink{Spec: Spec{Config: connect.Config{}.With(strings.Fields(c.settings)...), Steps: []Step{step}}}}
+		record := original
+		if _, err := s.transform(t.Context(), &record); err != nil {
+			t.Fatal(err)
+		}
+		inSink := s.lostFields(original, &record) != nil
+		if inSource := len(record.Headers) > 0; inSink != c.stops || inSource != c.stops {
+			t.Errorf("%s %s: in a sink %t, in a source %t", c.class, c.settings, inSink, inSource)
 		}
 	}
 }

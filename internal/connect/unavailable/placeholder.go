@@ -13,12 +13,15 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
+// Default is the placeholder unless a setting has another.
+const Default = "__debezium_unavailable_value"
+
 // Advice says how to get the value.
 const Advice = "give the source's table REPLICA IDENTITY FULL, and update the row there"
 
 // Key returns the setting of a sink. effect is a sentence about what the sink does with the placeholder.
 func Key(effect string) *connect.Key[string] {
-	return connect.Optional("unavailable.value.placeholder", "__debezium_unavailable_value",
+	return connect.Optional("unavailable.value.placeholder", Default,
 		"The placeholder that a CDC connector sends for a TOAST value that did not change. "+effect+" Empty: none.")
 }
 
@@ -68,4 +71,36 @@ func (p *Placeholder) Is(v connect.Value) bool {
 		})
 	}
 	return false
+}
+
+// MayBeIn reports whether a value has the placeholder at any depth, also as a part of a text, such as JSON that no converter has parsed.
+// An empty placeholder may be anywhere.
+func (p *Placeholder) MayBeIn(v connect.Value) bool {
+	if p.raw == "" || p.Is(v) {
+		return true
+	}
+	var text string
+	switch v.Type() {
+	case connect.TypeString:
+		text = v.Str()
+	case connect.TypeBytes:
+		text = string(v.Bytes())
+	case connect.TypeStruct:
+		return slices.ContainsFunc(v.StructFields(), p.MayBeIn)
+	case connect.TypeArray:
+		return slices.ContainsFunc(v.Items(), p.MayBeIn)
+	case connect.TypeMap:
+		return slices.ContainsFunc(v.Entries(), func(e connect.Entry) bool { return p.MayBeIn(e.Value) })
+	}
+	return slices.ContainsFunc(p.texts, func(form string) bool { return strings.Contains(text, form) }) ||
+		strings.Contains(text, "[") && strings.Contains(text, string(p.numbersJSON()))
+}
+
+// numbersJSON returns the placeholder of an array of numbers.
+func (p *Placeholder) numbersJSON() []byte {
+	var numbers []connect.Value
+	for _, b := range []byte(p.raw) {
+		numbers = append(numbers, connect.Int8Value(int8(b)))
+	}
+	return connect.ArrayValue(numbers...).AppendJSON(nil)
 }

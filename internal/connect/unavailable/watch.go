@@ -29,11 +29,7 @@ func NewWatch(c connect.Config, task *connect.SinkContext) *Watch {
 		quoted := connect.AppendJSONString(nil, text)
 		w.traces = append(w.traces, quoted[1:]) // a search that begins with a quote is slow in JSON
 	}
-	var numbers []connect.Value
-	for _, b := range []byte(w.placeholder.raw) {
-		numbers = append(numbers, connect.Int8Value(int8(b)))
-	}
-	w.traces = append(w.traces, connect.ArrayValue(numbers...).AppendJSON(nil))
+	w.traces = append(w.traces, w.placeholder.numbersJSON())
 	return w
 }
 
