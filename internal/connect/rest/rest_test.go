@@ -21,7 +21,7 @@ func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
 	server.Serve(l, nil)
 	defer server.Close(0)
 	for _, test := range []struct{ path, body, want string }{
-		{"offsets", `{"offsets":[` + strings.Repeat("{},", 5000) + `{}]}`, "503 {"},
+		{"offsets", `{"offsets":[` + strings.Repeat("{},", 5000) + `{}]}`, "413 {"},
 		{"offsets", `{"offsets":[]}`, "need to be provided"},
 		{"config", keys(maxKeys + 1), "at most 10000 are allowed"},
 		{"config", `{"a":` + keys(maxKeys) + `}`, "at most 10000 are allowed"},

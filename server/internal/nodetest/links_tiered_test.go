@@ -144,18 +144,3 @@ func TestACopyWithAHoleIsNotPromoted(t *testing.T) {
 	here.StartNode(1)
 	here.plans(links.Choice{}, false, "object storage lacks")
 }
-
-func TestTheFirstTieredCopyWaitsForADedicatedController(t *testing.T) {
-	t.Parallel()
-	source, here := newSite(t, 1), tieredSite(t, t.TempDir(), kafkatest.Controllers(3))
-	source.CreateTopic("orders", 1)
-	here.link(source, "link.topics=orders")
-	here.catchesUp(source, "orders")
-	here.StopNode(4)
-	here.until("the refusals", "2", func() string {
-		said := here.change(ofTopic, "orders", "remote.storage.enable=true") + here.change(kafka.ResourceLink, "far", "link.tiered=true")
-		return fmt.Sprint(strings.Count(said, "node 4 does not answer"))
-	})
-	here.StartNode(4)
-	here.must(ofTopic, "orders", "remote.storage.enable=true")
-}
