@@ -80,7 +80,7 @@ func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
 	p := startWithin(t, front.NewMemory(512<<10, nil))
 	path, list := p.clusterPath()+"/topics/t/records", "["+strings.Repeat("{},", 5000)+"{}]"
 	const value = `"value":{"type":"JSON","data":`
-	p.expect("POST", path+":batch", v3, `{"entries":`+list+`}`, "503 .*no memory for the lists.*")
-	p.expect("POST", path, v3, `{`+value+`"\"]"},"headers":`+list+`}`, "(?s)200 .*no memory for the lists.*")
+	p.expect("POST", path+":batch", v3, `{"entries":`+list+`}`, "413 .*need more memory than the proxy has.*")
+	p.expect("POST", path, v3, `{`+value+`"\"]"},"headers":`+list+`}`, "(?s)200 .*need more memory than the proxy has.*")
 	p.expect("POST", path, v3, `{`+value+list+`}}`, `(?s)200 .*"offset":0,.*`)
 }
