@@ -67,7 +67,7 @@ func (p *permit) check(n need, name string) error {
 	case p.lookOnly && n.level.Changes():
 		return errReadOnly.with(lookOnly)
 	case !p.aclsAllow(n, name) && n == viewSubject:
-		return errForbidden.with("%s is not authorized: no ACL lets it describe the topic of this schema.", p.caller)
+		return errForbidden.with("%s is not authorized: the subject of this schema names no topic that it may describe.", p.caller)
 	case !p.aclsAllow(n, name):
 		return errForbidden.with("%s is not authorized: no ACL lets it %s %.300s.", p.caller, verbOf(n), permissionsFor(n, cmp.Or(name, "*"))[0].Resource())
 	case n.kind == rights.Cluster:

@@ -25,6 +25,7 @@ func (c *Console) registryRoutes() []route {
 		answers("GET /api/subjects", anyRight, c.withRegistry(listSubjects)),
 		answers("PUT /api/compatibility", manageSubject, c.withRegistry(setCompatibility)).on(c.compatibilityBasis),
 		answers("GET /api/schemas/{id}", some(viewSubject), c.withRegistry(showSchema)),
+		answers("GET /api/topics/{topic}/records/{partition}/{offset}/schemas/{id}", readTopic, c.withRegistry(c.showRecordSchema)),
 		answers("GET /api/subjects/{subject}", viewSubject, c.withRegistry(showSubject)),
 		answers("GET /api/subjects/{subject}/versions/{version}/example", viewSubject, c.withRegistry(showExample)),
 		answers("DELETE /api/subjects/{subject}", manageSubject, c.withRegistry(deleteSchemas)).on(c.subjectBasis),
@@ -205,54 +206,6 @@ func showExample(r *call, g *registry) (any, error) {
 		return nil, cmp.Or[error](g.away(err), errInvalid.with("There is no example for schema %d: %v.", s.ID, err))
 	}
 	return map[string]string{"example": text}, nil
-}
-
-// schemaPlace is a version of a subject that has a schema.
-type schemaPlace struct {
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
-}
-
-// requireUse checks that the user may write with a schema. The schema must be in the topic's own subject, or in one that the user may view.
-// Otherwise an encoding error would reveal its fields.
-func (g *registry) requireUse(r *call, id int, own string) error {
-	if r.may(viewSubject, "") {
-		return nil
-	}
-	var places []schemaPlace
-	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", strconv.Itoa(id), "versions"), nil, &places); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(places, func(p schemaPlace) bool { return p.Subject == own || r.may(viewSubject, p.Subject) }) {
-		return nil
-	}
-	return r.require(viewSubject, "")
-}
-
-// showSchema answers with what an id means, which records have in front.
-func showSchema(r *call, g *registry) (any, error) {
-	var s schemaAsk
-	places := []schemaPlace{}
-	id := r.PathValue("id")
-	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id), nil, &s); err != nil {
-		return nil, err
-	}
-	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id, "versions"), nil, &places); err != nil {
-		return nil, err
-	}
-	if places = visible(r, viewSubject, places, func(p schemaPlace) string { return p.Subject }); len(places) == 0 {
-		if err := r.require(viewSubject, ""); err != nil {
-			return nil, err
-		}
-	}
-	if s.Type == "" {
-		s.Type = format.Avro
-	}
-	return struct {
-		ID string `json:"id"`
-		schemaAsk
-		Versions []schemaPlace `json:"versions"`
-	}{id, s, places}, nil
 }
 
 func registerSchema(r *call, g *registry) (any, error) {

@@ -118,7 +118,7 @@ func (p *permit) aclsAllow(n need, name string) bool {
 	case p.caller == nil:
 		return true
 	case n == viewSubject:
-		return p.listsSubject(name)
+		return p.describesSubject(name)
 	case operations[n] == nil:
 		return true
 	}
@@ -133,9 +133,12 @@ func (p *permit) aclsAllow(n need, name string) bool {
 // subjectContext matches the context at the start of a subject's name.
 var subjectContext = regexp.MustCompile(`^:\.[^:]*:`)
 
-// listsSubject reports whether the registry lists a subject for a Kafka principal; "" stands for all subjects. The registry lets every
-// user read any schema, because consumers need schemas by their ids, so the console applies the rule of its lists.
-func (p *permit) listsSubject(subject string) bool {
+// topicRecordName matches a subject of TopicRecordNameStrategy, such as orders-com.acme.Order. A record's name has no hyphen.
+var topicRecordName = regexp.MustCompile(`^(.+)-\w+(?:\.\w+)+$`)
+
+// describesSubject reports whether a Kafka principal may describe the topic that a subject names; "" stands for all subjects. The registry
+// lets every user read any schema, because consumers need schemas by their ids, so the console applies this rule itself.
+func (p *permit) describesSubject(subject string) bool {
 	if p.administersRegistry {
 		return true
 	}
@@ -146,6 +149,9 @@ func (p *permit) listsSubject(subject string) bool {
 	topic, isValue := strings.CutSuffix(name, "-value")
 	if !isValue {
 		topic = strings.TrimSuffix(name, "-key")
+	}
+	if named := topicRecordName.FindStringSubmatch(name); named != nil && p.acls.Has(tenancy.OnTopic(acl.Describe, named[1])) {
+		return true
 	}
 	return topic != "" && p.acls.Has(tenancy.OnTopic(acl.Describe, topic))
 }

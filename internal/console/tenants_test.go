@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -109,4 +110,49 @@ func TestARightsFileOnlyNarrowsAKafkaUser(t *testing.T) {
 	c.Expect(200, address, "shop", "GET /api/topics/shop.orders", "")
 	c.Expect(403, address, "shop", "GET /api/topics/shop.orders/records", "")
 	c.Expect(403, address, "pay", "GET /api/topics/shop.orders/records", "")
+}
+
+func TestAKafkaUserGetsTheSchemasOfItsRecords(t *testing.T) {
+	c := tenancytest.Start(t)
+	registry := console.Service{URL: c.Registry(), Client: c.HTTP(""), User: "admin", Password: "admin-password"}
+	address := serveTenants(t, c, console.Config{Registry: &registry})
+	c.Allow("nobody", tenancy.OnTopic(acl.Read, "orders"), tenancy.OnTopic(acl.Write, "orders"))
+	c.Plant("orders")
+	for i, subject := range []string{"com.acme.Order", "orders-com.acme.Order", "payroll-value", "payroll-com.acme.Pay", "com.acme.Pay"} {
+		schema := fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"amount","type":"int"}]}`, i+1)
+		c.Expect(200, address, "admin", "POST /api/subjects/"+subject+"/versions", fmt.Sprintf(`{"schema":%q}`, schema))
+	}
+	const write, record = "POST /api/topics/orders/records", "GET /api/topics/orders/records/0/"
+	with := func(id int, value, more string) string {
+		return fmt.Sprintf(`{"valueSchema":%d,"value":%q%s}`, id, value, more)
+	}
+	const fits, misfit, copied = `{"amount":1}`, "{}", `,"copy":{"partition":0,"offset":%d}`
+	c.Expect(200, address, "admin", write, with(1, fits, ""))
+	c.Expect(200, address, "admin", write, with(3, fits, ""))
+	for _, one := range []struct {
+		request, body string
+		status        int
+		reveals       bool
+	}{
+		{record + "1/schemas/1", "", 200, true},
+		{record + "2/schemas/3", "", 200, true},
+		{"GET /api/schemas/2", "", 200, true},
+		{"GET /api/subjects/orders-com.acme.Order", "", 200, true},
+		{write, with(1, fits, fmt.Sprintf(copied, 1)), 200, false},
+		{write, with(1, misfit, fmt.Sprintf(copied, 1)), 400, true},
+		{write, with(3, fits, fmt.Sprintf(copied, 2)), 200, false},
+		{write, with(1, fits, ""), 200, false},
+		{write, with(2, fits, ""), 200, false},
+		{write, with(5, misfit, ""), 400, false},
+		{write, with(4, fits, fmt.Sprintf(copied, 1)), 403, false},
+		{record + "1/schemas/3", "", 403, false},
+		{"GET /api/schemas/4", "", 403, false},
+		{"GET /api/schemas/5", "", 403, false},
+	} {
+		answer := c.Expect(one.status, address, "nobody", one.request, one.body)
+		if strings.Contains(answer, "amount") != one.reveals || strings.Contains(answer, "payroll") {
+			t.Errorf("%s %s: %s", one.request, one.body, answer)
+		}
+	}
+	c.Expect(403, address, "pay", record+"1/schemas/1", "")
 }

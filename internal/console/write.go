@@ -56,8 +56,8 @@ type encoding struct {
 	format  string
 	schema  *int
 	message string // of a Protobuf schema
-	// inherited is the message of the original of a copy. It applies if the schema is Protobuf and message is empty.
-	inherited string
+	// original is the schema of the original of a copy. Its message applies if the schema is Protobuf and message is empty.
+	original carried
 }
 
 // writeRecord writes one record.
@@ -85,7 +85,7 @@ func (c *Console) writeRecord(r *call) (any, error) {
 	key := encoding{format: ask.KeyFormat, schema: ask.KeySchema, message: ask.KeyMessage}
 	value := encoding{format: ask.ValueFormat, schema: ask.ValueSchema, message: ask.ValueMessage}
 	if ask.Copy != nil && (key.schema != nil || value.schema != nil) {
-		if key.inherited, value.inherited, err = c.messagesOf(r, ask.Copy); err != nil {
+		if key.original, value.original, err = c.carriedBy(r, ask.Copy.Partition, ask.Copy.Offset); err != nil {
 			return nil, err
 		}
 	}
@@ -167,17 +167,6 @@ func (c *Console) copyInto(r *call, made *kgo.Record, of *original, keySchema, v
 	})
 }
 
-// messagesOf returns the Protobuf messages that the key and the value of a record are, and "" for a part that is none.
-func (c *Console) messagesOf(r *call, of *original) (key, value string, err error) {
-	err = c.readRecord(r, of.Partition, of.Offset, func(_ *wanted, read *scan.Record) error {
-		d := newDecoder(r.ctx, c.decoder(), 0)
-		key = d.open(decode.KeyPart, read.Key, read.Headers, automatic).message
-		value = d.open(decode.ValuePart, read.Value, read.Headers, automatic).message
-		return nil
-	})
-	return key, value, err
-}
-
 // encode makes the bytes of a key or a value.
 func (c *Console) encode(r *call, topic, what string, text *string, e encoding) ([]byte, error) {
 	as, schema := e.format, e.schema
@@ -197,13 +186,17 @@ func (c *Console) encode(r *call, topic, what string, text *string, e encoding) 
 	case c.registry == nil:
 		return nil, errInvalid.with("The %s has a schema, but this console has no schema registry.", what)
 	}
-	if err := c.registry.requireUse(r, *schema, topic+"-"+what); err != nil {
+	reveals, err := c.registry.requireUse(r, e, topic+"-"+what)
+	if err != nil {
 		return nil, err
 	}
 	b, err := c.registry.encode(r.ctx, e, *text)
 	if err != nil {
 		if unreachable := c.registry.away(err); unreachable != nil {
 			return nil, unreachable
+		}
+		if !reveals {
+			return nil, errInvalid.with("The %s does not fit schema %d, whose fields your user may not see.", what, *schema)
 		}
 		return nil, errInvalid.with("The %s does not fit schema %d: %v.", what, *schema, err)
 	}
@@ -218,7 +211,7 @@ func (g *registry) encode(ctx context.Context, e encoding, text string) ([]byte,
 	}
 	message := e.message
 	if _, isProtobuf := parsed.(*protobuf.Schema); isProtobuf && message == "" {
-		message = e.inherited
+		message = e.original.message
 	}
 	return g.schemas.EncodePlainMessage(ctx, *e.schema, message, []byte(text))
 }

@@ -38,8 +38,8 @@ export function details(page, r, filters = {}) {
         page.params.offset === undefined && link(place + isolation, 'Link to this record'),
         changer('topics', 'write')('Resend', () => resendRecords(page, { records: [r], alone: true })),
         changer('topics', 'write', topic)('Produce a copy', () => copy(page, r, place)))),
-    datum('Key', r.key, `${place}/key${isolation}`, 'The record has no key.'),
-    datum('Value', r.value, `${place}/value${isolation}`, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
+    datum('Key', r.key, place, isolation, 'The record has no key.'),
+    datum('Value', r.value, place, isolation, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
     r.headers.length > 0 && [h('h3', 'Headers'), h('table', { class: 'narrow' }, h('tbody', r.headers.map(x =>
       h('tr', h('th', { scope: 'row', class: 'mono' }, named(x.key)),
         h('td', { class: 'mono' }, x.value === null ? h('i', 'null') : h('bdi', marked(x.value.text, marksOf(x.value), 0, visible)))))))])
@@ -48,12 +48,15 @@ export function details(page, r, filters = {}) {
 // The formats with JSON as text. kafka is that of internal topics.
 export const structured = new Set(['json', 'avro', 'protobuf', 'connect', 'kafka'])
 
-const datum = (what, d, address, none) => [
+const datum = (what, d, place, isolation, none) => [
   h('div', { class: 'tools' }, h('h3', what), d && [
     h('small', d.format === 'broken' ? 'text with bytes that are not UTF-8' : d.format === 'connect' ? 'the payload of JSON with a schema' : d.format,
       d.message && ` ${d.message}`, `, ${bytes(d.bytes)}`), d.truncated && h('small', { class: 'warn' }, 'truncated'),
-    d.schema !== null && button(`Schema ${d.schema}`, () => schema(d.schema), { class: 'quiet' }), copier(() => d.text),
-    h('a', { href: url(address), download: true, 'aria-label': `Download the bytes of the ${what.toLowerCase()}` }, 'Download')]),
+    d.schema !== null && button(`Schema ${d.schema}`, () => schema(d.schema, `${place}/schemas/${d.schema}${isolation}`), { class: 'quiet' }),
+    copier(() => d.text),
+    h('a', {
+      href: url(`${place}/${what.toLowerCase()}${isolation}`), download: true, 'aria-label': `Download the bytes of the ${what.toLowerCase()}`,
+    }, 'Download')]),
   d?.problem && h('p', { class: 'warn' }, d.problem),
   d ? h('pre', { class: 'value', tabindex: 0 }, formatted(d)) : h('p', { class: 'muted' }, none),
 ]
@@ -111,8 +114,8 @@ async function copy(page, r, place) {
   if (like && await produce(page.params.topic, page.data.topic, like) && !page.query.has('live')) page.load('records')
 }
 
-async function schema(number) {
-  const found = await get(path('schemas', number)).catch(failure => ({ failure }))
+async function schema(number, address) {
+  const found = await get(address).catch(failure => ({ failure }))
   dialog({
     title: `Schema ${number}`, wide: true,
     fields: () => found.failure ? problem(found.failure) : [

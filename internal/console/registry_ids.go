@@ -1,0 +1,116 @@
+package console
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/console/rights"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+// The name of a subject need not tell which topics use it. So a Kafka principal also gets a schema by its id if it may read a record
+// that carries the id. A permissions file must allow the subject in either case.
+
+// schemaPlace is a version of a subject that has a schema.
+type schemaPlace struct {
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+func (g *registry) placesOf(r *call, id string) ([]schemaPlace, error) {
+	places := []schemaPlace{}
+	err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id, "versions"), nil, &places)
+	return places, err
+}
+
+// grantsAny reports whether the user may view one of the subjects of a schema, if ACLs are left aside.
+func (r *call) grantsAny(places []schemaPlace) bool {
+	access := permitOf(r.Request).access
+	return access.OnAll(rights.Subjects) >= rights.View ||
+		slices.ContainsFunc(places, func(p schemaPlace) bool { return access.On(rights.Subjects, p.Subject) >= rights.View })
+}
+
+// carried is the schema with which a key or a value was written.
+type carried struct {
+	id      *int   // nil if it has none
+	message string // of a Protobuf schema
+}
+
+func (s carried) is(id string) bool { return s.id != nil && strconv.Itoa(*s.id) == id }
+
+// carriedBy returns the schemas of a record of the path's topic.
+func (c *Console) carriedBy(r *call, partition int32, offset int64) (key, value carried, err error) {
+	err = c.readRecord(r, partition, offset, func(_ *wanted, read *scan.Record) error {
+		d := newDecoder(r.ctx, c.decoder(), 0)
+		k, v := d.open(decode.KeyPart, read.Key, read.Headers, automatic), d.open(decode.ValuePart, read.Value, read.Headers, automatic)
+		key, value = carried{k.schema, k.message}, carried{v.schema, v.message}
+		return nil
+	})
+	return key, value, err
+}
+
+// requireUse checks that the user may write with a schema, and reports whether an encoding error may reveal its fields. That holds for
+// the topic's own subject, a subject that the user may view, and the schema of a copy's original. A subject that is only the name of a
+// record belongs to no topic, so any writer may use it.
+func (g *registry) requireUse(r *call, e encoding, own string) (reveals bool, _ error) {
+	if r.may(viewSubject, "") {
+		return true, nil
+	}
+	id := strconv.Itoa(*e.schema)
+	places, err := g.placesOf(r, id)
+	switch {
+	case err != nil:
+		return false, err
+	case slices.ContainsFunc(places, func(p schemaPlace) bool { return p.Subject == own || r.may(viewSubject, p.Subject) }),
+		e.original.is(id) && r.grantsAny(places):
+		return true, nil
+	case slices.ContainsFunc(places, func(p schemaPlace) bool { return !strings.Contains(p.Subject, "-") && r.grantsAny([]schemaPlace{p}) }):
+		return false, nil
+	}
+	return false, r.require(viewSubject, "")
+}
+
+// showSchema answers with what an id means, which records have in front.
+func showSchema(r *call, g *registry) (any, error) { return g.schemaByID(r, false) }
+
+// showRecordSchema is showSchema for the schema of a record's key or value.
+func (c *Console) showRecordSchema(r *call, g *registry) (any, error) {
+	partition, offset, err := placeIn(r)
+	if err != nil {
+		return nil, err
+	}
+	key, value, err := c.carriedBy(r, partition, offset)
+	if err != nil {
+		return nil, err
+	}
+	return g.schemaByID(r, key.is(r.PathValue("id")) || value.is(r.PathValue("id")))
+}
+
+func (g *registry) schemaByID(r *call, ofRecord bool) (any, error) {
+	var s schemaAsk
+	id := r.PathValue("id")
+	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id), nil, &s); err != nil {
+		return nil, err
+	}
+	places, err := g.placesOf(r, id)
+	if err != nil {
+		return nil, err
+	}
+	allowed := ofRecord && r.grantsAny(places)
+	if places = visible(r, viewSubject, places, func(p schemaPlace) string { return p.Subject }); len(places) == 0 && !allowed {
+		if err := r.require(viewSubject, ""); err != nil {
+			return nil, err
+		}
+	}
+	if s.Type == "" {
+		s.Type = format.Avro
+	}
+	return struct {
+		ID string `json:"id"`
+		schemaAsk
+		Versions []schemaPlace `json:"versions"`
+	}{id, s, places}, nil
+}
