@@ -100,3 +100,10 @@ func hasConnectSecrets(r *record.Record) bool {
 	return (bytes.HasPrefix(r.Key, []byte("connector-")) || bytes.HasPrefix(r.Key, []byte("task-"))) &&
 		bytes.HasPrefix(bytes.TrimSpace(r.Value), []byte("{")) && bytes.Contains(r.Value, []byte(`"properties"`))
 }
+
+// configuresConnect reports whether a record is hidden from all users until they ask for its bytes. It is narrower than hasConnectSecrets,
+// so that an application's records with similar keys are shown.
+func configuresConnect(r *record.Record) bool {
+	return hasConnectSecrets(r) && slices.ContainsFunc([]string{`"connector.class"`, `"task.class"`, `"creation-timestamp"`},
+		func(name string) bool { return bytes.Contains(r.Value, []byte(name)) })
+}

@@ -150,3 +150,13 @@ func TestAMaskThatNeverMatchedIsLogged(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsOfConnectHideSecretsUntilTheyAreDownloaded(t *testing.T) {
+	t.Parallel()
+	s := open(t, console.Config{Kafka: kafkatest.Start(t).KafkaOpts()})
+	s.must(`POST topics {"name":"t","partitions":1}`, `POST topics/t/records {"key":"task-1","value":"{\"properties\":\"shown\"}"}`,
+		`POST topics/t/records {"key":"connector-c","value":"{\"properties\":{\"connector.class\":\"swordfish\"}}"}`)
+	s.refuses(200, "shown", "GET topics/t/records/0/0")
+	s.refuses(200, "[hidden]", "GET topics/t/records/0/1")
+	s.refuses(200, "swordfish", "GET topics/t/records/0/1/value")
+}

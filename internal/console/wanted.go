@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/console/rights"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query"
@@ -171,6 +172,10 @@ func (w *wanted) show(d *decoder, read *scan.Record, r *record.Record, key, valu
 	}
 	line := &recordLine{Partition: read.Partition, Offset: r.Offset, Timestamp: r.Timestamp, TimestampType: "CreateTime",
 		Key: key.show(d.room), Value: value.show(d.room), Headers: []headerLine{}, Size: len(r.Key) + len(r.Value)}
+	if configuresConnect(r) {
+		line.Value = &datum{Text: rights.Hidden, Format: asText, Bytes: len(r.Value),
+			Problem: "This value is hidden, because it may contain secrets of Connect. Download has its bytes."}
+	}
 	if read.Appended {
 		line.TimestampType = "LogAppendTime"
 	}
