@@ -46,12 +46,19 @@ func TestOneActionOnSeveralTopics(t *testing.T) {
 func TestSecretsOffsetsAndDeadLettersOfAConnector(t *testing.T) {
 	kafka, web, _ := up(t)
 	write(t, client(t, kafka), &kgo.Record{Topic: "lines", Value: []byte("no JSON")})
-	send(t, "PUT", web+"/api/connect/connect/connectors/archive/config", quote(map[string]map[string]string{"config": {
-		"connector.class": "FileStreamSink", "file": filepath.Join(t.TempDir(), "out"), "topics": "lines", "db.password": "swordfish",
-		"value.converter": "org.apache.kafka.connect.json.JsonConverter", "errors.tolerance": "all",
-		"errors.deadletterqueue.topic.name": "dead", "errors.deadletterqueue.topic.replication.factor": "1",
-	}}))
+	file := filepath.Join(t.TempDir(), "out")
+	configure := func(queue string) {
+		send(t, "PUT", web+"/api/connect/connect/connectors/archive/config", quote(map[string]map[string]string{"config": {
+			"connector.class": "FileStreamSink", "file": file, "topics": "lines", "db.password": "swordfish",
+			"value.converter": "org.apache.kafka.connect.json.JsonConverter", "errors.tolerance": "all",
+			"errors.deadletterqueue.topic.name": queue, "errors.deadletterqueue.topic.replication.factor": "1",
+		}}))
+	}
+	configure("dead")
 	p := open(t, web)
+	p.visit("/topics/connect-configs")
+	p.see("connector-archive", "[hidden]")
+	until[bool](p, "records without the password", `!(await (await fetch('/api/topics/connect-configs/records')).text()).includes('swordfish')`)
 	p.visit("/connectors/connect/archive")
 	p.see("db.password=[hidden]", "skipped")
 	p.gone("swordfish")
@@ -75,6 +82,14 @@ func TestSecretsOffsetsAndDeadLettersOfAConnector(t *testing.T) {
 	p.fill("Type archive to confirm", "archive")
 	p.click("Reset offsets")
 	p.see("has stored no offsets")
+	p.click("More actions")
+	p.click("Replay dead letters")
+	p.see("up to 1 record of dead")
+	configure("other")
+	p.click("Replay")
+	p.see("has changed since the preview", "There is no topic other.")
+	p.click("Close")
+	configure("dead")
 	p.click("More actions")
 	p.click("Replay dead letters")
 	p.click("Replay")

@@ -39,9 +39,10 @@ func TestADialogDoesWhatItShows(t *testing.T) {
 	send(t, "PATCH", web+"/api/topics/orders/configs", `{"set":{"retention.ms":"999999999"}}`)
 	p.keys("\r")
 	p.see("has changed since the preview")
-	until[bool](p, "the other user's value, with the focus", "control('Value')?.value === '999999999' && control('Value') === document.activeElement")
+	p.see("Without them, Value would be 999999999.")
+	until[bool](p, "the typed value, with the focus", "control('Value')?.value === '2 days' && control('Value') === document.activeElement")
 	p.pictures("conflict")
-	p.fill("Value", "2 days\r")
+	p.keys("\r")
 	until[bool](p, "the new retention in the header", "document.querySelector('.facts').innerText.includes('2 days')")
 
 	write(t, c, records("orders", "a", 7)...)
@@ -124,6 +125,28 @@ func TestConfigureKeepsSecretsAndAColleaguesChange(t *testing.T) {
 	p.click("Show hidden values")
 	p.see("db.password=marlin", "/out")
 	p.pictures("connector")
+}
+
+func TestSchemaDialogsSayWhatTheyKnow(t *testing.T) {
+	kafka, web, _ := up(t)
+	create(t, client(t, kafka), "orders", 1, nil)
+	for _, kind := range []string{`"int"`, `"long"`} {
+		send(t, "POST", web+"/api/subjects/orders-value/versions", `{"schema":`+quote(kind)+`}`)
+	}
+	send(t, "DELETE", web+"/api/subjects/orders-value/versions/1", "")
+	p := open(t, web)
+	p.visit("/schemas/orders-value")
+	p.click("More actions")
+	p.click("Delete subject")
+	p.see("This deletes 1 version.")
+	p.tick("Delete permanently: consumers can no longer read records with these schemas")
+	p.see("This deletes 2 versions, including 1 soft-deleted version.")
+
+	p.visit("/topics/orders")
+	until[bool](p, "a failing list of subjects", `(real => window.fetch = (url, how) =>
+		url.endsWith('/api/subjects') ? Promise.resolve(new Response('', { status: 502 })) : real(url, how))(fetch) && true`)
+	p.click("Produce")
+	p.see("It is unknown whether the topic has a schema.", "answered 502")
 }
 
 func TestAReassignmentSaysWhatItDeletes(t *testing.T) {

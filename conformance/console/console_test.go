@@ -323,6 +323,11 @@ func TestClusterGoesAway(t *testing.T) {
 	p.visit("/")
 	p.see("cannot be reached")
 	n.Restart(t)
+	p.see("1 of 1")
+	n.Kill()
+	p.see("cannot be reached")
+	p.gone("1 of 1")
+	n.Restart(t)
 	p.visit("/topics")
 	p.see("orders")
 

@@ -113,6 +113,15 @@ func (c *Console) brokerBasis(r *call) (basis, error) {
 	return basis{what: fmt.Sprint("The role of broker ", b.ID), shown: newBalanceBroker(*b), fixed: b.Setting}, nil
 }
 
+// drainBasis fails for a drain that the cluster would refuse.
+func (c *Console) drainBasis(r *call) (basis, error) {
+	b, err := c.brokerBasis(r)
+	if broker, read := b.shown.(balanceBroker); read && broker.Setting != balance.Drain.String() {
+		err = moves.CheckBroker(r.ctx, c.client, broker.ID, balance.Drain.String())
+	}
+	return b, err
+}
+
 // drain has the balancer move all replicas off a broker. DELETE ends that.
 func (c *Console) drain(r *call) (any, error) {
 	s, b, err := c.balanced(r)

@@ -93,8 +93,7 @@ var unconditional = map[string][]string{
 		"POST connect/{cluster}/connectors/{connector}/pause", "POST connect/{cluster}/connectors/{connector}/resume",
 		"POST connect/{cluster}/connectors/{connector}/stop", "POST connect/{cluster}/connectors/{connector}/restart",
 		"POST connect/{cluster}/connectors/{connector}/tasks/{task}/restart"},
-	"It is limited to the offsets of its dry run.":               {"POST topics/{topic}/resend", "POST groups/{group}/resend"},
-	"It is limited to until, and the worker runs one at a time.": {"POST connect/{cluster}/connectors/{connector}/replay"},
+	"It is limited to the offsets of its dry run.": {"POST topics/{topic}/resend", "POST groups/{group}/resend"},
 }
 
 // staleCase is a change whose preview a colleague makes stale.
@@ -182,6 +181,7 @@ var sameBasis = map[string]string{
 	"DELETE reassignments":       "TestAMovingPartitionIsNotReassigned",
 
 	"POST connect/{cluster}/connectors/{connector}/dismiss": "TestFindingsOfAConnectorAreDismissed",
+	"POST connect/{cluster}/connectors/{connector}/replay":  "TestAReplayTakesOnlyThePreviewedQueue",
 }
 
 func TestEveryWriteRouteIsConditionalOrHasAReason(t *testing.T) {
@@ -312,4 +312,39 @@ func TestABrokerIsDrained(t *testing.T) {
 	s.must(`POST topics {"name":"t","partitions":4,"replicas":1}`)
 	s.refuses(400, "not being drained", "DELETE brokers/2/drain")
 	s.must("POST brokers/2/drain", `GET reassignments => "setting":"drain","online":true,"replicas":0`, "DELETE brokers/2/drain")
+}
+
+func TestThePreviewOfAnImpossibleDrainFails(t *testing.T) {
+	t.Parallel()
+	s := open(t, console.Config{Kafka: kafkatest.Start(t, kafkatest.Brokers(2)).KafkaOpts()})
+	s.must(`POST topics {"name":"t","partitions":1,"replicas":2}`, `GET reassignments => "replicas":1`)
+	s.refuses(400, "cannot be drained", "POST preview/brokers/2/drain")
+}
+
+func TestAReplayTakesOnlyThePreviewedQueue(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	s := open(t, console.Config{Kafka: c.KafkaOpts(), Connect: startWorker(t, c)})
+	sink := func(queue string) string {
+		return fmt.Sprintf(`PUT connect/w/connectors/c/config {"config":{"connector.class":"FileStreamSink","topics":"t",`+
+			`"errors.deadletterqueue.topic.name":%q,"errors.deadletterqueue.topic.replication.factor":"1"}}`, queue)
+	}
+	const replay = "POST connect/w/connectors/c/replay {}"
+	s.must(sink("dlq"))
+	version, state := s.preview(replay)
+	if state != `"dlq"` {
+		t.Errorf("the preview is %s", state)
+	}
+	s.must(sink("dlq2"))
+	s.refuses(412, "CHANGED", replay, "If-Match", version)
+}
+
+func TestThePreviewOfASubjectHasItsSoftDeletedVersions(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	s := open(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: startRegistry(t, c)}})
+	s.must(`POST subjects/s/versions {"schema":"\"int\""}`, `POST subjects/s/versions {"schema":"\"long\""}`, "DELETE subjects/s/versions/1")
+	if _, state := s.preview("DELETE subjects/s"); !strings.Contains(state, `"versions":[2],"deleted":[1]`) {
+		t.Errorf("the preview is %s", state)
+	}
 }

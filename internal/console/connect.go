@@ -34,7 +34,7 @@ func (c *Console) connectRoutes() []route {
 			on(c.offsetsBasis),
 		answers("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)).
 			on(c.offsetsBasis),
-		answers("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)),
+		answers("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)).on(c.queueBasis),
 		answers("GET /api/connect/{cluster}/connectors/{connector}/skip", viewConnector, c.withWorker(badRecords)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/skip", manageConnector, c.withWorker(skipRecord)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/dismiss", manageConnector, c.withWorker(dismissFindings)).

@@ -80,6 +80,18 @@ func moveConnector(r *call, w *service) (any, error) {
 	return done{}, w.call(r.ctx, "PATCH", pathOf("connectors", r.PathValue("connector"), "offsets"), body, nil)
 }
 
+// queueBasis has the name of a sink's dead-letter topic, which is "" if it has none.
+func (c *Console) queueBasis(r *call) (basis, error) {
+	w, err := c.worker(r)
+	if err != nil {
+		return basis{}, err
+	}
+	name := r.PathValue("connector")
+	config, err := storedConfig(r, w, name)
+	queue := strings.TrimSpace(config["errors.deadletterqueue.topic.name"])
+	return basis{what: "The dead-letter queue of the connector " + name, shown: queue, fixed: queue}, err
+}
+
 // replayConnector puts a part of a sink's dead letters back. While the answer has more, the next request passes on its until.
 func replayConnector(r *call, w *service) (any, error) {
 	var ask struct {

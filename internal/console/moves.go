@@ -21,7 +21,7 @@ func (c *Console) moveRoutes() []route {
 		answers("POST /api/elections", manageCluster, c.electLeaders),
 		answers("POST /api/brokers/{id}/demotion", manageCluster, c.demote).on(c.brokerBasis),
 		answers("DELETE /api/brokers/{id}/demotion", manageCluster, c.demote).on(c.brokerBasis),
-		answers("POST /api/brokers/{id}/drain", manageCluster, c.drain).on(c.brokerBasis),
+		answers("POST /api/brokers/{id}/drain", manageCluster, c.drain).on(c.drainBasis),
 		answers("DELETE /api/brokers/{id}/drain", manageCluster, c.drain).on(c.brokerBasis),
 		answers("GET /api/reassignments", viewCluster, c.listMoves),
 		answers("POST /api/reassignments", manageCluster, c.move).on(c.moveBasis),

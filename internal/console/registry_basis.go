@@ -1,11 +1,15 @@
 package console
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // subjectState is a subject in a preview.
 type subjectState struct {
 	Versions []int       `json:"versions"`
-	Schema   *schemaLine `json:"schema"` // the version that the path names, or else the latest; null if the subject has none
+	Deleted  []int       `json:"deleted,omitempty"` // the soft-deleted versions, in the preview of a deletion
+	Schema   *schemaLine `json:"schema"`            // the version that the path names, or else the latest; null if the subject has none
 }
 
 // subjectBasis has the versions of a subject. The schema tells it from a later subject of its name.
@@ -22,6 +26,10 @@ func (c *Console) subjectBasis(r *call) (basis, error) {
 		s.Schema = new(schemaLine)
 		err = c.registry.call(r.ctx, "GET", pathOf("subjects", name, "versions", cmp.Or(r.PathValue("version"), "latest")), nil, s.Schema)
 		s.Schema.fill()
+	}
+	if err == nil && r.Method == "DELETE" {
+		err = c.registry.call(r.ctx, "GET", pathOf("subjects", name, "versions")+"?deleted=true", nil, &s.Deleted)
+		s.Deleted = slices.DeleteFunc(s.Deleted, func(version int) bool { return slices.Contains(s.Versions, version) })
 	}
 	return basis{what: "The subject " + name, shown: s, fixed: s, absent: s.Schema == nil}, err
 }

@@ -138,5 +138,5 @@ function form({ title, label, workers, name }) {
 
   const options = { title, button: label, wide: true }
   return !editing ? dialog({ ...options, fields, act: given => act(given) })
-    : changeDialog({ ...options, load, fields: (_, now, redraw) => fields(now, redraw), act: (current, given) => act(given, current) })
+    : changeDialog({ ...options, load, merges: true, fields: (_, now, redraw) => fields(now, redraw), act: (current, given) => act(given, current) })
 }

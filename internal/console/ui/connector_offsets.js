@@ -1,6 +1,6 @@
 // The offsets of a connector, and the way back for the dead letters of a sink. address is that of the connector in the API.
 
-import { get, path, post, preview } from './api.js'
+import { get, path, preview } from './api.js'
 import { changeDialog } from './change.js'
 import { area, field, input } from './dialog.js'
 import { h } from './dom.js'
@@ -65,10 +65,14 @@ const move = (page, address, of) => change(page, {
 
 // queueOf returns the dead-letter topic that a connector has now. Its size is unknown to a user who may not see it.
 async function queueOf(address) {
-  const name = (await get(address)).config?.['errors.deadletterqueue.topic.name']?.trim()
+  const { state: name, apply } = await preview('POST', `${address}/replay`)
   if (!name) throw new Error('The connector has no dead-letter queue.')
-  const { records = null, partitionList = [] } = await get(path('topics', name)).catch(() => ({}))
-  return { state: { name, records, until: records === null ? undefined : Object.fromEntries(partitionList.map(p => [p.partition, p.end])) } }
+  const { records = null, partitionList = [] } = await get(path('topics', name)).catch(e => {
+    if (e.status !== 403) throw e
+    return {}
+  })
+  const until = records === null ? undefined : Object.fromEntries(partitionList.map(p => [p.partition, p.end]))
+  return { apply, state: { name, records, until } }
 }
 
 export async function replay(page, address) {
@@ -86,10 +90,10 @@ export async function replay(page, address) {
       ]
     },
     button: 'Replay',
-    act: async ({ state: { until } }, { topic }, isOpen) => {
+    act: async ({ apply, state: { until } }, { topic }, isOpen) => {
       for (let step = { more: true, until }; step.more; redraw()) {
         if (!isOpen()) throw new Error(`The replay stopped after ${plural(total, 'record')}.`)
-        step = await post(`${address}/replay`, { topic, until: step.until })
+        step = await apply({ topic, until: step.until })
         for (const n of Object.values(step.topics)) total += n
       }
     },

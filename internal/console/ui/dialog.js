@@ -9,7 +9,7 @@ let opened = 0 // for unique ids: a dialog can open another
 // dialog opens a dialog. It returns the result of act, or undefined after Cancel.
 //
 //	title   the heading
-//	fields  (values, redraw) => the content; values are the current values of the form by name
+//	fields  (values, redraw, element) => the content; values are the current values of the form by name
 //	button  the label of the submit button, or a function that returns it; without it there is only Close
 //	act     (values, isOpen) => the work, maybe async. After an error, which it shows, or after false the dialog stays open.
 //	        A second Escape or Back closes it during the work, so work in steps ends when isOpen() is false
@@ -45,7 +45,7 @@ export function dialog({ title, fields, button: label, act, ready = () => true, 
     button = typeof label === 'function' ? label() : label
     render(box, h('form', { method: 'dialog', oninput: draw, onsubmit: submit },
       h('h2', { id }, title),
-      h('div', { class: 'fields' }, fields?.(now, draw),
+      h('div', { class: 'fields' }, fields?.(now, draw, box),
         type !== undefined && field(['Type ', h('strong', named(type)), ' to confirm'], input('typed', '', { autocomplete: 'off', spellcheck: 'false' }))),
       failure && problem(failure),
       h('div', { class: 'actions' },

@@ -6,16 +6,19 @@ import { area, choice, dialog, field, row, tick } from './dialog.js'
 import { h } from './dom.js'
 import { cut, visible } from './format.js'
 import { pretty } from './json.js'
-import { named, say } from './parts.js'
+import { named, notice, say } from './parts.js'
 import { SchemaChoice } from './schema_choice.js'
 
 const formats = ['text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'float32', 'float64']
 
 // produce opens the form. like is a record to copy, if there is one. The console takes what is not edited from its stored bytes.
 export async function produce(name, topic, like) {
-  const { registry } = await known().catch(() => ({}))
-  topic ??= await get(path('topics', name)).catch(() => undefined)
-  const subjects = registry ? await get('/subjects').then(all => all.subjects.map(s => s.name), () => []) : []
+  const doubts = [] // a topic without a schema must stay writable while the registry is down
+  const unknown = what => failure => void doubts.push(`${what} ${failure.message}`)
+  const schemaUnknown = unknown('It is unknown whether the topic has a schema. If it has one, its consumers cannot read a record without it.')
+  const { registry } = await known().catch(schemaUnknown) ?? {}
+  topic ??= await get(path('topics', name)).catch(unknown('The partitions and the cleanup policy of the topic are unknown.'))
+  const subjects = registry && await get('/subjects').then(all => all.subjects.map(s => s.name), schemaUnknown) || []
   const [key, value] = await Promise.all(['key', 'value'].map(what => partOf(what, `${name}-${what}`, subjects, like?.[what])))
   const compacted = topic?.cleanup?.includes('compact') // its brokers reject a record without a key
   const half = (part, now, redraw) => {
@@ -29,7 +32,8 @@ export async function produce(name, topic, like) {
     return [
       row(field(`${title} as`, choice(`${what}Format`, usual, [...formats, ...registry || original?.schema ? [['schema', 'JSON with a schema']] : []]))),
       format === 'schema' && schema.fields(changed),
-      original?.text.includes('[hidden]') && h('p', { class: 'warn' }, `The ${what} has masked fields. It can be copied only with other text in their place.`),
+      original?.text.includes('[hidden]') && !original.problem &&
+        h('p', { class: 'warn' }, `The ${what} has masked fields. It can be copied only with other text in their place.`),
       own && format !== 'schema' && h('p', { class: 'warn' }, `The topic has the schema ${own}. Consumers that use it cannot read a ${what} written without it.`),
       field(title, area(what, part.text, {
         rows: what === 'key' && !part.text.includes('\n') ? 1 : 8, required: what === 'key' && compacted && !original,
@@ -43,6 +47,7 @@ export async function produce(name, topic, like) {
     title: ['Produce to ', named(name)],
     ready: () => !key.schema.loading && !value.schema.loading,
     fields: (now, redraw) => [
+      doubts.map(text => notice('warn', text)),
       !compacted && tick('noKey', 'No key', like ? !like.key : !key.own),
       !now.noKey && half(key, now, redraw),
       tick('noValue', 'No value (a tombstone, which deletes the key from a compacted topic)', like && !like.value),

@@ -31,7 +31,7 @@ export default {
   draw: page => [
     heading('Overview', may('cluster', 'view') && link('/checklist', 'Production checklist')),
     page.data.cluster && page.data.cluster.topics === page.data.cluster.internalTopics && firstSteps(page),
-    totals(page.data),
+    totals(Object.fromEntries(Object.entries(page.data).filter(([name]) => !page.failed[name]))), // an old total would pass for a current one
     section('Needs attention', attention(page)),
     may('cluster', 'view') && graphs(page, { title: 'Records', unit: units.rate, lines: [['records', 'in'], ['read', 'out']] }, bytesIn, groupLagGraph(page)),
     page.data.cluster && [section('Brokers', brokerTable(page, page.data.cluster.brokers)), about(page.data)],

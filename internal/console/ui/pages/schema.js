@@ -106,8 +106,9 @@ async function drop(page) {
   const done = await changeDialog({
     title: ['Delete subject ', named(name)],
     load: () => preview('DELETE', address(page)),
-    fields: ({ versions }, { permanent }) => [
-      h('p', `This deletes ${plural(versions.length, 'version')}. `, !permanent && keptById),
+    fields: ({ versions, deleted = [] }, { permanent }) => [
+      h('p', `This deletes ${plural(versions.length + (permanent ? deleted.length : 0), 'version')}`,
+        permanent && deleted.length > 0 && `, including ${plural(deleted.length, 'soft-deleted version')}`, '. ', !permanent && keptById),
       tick('permanent', 'Delete permanently: consumers can no longer read records with these schemas', false),
     ],
     button: 'Delete subject', danger: true, type: name,
