@@ -24,7 +24,8 @@ const (
 )
 
 // Passwords puts a sign-in page in front of a login by Basic authentication. A session keeps the password in the memory of the process,
-// and the login verifies it at each request, so a changed password or a removed user ends the session as it would end a script's access.
+// and hands it to the login at each request, so a changed password or a removed user ends the session as it would end a script's access:
+// at once with a password file, and within a minute with Kafka's users, whose logins are cached.
 //
 // The page is the response at whatever address the browser has asked for, and its form posts to that address. So it works below any
 // prefix, and returns to the page that the user wanted.
