@@ -37,6 +37,9 @@ func TestARefundIsProducedAndCopiedAsARefund(t *testing.T) {
 
 	p.visit("/topics/pay/records/0/0")
 	p.see("protobuf shop.Refund")
+	p.click("Schema 1")
+	p.see("events version 1")
+	p.click("Close")
 	p.click("Produce a copy")
 	p.see("events, version 1, is schema 1.")
 	until[bool](p, "the message in the form", "control('Value message').value === 'shop.Refund'")
