@@ -156,3 +156,19 @@ func TestAKafkaUserGetsTheSchemasOfItsRecords(t *testing.T) {
 	}
 	c.Expect(403, address, "pay", record+"1/schemas/1", "")
 }
+
+func TestTheEditedCopyOfAUserWithoutConnectorsKeepsItsUnionBranch(t *testing.T) {
+	c := tenancytest.Start(t)
+	registry := console.Service{URL: c.Registry(), Client: c.HTTP(""), User: "admin", Password: "admin-password"}
+	address := serveTenants(t, c, console.Config{Registry: &registry})
+	c.Allow("nobody", tenancy.OnTopic(acl.Read, "orders"), tenancy.OnTopic(acl.Write, "orders"))
+	c.Plant("orders")
+	const schema = `{"type":"record","name":"R","fields":[{"name":"n","type":["null","int","long"]},{"name":"s","type":"string"}]}`
+	c.Expect(200, address, "admin", "POST /api/subjects/orders-value/versions", fmt.Sprintf(`{"schema":%q}`, schema))
+	const write = "POST /api/topics/orders/records"
+	c.Expect(200, address, "admin", write, `{"value":"0000000001040a0261","valueFormat":"hex"}`)
+	c.Expect(200, address, "nobody", write, `{"value":"{\"n\":5,\"s\":\"b\"}","valueSchema":1,"copy":{"partition":0,"offset":1}}`)
+	if got := c.Expect(200, address, "admin", "GET /api/topics/orders/records/0/2?decode=hex", ""); !strings.Contains(got, "0000000001040a0262") {
+		t.Errorf("the copy is %s", got)
+	}
+}

@@ -140,7 +140,7 @@ func (c *Console) copyInto(r *call, made *kgo.Record, of *original, keySchema, v
 			!sameHeaders(visible, read) && len(of.Headers) > 0 {
 			return errMasked.with("Parts of this record are hidden from your user, so they cannot be copied.")
 		}
-		if w.mask == nil { // what the text does not show may be hidden from the user
+		if bytes.Equal(visible.Key, read.Key) && bytes.Equal(visible.Value, read.Value) { // otherwise the user may not see what is kept
 			var keyErr, valueErr error
 			made.Key, keyErr = c.keepUnedited(r.ctx, decode.KeyPart, keySchema, read.Key, made.Key)
 			made.Value, valueErr = c.keepUnedited(r.ctx, decode.ValuePart, valueSchema, read.Value, made.Value)
