@@ -32,9 +32,12 @@ func forward[P wire.Message](c *call, request P, refuse func(request P, code kaf
 	caller := c.caller()
 	caller.Late = new(bool)
 	response, err := c.t.o.Forwarder.Forward(ctx, caller, request, version)
-	unanswered := kafka.CodeOf(err) == kafka.RequestTimedOut || *caller.Late && err != nil
-	if c.t.ofBroker && (unanswered || *caller.Late && createdByOthers(c.image, c.t.o.Image(), response)) {
-		c.DropQueued() // see queued.go
+	switch { // see queued.go
+	case !c.t.ofBroker:
+	case kafka.CodeOf(err) == kafka.RequestTimedOut || *caller.Late && err != nil:
+		c.DropQueued()
+	case *caller.Late && createdByOthers(c.image, c.t.o.Image(), response):
+		c.DropQueuedDeletions()
 	}
 	if err != nil {
 		return refuse(request, kafka.CodeOf(err), kafka.MessageOf(err))

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/wire"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -21,6 +23,15 @@ func (r *Request) Abandoned() bool { return r.delayed && peerClosed(r.Conn.trans
 // are still unread, do not run. A handler calls it before Complete, when it has waited so long that the client may have given up:
 // Abandoned cannot see a close that the network has not delivered.
 func (r *Request) DropQueued() { r.dropsQueued = true }
+
+// DropQueuedDeletions is DropQueued for the DeleteTopics requests alone. The other queued requests run, until such a one has its turn.
+func (r *Request) DropQueuedDeletions() { r.dropsDeletions = true }
+
+// isStale reports whether a request that is about to run must end the connection instead. A request that is still unread gets a later
+// time of arrival than its predecessor's response, so a deletion counts as queued for longWait. The caller holds c.mu.
+func (c *Conn) isStale(r *Request) bool {
+	return r.Received.Before(c.staleBefore) || r.Header.Key == wire.KeyDeleteTopics && r.Received.Before(c.deletionsStaleBefore.Add(longWait))
+}
 
 var errQueuedTooLong = errors.New("the requests of the connection waited for the controller, and the client may have given them up")
 

@@ -97,6 +97,8 @@ type Conn struct {
 	muted time.Time
 	// staleBefore is when the last request with DropQueued was complete. A request that was received earlier ends the connection.
 	staleBefore time.Time
+	// deletionsStaleBefore is the same for DropQueuedDeletions.
+	deletionsStaleBefore time.Time
 }
 
 // queueMax is how many requests of a connection may be running or have an unsent response: the node stops reading from a client
@@ -331,9 +333,10 @@ func (c *Conn) enqueue(r *Request) error {
 	if c.closed || c.failed {
 		return net.ErrClosed
 	}
-	if r.Received.Before(c.staleBefore) {
+	if c.isStale(r) {
 		return errQueuedTooLong
 	}
+	r.dropsDeletions = r.Received.Before(c.deletionsStaleBefore)
 	if produce {
 		c.produces++
 	} else {
@@ -362,6 +365,9 @@ func (c *Conn) finish(r *Request, response wire.Response, failure error) {
 	r.done, r.response, r.failure, r.onClose, r.Body = true, response, failure, nil, nil
 	if r.dropsQueued {
 		c.staleBefore = time.Now()
+	}
+	if r.dropsDeletions {
+		c.deletionsStaleBefore = time.Now()
 	}
 	c.unweigh(r)
 	c.countResponse(r)

@@ -39,8 +39,8 @@ type Request struct {
 	onClose  func()
 	// cancelled is set when onClose was taken to be called: it may be called late.
 	cancelled bool
-	// dropsQueued is set by DropQueued.
-	dropsQueued bool
+	// dropsQueued is set by DropQueued. dropsDeletions is set by DropQueuedDeletions, and passes to the requests that waited behind this one.
+	dropsQueued, dropsDeletions bool
 }
 
 // Complete passes the response to the connection, which releases it when it was sent or cannot be. An empty response sends nothing, as
