@@ -6185,6 +6185,7 @@ type BrokerHeartbeatRequest struct {
 	Objections            []BrokerHeartbeatRequestObjections
 	Unreachable           bool
 	Distrusted            bool
+	DistrustedOffset      int64
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -6227,6 +6228,8 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.Unreachable = r.Bool()
 		case tag == 20016:
 			m.Distrusted = r.Bool()
+		case tag == 20017:
+			m.DistrustedOffset = r.Int64()
 		default:
 			r.skipTag()
 		}
@@ -6275,6 +6278,10 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasDistrusted := m.Distrusted
 	if hasDistrusted {
+		tags++
+	}
+	hasDistrustedOffset := m.DistrustedOffset != 0
+	if hasDistrustedOffset {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -6339,6 +6346,12 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20016)
 		at := len(dst)
 		dst = appendBool(dst, m.Distrusted)
+		dst = closeTag(dst, at)
+	}
+	if hasDistrustedOffset {
+		dst = openTag(dst, 20017)
+		at := len(dst)
+		dst = appendInt64(dst, m.DistrustedOffset)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -22,7 +22,7 @@ var privateTags = map[string][]string{
 	},
 	"the tag asks for more in the response, and the sender sees that it is missing": {
 		"AlterReplicaLogDirs: recopy",
-		"BrokerHeartbeat: distrusted",
+		"BrokerHeartbeat: distrusted distrusted_offset",
 		"DescribeCluster: processes findings submission",
 		"DescribeCluster: clients usage inspect",
 		"DescribeConfigs: link",

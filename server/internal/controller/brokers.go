@@ -203,7 +203,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	}
 	b := v.image.Broker(r.BrokerID)
 	v.sessions.storeLogReports(r)
-	caughtUp := r.CurrentMetadataOffset >= b.Epoch
+	caughtUp := appliedOffset(r) >= b.Epoch
 	fenced, leaving, mayStop := b.Fenced, b.InControlledShutdown, false
 	var records []record
 	registration := &wire.BrokerRegistrationChangeRecord{}
@@ -283,7 +283,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 				return
 			}
 			s := v.sessions.recordHeartbeat(b.ID, v.now)
-			s.metadataOffset = r.CurrentMetadataOffset
+			s.metadataOffset = appliedOffset(r)
 			s.colocated = b.ID == v.nodeID
 			s.unreachable = r.Unreachable
 			if entered {

@@ -48,6 +48,14 @@ func evaluateShutdown(old *metadata.Broker, r wire.BrokerRegistrationRequest) (_
 	return &r, reportsLogs
 }
 
+// appliedOffset returns the offset of the metadata that the sender of a heartbeat has applied.
+func appliedOffset(r *wire.BrokerHeartbeatRequest) int64 {
+	if r.Distrusted {
+		return r.DistrustedOffset
+	}
+	return r.CurrentMetadataOffset
+}
+
 // delaysUnfencing reports whether a distrusted broker stays fenced, because the controller has yet to hear or fence another broker. After
 // a power failure that broker may be dead. If the distrusted replicas left the ISR first, only the dead ones would remain eligible.
 func (v *view) delaysUnfencing(b *metadata.Broker) bool {

@@ -119,6 +119,9 @@ func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
 	r.Unreachable, r.Distrusted = len(m.UnreachableFrom()) > 0, m.isDistrusted()
+	if r.Distrusted { // a controller of 0.9.0 must not unfence this broker, and elect its replicas (broker/distrust.go)
+		r.CurrentMetadataOffset, r.DistrustedOffset = -1, r.CurrentMetadataOffset
+	}
 	s := &m.reports
 	s.mu.Lock()
 	for _, key := range sortedKeys(s.objections) {

@@ -242,10 +242,10 @@ func (n *node) beat() {
 	}
 	r := &wire.BrokerHeartbeatRequest{BrokerID: n.id, BrokerEpoch: n.epoch, CurrentMetadataOffset: -1, OfflineLogDirs: n.offline}
 	r.HandsOver, r.WantShutDown = n.handsOver(), n.leaving
-	n.m.FillHeartbeat(r)
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}
+	n.m.FillHeartbeat(r)
 	n.objections = r.Objections
 	response, offset, err := w.head.decide(nil, r)
 	if err != nil {
