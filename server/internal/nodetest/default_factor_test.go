@@ -52,7 +52,11 @@ func TestATopicOfANewClusterWaitsForItsThirdBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, voters := newFormatted(t), asVoters(0, 1, 2)
 		f.wait(f.start(0, voters...), f.start(1, voters...), f.start(2, slices.Concat(voters, asController(2))...))
-		admin := kadm.NewClient(f.client())
+		client := f.client()
+		if err := client.UpdateSeedBrokers("127.0.0.1:9092"); err != nil { // node 2 has no listener for clients
+			t.Fatal(err)
+		}
+		admin := kadm.NewClient(client)
 		created := make(chan struct{})
 		go func() {
 			defer close(created)
