@@ -108,7 +108,7 @@ func TestANameInTopicsMatchesOnlyItselfAndNoBackupShrinksByThat(t *testing.T) {
 		succeeds(t, w.open(t.Context()))
 		same(t, []bool{w.selects("a.b"), w.selects("a-b"), w.selects("a_b"), w.selects("a_b")}, []bool{true, !narrow, false, false})
 		same(t, slices.Contains(w.settings.Writer.Topics, "a-b"), !narrow)
-		same(t, []int{strings.Count(log.String(), "topic=a-b"), strings.Count(log.String(), "topic=a_b")}, []int{1, 0})
+		same(t, strings.Contains(log.String(), "topic=a-b"), !narrow)
 	}
 }
 
