@@ -161,10 +161,10 @@ func TestAReassignmentSaysWhatItDeletes(t *testing.T) {
 	p.see("Drain")
 	p.pictures("reassignments")
 	until[bool](p, "a failing list of topics", `(real => window.fetch = (url, how) =>
-		url.includes('/api/topics?') && !window.mended ? Promise.resolve(new Response('', { status: 502 })) : real(url, how))(fetch) && true`)
+		url.includes('/api/topics?') && !window.repaired ? Promise.resolve(new Response('', { status: 502 })) : real(url, how))(fetch) && true`)
 	p.click("Reassign partitions")
 	p.see("answered 502")
-	until[bool](p, "a list that works", "window.mended = true")
+	until[bool](p, "a list that works", "window.repaired = true")
 	p.click("Try again")
 	p.fill("Replicas", "1\r")
 	p.see("6 replicas will be deleted") // none of an internal topic

@@ -121,7 +121,7 @@ func configureConnector(r *call, w *service) (any, error) {
 		return nil, errInvalid.with("%v.", err)
 	}
 	answer := new(warned)
-	if r.creates() { // the worker refuses a name that exists, whoever has created it meanwhile
+	if r.creates() { // the worker refuses a name that exists, even one that was created meanwhile
 		err = w.call(r.ctx, "POST", "/connectors", struct {
 			Name   string            `json:"name"`
 			Config map[string]string `json:"config"`

@@ -52,7 +52,7 @@ type partitionProgress struct {
 	next    int64              // after those records
 }
 
-// follow starts anew if the topic has been recreated.
+// follow resets the progress if the topic has been recreated.
 func (p *partitionProgress) follow(topicID string) {
 	if p.topicID != "" && p.topicID != topicID {
 		*p = partitionProgress{}

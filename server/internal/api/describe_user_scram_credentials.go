@@ -53,7 +53,7 @@ func describeUserScramCredentials(c *call, request *wire.DescribeUserScramCreden
 			to.ErrorCode, to.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
 		}
 	}
-	// Whoever changes or deletes a credential must learn that it is not the user's only one. Kafka's clients ignore a message without an error.
+	// A caller that changes or deletes a credential must learn that it is not the user's only one. Kafka's clients ignore a message without an error.
 	for i := 0; len(request.Users) > 0 && c.t.o.PlainPassword != nil && i < len(response.Results); i++ {
 		to := &response.Results[i]
 		if place := c.t.o.PlainPassword(to.User); place != "" && to.ErrorCode != kafka.DuplicateResource {
