@@ -2,8 +2,8 @@ package textfile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -148,30 +148,8 @@ func (c *column) appendValue(b []byte, text string) []byte {
 		}
 	case Boolean:
 		if isBoolean(trimmed) {
-			return fmt.Append(b, strings.EqualFold(trimmed, "true"))
+			return strconv.AppendBool(b, strings.EqualFold(trimmed, "true"))
 		}
 	}
 	return appendString(b, text)
-}
-
-// Numbers by their decimal mark. The groups are the sign, the whole part, the fraction and the exponent. A leading zero or plus
-// marks a code or a telephone number, and an exponent without a sign an id such as 12E3.
-var numberPatterns = map[byte]*regexp.Regexp{
-	'.': regexp.MustCompile(`^([-−]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[,'’\xa0\x{202f}]\d{3})+)(?:\.(\d+))?([eE][-+]\d+)?$`),
-	',': regexp.MustCompile(`^([-−]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’\xa0\x{202f}]\d{3})+)(?:,(\d+))?([eE][-+]\d+)?$`),
-}
-
-// plainWhole removes the marks between thousands, and replaces a typographic minus.
-var plainWhole = strings.NewReplacer(",", "", ".", "", "'", "", "’", "", "\u00a0", "", "\u202f", "", "−", "-")
-
-// number returns a cell as a JSON number with the same digits.
-func number(text string, decimal byte) (plain string, is bool) {
-	m := numberPatterns[decimal].FindStringSubmatch(text)
-	if m == nil {
-		return "", false
-	}
-	if plain = plainWhole.Replace(m[1] + m[2]); m[3] != "" {
-		plain += "." + m[3]
-	}
-	return plain + m[4], true
 }

@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/csv"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +42,7 @@ type CSV struct {
 	source    *rowSource
 	header    Row
 	columns   []column
+	object    []byte // the buffer of Next
 }
 
 // sampleSize is how much of a file decides on its separator and line ends.
@@ -223,6 +224,7 @@ func (c *CSV) start() (titles int, err error) {
 			case filled(title.Cells) > 1 && len(title.Cells) == len(c.header.Cells):
 				return 0, fmt.Errorf("line %d may be a comment or the names of the columns; delete the line, or its #", title.Line)
 			default:
+				c.header.Cells, c.reader.ReuseRecord = slices.Clone(c.header.Cells), true // no later row is kept
 				return titles, nil
 			}
 		}
@@ -267,7 +269,7 @@ func (c *CSV) row() (Row, error) {
 				parse.StartLine)
 		case err != nil:
 			return Row{}, err
-		case filled(cells) == 0:
+		case filled(cells[:1]) == 0 && filled(cells) == 0: // the first cell usually decides
 			continue
 		}
 		line, _ := c.reader.FieldPos(0)
@@ -408,7 +410,7 @@ func (c *CSV) Next() (object []byte, line int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	object = append(object, '{')
+	object = append(c.object[:0], '{')
 	for i := range c.columns {
 		col, cell := &c.columns[i], ""
 		if col.dropped() {
@@ -425,16 +427,18 @@ func (c *CSV) Next() (object []byte, line int, err error) {
 		}
 		object = col.appendValue(append(append(object, col.key...), ':'), cell)
 	}
-	return append(object, '}'), r.Line, nil
+	c.object = append(object, '}')
+	return bytes.Clone(c.object), r.Line, nil
 }
 
 // appendString appends a JSON string. Unlike json.Marshal it leaves <, > and & readable.
 func appendString(b []byte, text string) []byte {
-	out := bytes.NewBuffer(b)
-	e := json.NewEncoder(out)
-	e.SetEscapeHTML(false)
-	e.Encode(text) // a string and a buffer cannot fail
-	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
+	start := len(b)
+	b, _ = jsontext.AppendQuote(b, text)                                      // it refuses only invalid UTF-8, as row has done
+	if strings.Contains(text, "\u2028") || strings.Contains(text, "\u2029") { // they end a line in JavaScript
+		b, _ = jsontext.AppendFormat(b[:start], string(b[start:]), jsontext.EscapeForJS(true))
+	}
+	return b
 }
 
 var columnName = regexp.MustCompile(`^[\pL_][\pL\d_ .-]{0,40}$`)
