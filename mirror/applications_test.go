@@ -228,6 +228,25 @@ func TestShareGroupsFailOver(t *testing.T) {
 			p.a.StopNode(1)
 			p.is("the moved groups", p.promote(p.b).Moved, "[g]")
 		},
+		"a forced failover advances no offset in a topic that was excluded after its checkpoints": func(p *pair) {
+			p.a.commit("own", "t", 7)
+			p.a.commit("absent", "t", 7)
+			p.run("sync.group.offsets.enabled=false")
+			p.stop()
+			p.run("topics.exclude=t")
+			p.stop()
+			p.b.commit("own", p.copy, 2)
+			p.a.StopNode(1)
+			p.promote(p.b)
+			p.is("the offsets", []int64{p.b.offset("own", p.copy), p.b.offset("absent", p.copy)}, "[2 7]")
+		},
+		"the status is unknown until a consumer group has a checkpoint": func(p *pair) {
+			p.run("sync.group.offsets.enabled=false", "emit.checkpoints.interval.seconds=60", "refresh.groups.interval.seconds=60")
+			p.a.commit("g", "t", 4)
+			p.is("what is unknown", p.assess("B").Unknown, "[groups]")
+			time.Sleep(2 * time.Minute)
+			p.is("the status with a checkpoint", p.assess("B").Summary, "Failover to B: ready.")
+		},
 		"a forced failover moves a consumer group that has replaced a share group": func(p *pair) {
 			p.a.finishJobs("t", 4)
 			p.run("sync.group.offsets.enabled=false", "refresh.groups.enabled=false")

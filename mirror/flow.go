@@ -135,6 +135,16 @@ func (f Flow) remotes(topic string) []string {
 	return names
 }
 
+// excludes reports whether the flow's settings leave out the topic that has this name in the target. It returns false if that is unknown, as
+// with a handler, which may rename topics.
+func (f Flow) excludes(topicInTarget string) bool {
+	if !f.policy.identity {
+		topicInTarget = strings.TrimPrefix(topicInTarget, f.Source+f.policy.separator)
+	}
+	selected, err := f.topics.decide(topicInTarget)
+	return f.handler == nil && err == nil && !selected
+}
+
 // originalInTarget returns the target's topic of which a source topic is a copy, or "" if the topic did not come from the target. A group
 // that has consumed the copy can fail back to that original.
 func (f Flow) originalInTarget(topic string) string {

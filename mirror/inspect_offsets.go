@@ -35,6 +35,12 @@ func (c *comparison) groups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var saved map[offsetmap.CheckpointKey]offsetmap.Checkpoint
+	if c.checksConsumerCheckpoints() { // before observe, which adds its own translations to them
+		if saved, err = offsets.saved(ctx); err != nil {
+			return err
+		}
+	}
 	g := c.groupSync(offsets, readOnly)
 	positions, err := g.observe(ctx)
 	if c.offsetsInterval() > 0 && !c.partial {
@@ -44,19 +50,29 @@ func (c *comparison) groups(ctx context.Context) error {
 		}
 	}
 	positions = slices.DeleteFunc(positions, func(p *groupPosition) bool { return c.partial && !c.sourceMetadata.topics.Has(p.from.Topic) })
-	c.reportMissingCheckpoints(positions, g.shareCheckpoints())
+	c.reportMissingCheckpoints(positions, saved, g.shareCheckpoints())
 	c.reportPositions(positions)
 	return err
 }
 
-// reportMissingCheckpoints reports the share groups to which a forced failover could give no start offset. By default, such a group begins
-// at the end of the partition.
-func (c *comparison) reportMissingCheckpoints(positions []*groupPosition, stored map[offsetmap.CheckpointKey]offsetmap.Checkpoint) {
+// checksConsumerCheckpoints reports whether a verdict must look for the checkpoints of consumer groups. In a flow that has an offsetsInterval,
+// the recorded sync passes show which groups are covered.
+func (c *comparison) checksConsumerCheckpoints() bool {
+	return c.verdict && c.offsetsInterval() == 0 && keyCheckpoints.Get(c.config)
+}
+
+// reportMissingCheckpoints reports the groups to which a forced failover could give no offset. By default, such a group begins at the end of
+// the partition.
+func (c *comparison) reportMissingCheckpoints(positions []*groupPosition, ofConsumers, ofShares map[offsetmap.CheckpointKey]offsetmap.Checkpoint) {
 	named := map[string]bool{}
 	for _, p := range positions {
+		kind, stored, expected := copyrules.KindShareGroups, ofShares, true
+		if !p.share { // an offset that cannot be translated never gets a checkpoint, and reportPositions names it
+			kind, stored, expected = copyrules.KindConsumerGroups, ofConsumers, c.checksConsumerCheckpoints() && p.checkpoint != nil
+		}
 		last, has := stored[offsetmap.CheckpointKey{Group: p.group, TopicPartition: p.to.partition()}]
 		usable := has && !last.TargetID.Differs(offsetmap.TargetID(p.to.TopicID))
-		if !p.share || usable || p.to.err != nil || p.to.At != reconcile.NoOffset || named[p.group] {
+		if !expected || usable || p.to.err != nil || p.to.At != reconcile.NoOffset || named[p.group] {
 			continue
 		}
 		named[p.group] = true
@@ -66,7 +82,7 @@ func (c *comparison) reportMissingCheckpoints(positions []*groupPosition, stored
 		} else if !c.provenance {
 			remedy += ", or restart it: it finds new groups only every " + keyGroupsEvery.Info().Name
 		}
-		c.addAbout(copyrules.KindShareGroups, unknown, "%q has neither a start offset nor a checkpoint of %s in %s, "+
+		c.addAbout(kind, unknown, "%q has neither an offset nor a checkpoint of %s in %s, "+
 			"so it may skip waiting records if %s is lost; %s", p.group, p.to.partition(), c.Target, c.Source, remedy)
 	}
 }

@@ -250,7 +250,8 @@ func (g *groupSync) markClamped(ctx context.Context, stateLog *syncStateTopic, p
 }
 
 // observeCheckpoints replaces observe when the source is unavailable. It takes the positions from the flow's last checkpoints. Those
-// outlive a change of the settings, so it leaves out the groups that the flow no longer selects.
+// outlive a change of the settings, so it leaves out the groups that the flow no longer selects. In a topic that it no longer selects, it
+// advances no offset. A group that has none there still gets its checkpoint, because it would otherwise start at the end by default.
 func (g *groupSync) observeCheckpoints(ctx context.Context) (positions []*groupPosition, _ error) {
 	chosen, err := g.groupFilter()
 	if err != nil {
@@ -291,6 +292,9 @@ func (g *groupSync) observeCheckpoints(ctx context.Context) (positions []*groupP
 	if err := g.fetchTarget(ctx, positions); err != nil {
 		return nil, err
 	}
+	positions = slices.DeleteFunc(positions, func(p *groupPosition) bool {
+		return p.to.At != reconcile.NoOffset && p.to.At < p.offer.Resume && g.excludes(p.to.Topic)
+	})
 	g.loadEntries(target, positions)
 	if err := g.record(ctx, target, positions, func(p *groupPosition) reconcile.Offset { return p.to.observed(target, p.offer.Epoch) }); err != nil {
 		return nil, err
