@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// checkSwap refuses a planned swap after which neither cluster would accept writes until someone removes an obstacle.
+// checkSwap refuses a planned swap after which neither cluster would accept writes until someone removes an obstacle, or a group could skip records.
 func (l *Link) checkSwap(ctx context.Context, plan []Return) error {
 	if l.Force {
 		return nil
@@ -23,11 +23,11 @@ func (l *Link) checkSwap(ctx context.Context, plan []Return) error {
 	if len(warnings) == 0 {
 		return nil
 	}
-	return refusef("nothing was changed, because the promotion in the other cluster would not succeed at once:\n  %s\n"+
+	return refusef("nothing was changed, because the promotion in the other cluster would be unsafe, or would not succeed at once:\n  %s\n"+
 		"`millrace link back --force` closes the topics despite that", strings.Join(warnings, "\n  "))
 }
 
-// SwapWarnings returns what would stop the promotion in the other cluster after Back has closed the topics of a plan.
+// SwapWarnings returns what would stop the promotion in the other cluster, or make it unsafe, after Back has closed the topics of a plan.
 func (l *Link) SwapWarnings(ctx context.Context, plan []Return) (warnings []string) {
 	var swapped localTopics
 	for _, r := range plan {

@@ -125,7 +125,7 @@ func (s *source) queryLink(ctx context.Context, node int32, link string, questio
 	*wire.DescribeConfigsResponseLink, map[string]string, error) {
 	request := wire.NewDescribeConfigsRequest()
 	request.Resources = []wire.DescribeConfigsRequestResources{{ResourceType: int8(kafka.ResourceLink), ResourceName: link,
-		ConfigurationKeys: []string{kafka.LinkGroups, linkproto.SyncKey}, Link: question}}
+		ConfigurationKeys: []string{kafka.LinkGroups, linkproto.SyncKey, linkproto.StandbyKey}, Link: question}}
 	response, err := call[*wire.DescribeConfigsResponse](ctx, s, node, viewLane, request)
 	if err != nil {
 		return nil, nil, err

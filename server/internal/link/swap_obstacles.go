@@ -15,7 +15,7 @@ import (
 )
 
 // A planned swap makes topics read-only here before the source promotes its copies of them. If that promotion is refused, neither cluster accepts
-// writes. This file finds the causes that only the source knows of.
+// writes. This file finds the causes that only the source knows of, and the groups that would skip records after the swap.
 
 // promotionObstacles returns a note for each cause. There are none unless the view has copies of topics that are written here.
 func (s *source) promotionObstacles(ctx context.Context, c *comparison, view *wire.DescribeConfigsResponseSource) (notes []string) {
@@ -29,7 +29,7 @@ func (s *source) promotionObstacles(ctx context.Context, c *comparison, view *wi
 		}
 	}
 	for _, link := range slices.Sorted(maps.Keys(byLink)) {
-		found, err := s.linkObstacles(ctx, c.source, link, byLink[link])
+		found, err := s.linkObstacles(ctx, c.source, link, byLink[link], view.SourceGroups)
 		if err != nil {
 			found = []string{fmt.Sprintf("the other cluster does not say what its link %s can check: %v", link, err)}
 		}
@@ -43,13 +43,21 @@ func (s *source) promotionObstacles(ctx context.Context, c *comparison, view *wi
 }
 
 // linkObstacles names what a link of the source cannot check in this cluster, and the groups of some topics that it does not copy in full.
-func (s *source) linkObstacles(ctx context.Context, v *survey, link string, topics []string) (found []string, _ error) {
+// theirs are the groups of the source.
+func (s *source) linkObstacles(ctx context.Context, v *survey, link string, topics []string,
+	theirs []wire.DescribeConfigsResponseSourceGroups) (found []string, _ error) {
 	state, settings, err := s.queryLink(ctx, v.node, link, &wire.DescribeConfigsRequestLink{Source: true, Topics: topics})
 	if err != nil {
 		return nil, err
 	}
 	if state.Source == nil || slices.Contains(state.Source.Notes, linkproto.GroupsHidden) {
 		return nil, errors.New("that needs DESCRIBE on its cluster")
+	}
+	linkedBack := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return v.topics[name].settings[kafka.TopicLinkSince] == "" })
+	if names := leftoverGroups(theirs, state.Source, linkedBack, settings); len(names) > 0 {
+		found = append(found, fmt.Sprintf("the groups %s have offsets only in the other cluster, as after a drill, and may skip records there. "+
+			"Delete them there, or leave them out of that link's --groups if they are its own; with --ignore-groups they are %s",
+			kafka.SomeOf(names), linkproto.LeftAlone))
 	}
 	notes := state.Source.Notes
 	for _, node := range v.brokers {
@@ -72,6 +80,28 @@ func (s *source) linkObstacles(ctx context.Context, v *survey, link string, topi
 			"--ignore-unchecked; it reports: %s", link, note))
 	}
 	return found, nil
+}
+
+// leftoverGroups returns the stopped groups of a standby that its link matches, and that have offsets in one of some topics only there. ours
+// is that link's view of this cluster, and settings are its settings.
+func leftoverGroups(theirs []wire.DescribeConfigsResponseSourceGroups, ours *wire.DescribeConfigsResponseSource, topics []string,
+	settings map[string]string) (names []string) {
+	incomplete := slices.ContainsFunc(ours.Notes, func(note string) bool { return strings.HasPrefix(note, linkproto.GroupsUnknown) })
+	if incomplete || !linkproto.IsStandby(settings) {
+		return nil
+	}
+	here := make(map[string][]string, len(ours.SourceGroups))
+	for _, g := range ours.SourceGroups {
+		here[g.GroupID] = g.Topics
+	}
+	copied := linkproto.PatternsOf(settings, kafka.LinkGroups)
+	for _, g := range theirs {
+		onlyThere := func(topic string) bool { return slices.Contains(topics, topic) && !slices.Contains(here[g.GroupID], topic) }
+		if g.State == "Empty" && copied.Match(g.GroupID) && slices.ContainsFunc(g.Topics, onlyThere) {
+			names = append(names, g.GroupID)
+		}
+	}
+	return names
 }
 
 // uncheckedNotes returns the notes of a link with these settings that would stop its promotion in a swap.

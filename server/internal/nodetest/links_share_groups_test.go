@@ -166,6 +166,34 @@ func TestADrillLeavesNoOffsetBeyondItsDiscardedRecords(t *testing.T) {
 	standby.startsAt(2)
 }
 
+func TestAGroupThatHasRunOnlyInADrillStopsAPlannedFailover(t *testing.T) {
+	primary, standby := standbyPair(t)
+	swapWarnings := func(ignoreGroups bool) string {
+		link := primary.open()
+		link.IgnoreGroups = ignoreGroups
+		plan, err := link.PlanBack(t.Context(), nil)
+		primary.succeeds(plan, err)
+		return fmt.Sprint(link.SwapWarnings(t.Context(), plan))
+	}
+	standby.commit("reports", "orders", 1, 0)
+	primary.until("the warnings before a drill", "[]", func() string { return swapWarnings(false) })
+
+	standby.promote("orders")
+	standby.commit("trial", "orders", 2, 0)
+	standby.startShareGroup("orders", 2)
+	standby.succeeds(standby.open().Back(t.Context(), nil, 10))
+	standby.assesses(links.Passive, false, "millrace group delete trial")
+	primary.refusesSwap("the groups reports, trial, workers have offsets only in the other cluster")
+	primary.until("the warnings with --ignore-groups", "[]", func() string { return swapWarnings(true) })
+
+	standby.must(kafka.ResourceLink, "far", "link.groups=(?!reports$).*")
+	for _, name := range []string{"trial", "workers"} {
+		standby.succeeds(nil, groups.Delete(t.Context(), standby.client, name)[name])
+	}
+	standby.assesses(links.Passive, true, "")
+	primary.failsOverTo(standby)
+}
+
 func TestALinkSetsNothingOfAStoppedShareGroupThatReadsAnotherTopicHere(t *testing.T) {
 	testrun.NeedsWhole(t)
 	t.Parallel()

@@ -195,7 +195,7 @@ are any, and --cut deletes them. In standby mode, records that have expired in t
 that has read deleted records is moved back, so that it does not skip those that take their offsets.
 
 A planned switchover changes nothing if something would stop the promotion: running consumers, groups that are not replicated, or
-conflicting schema ids. --force closes the topics despite that.`,
+conflicting schema ids. Nor does it if a drill has left groups in the standby. --force closes the topics despite that.`,
 		Example: `  millrace link back us orders --plan
   millrace link back us orders --cut 7
   millrace link back us --all`,
@@ -210,7 +210,7 @@ conflicting schema ids. --force closes the topics despite that.`,
 	cmd.Flags().BoolVar(&all, "all", false, "reverse all topics that were replicated to the link's source")
 	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
 	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "in standby mode, proceed although Connect workers are running connectors")
-	cmd.Flags().BoolVar(&ignoreGroups, "ignore-groups", false, "in standby mode, proceed although the standby lacks the offsets of groups")
+	cmd.Flags().BoolVar(&ignoreGroups, "ignore-groups", false, "in standby mode, proceed although the standby lacks the offsets of groups, or has others")
 	cmd.Flags().BoolVar(&force, "force", false, "proceed although the promotion would be stopped, or a group cannot be moved back")
 	cmd.Flags().Bool("strict", false, "change nothing if the promotion would be stopped, which is the default")
 	command.Exclusive(cmd, "force", "strict")
