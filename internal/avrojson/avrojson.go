@@ -11,6 +11,7 @@
 package avrojson
 
 import (
+	"slices"
 	"strings"
 	"sync"
 
@@ -35,6 +36,7 @@ type Schema struct {
 	mixed            bool // a union has several types besides null
 	objects          bool // a union has several records or maps
 	numbers          bool // a union has several types that take a number
+	flat             bool // the schema is a record without records, arrays, maps and mixed unions in it
 	floatBits        int  // 32 if a type of the schema is a float
 }
 
@@ -47,6 +49,9 @@ func New(parsed *avroformat.Schema, schema *avro.Schema) *Schema {
 	s.tagged = sync.OnceValue(func() *Decoder { return s.avroDecoder(true) })
 	s.cost = footprint.NewAvro(s.root)
 	s.survey(s.root)
+	s.flat = isRecord(s.root) && !s.mixed && !slices.ContainsFunc(s.root.Fields, func(f avro.SchemaField) bool {
+		return s.branch(&f.Type, func(n *avro.SchemaNode) bool { return isObject(n) || isArray(n) }) != &none
+	})
 	return s
 }
 

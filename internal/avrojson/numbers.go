@@ -73,7 +73,8 @@ func hasLongNumber[T ~string | ~[]byte](text T, maxDigits int) bool {
 			if digits++; digits > maxDigits {
 				return true
 			}
-		case digits > 0 && (c == 'e' || c == 'E'):
+		case digits == 0:
+		case c == 'e' || c == 'E':
 			return true
 		case c != '.':
 			digits = 0

@@ -67,7 +67,7 @@ func (s *Schema) needsRewrite(in input, text []byte) bool {
 	if in.isAvro() {
 		return s.numbers || s.float && (mayOverflow(text) || in == exactAvroJSON && MayRound(text, s.floatBits))
 	}
-	return s.numbers || s.logical || s.objects || s.float && MayRound(text, s.floatBits) || bytes.Contains(text, []byte("null"))
+	return s.numbers || s.logical || s.objects || s.float && MayRound(text, s.floatBits) || s.mixed && bytes.Contains(text, []byte("null"))
 }
 
 func (s *Schema) encodeWith(in input, dst, text []byte, account *work.Account) ([]byte, error) {
@@ -84,14 +84,33 @@ func (s *Schema) encodeWith(in input, dst, text []byte, account *work.Account) (
 			return nil, err
 		}
 	}
+	mayHideNull := !rewritten && s.float && bytes.Contains(text, []byte("null")) // package avro reads a float's null as NaN
+	if record, done := s.encodeFlat(dst, text, mayHideNull); done {
+		return record, nil
+	}
 	v, err := s.decodeJSON(text, account)
-	if err == nil && !rewritten && s.float && bytes.Contains(text, []byte("null")) && hasNaN(v) {
-		_, err = s.rewrite(in, text, account)
+	if mayHideNull && (err == nil && hasNaN(v) || err != nil && !in.isAvro()) {
+		_, refusal := s.rewrite(in, text, account)
+		err = cmp.Or(refusal, err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return s.schema.AppendEncode(dst, v)
+}
+
+// encodeFlat encodes a record of a flat schema without building a map. It leaves a doubtful text to the caller, because the errors of
+// package avro would name the type ArrayRecord.
+func (s *Schema) encodeFlat(dst, text []byte, mayHideNull bool) (record []byte, done bool) {
+	if !s.flat {
+		return nil, false
+	}
+	var row avro.ArrayRecord
+	if s.schema.DecodeJSON(text, &row, avro.RejectUnknownKeys()) != nil || mayHideNull && hasNaN([]any(row)) {
+		return nil, false
+	}
+	record, err := s.schema.AppendEncode(dst, &row)
+	return record, err == nil
 }
 
 // tagBytes is the memory of the map in which package avro keeps a value with its tag.
