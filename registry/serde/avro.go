@@ -41,7 +41,6 @@ func newAvro(parsed *avroformat.Schema) (codec, error) {
 func (c *avroCodec) name() string          { return c.parsed.Name() }
 func (c *avroCodec) language() format.Type { return Avro }
 func (c *avroCodec) expansion() int64      { return c.parsed.Expansion() }
-func (c *avroCodec) indexed() bool         { return false }
 func (c *avroCodec) writable() error       { return c.invalid }
 
 func (c *avroCodec) encode(dst []byte, v any) ([]byte, []int, error) {

@@ -21,7 +21,6 @@ type jsonCodec struct {
 func (c *jsonCodec) name() string          { return c.title }
 func (c *jsonCodec) language() format.Type { return JSON }
 func (c *jsonCodec) expansion() int64      { return c.schema.Expansion() }
-func (c *jsonCodec) indexed() bool         { return false }
 func (c *jsonCodec) writable() error       { return nil }
 
 func (c *jsonCodec) encode(dst []byte, v any) ([]byte, []int, error) {

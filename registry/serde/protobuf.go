@@ -5,10 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/internal/protobufjson"
@@ -22,20 +20,22 @@ import (
 type protobufCodec struct {
 	schema   *protobuf.Schema
 	messages *protoread.Schema
-	types    *dynamicpb.Types
 	names    int64 // the result of schema.Expansion; see codec.expansion
 
 	ownJSON, javaJSON func() *protobufjson.Decoder // each is compiled at its first use
+	input             func() *protobufInput
 
 	written protoreflect.MessageDescriptor // the message type that JSON input is encoded as
+	index   []int                          // the message indexes of written
 	changes *changesCache                  // the field changes between this schema and the Go types that its records were decoded into
 }
 
 func newProtobuf(schema *protobuf.Schema) (codec, error) {
 	messages := protoread.Compile(schema)
-	c := &protobufCodec{schema: schema, messages: messages, types: messages.Types, names: schema.Expansion(), changes: new(changesCache),
+	c := &protobufCodec{schema: schema, messages: messages, names: schema.Expansion(), changes: new(changesCache),
 		ownJSON:  sync.OnceValue(func() *protobufjson.Decoder { return protobufjson.NewDecoder(messages, protobufjson.Own()) }),
 		javaJSON: sync.OnceValue(func() *protobufjson.Decoder { return protobufjson.NewDecoder(messages, protobufjson.Java()) }),
+		input:    sync.OnceValue(func() *protobufInput { return newProtobufInput(schema, messages) }),
 	}
 	return c, c.choose("")
 }
@@ -48,7 +48,7 @@ func (c *protobufCodec) choose(name string) error {
 	}
 	m, err := c.messages.At(index)
 	if err == nil {
-		c.written = m.Descriptor
+		c.written, c.index = m.Descriptor, index
 	}
 	return err
 }
@@ -56,7 +56,6 @@ func (c *protobufCodec) choose(name string) error {
 func (c *protobufCodec) name() string          { return string(c.written.FullName()) }
 func (c *protobufCodec) language() format.Type { return Protobuf }
 func (c *protobufCodec) expansion() int64      { return c.names }
-func (c *protobufCodec) indexed() bool         { return true }
 func (c *protobufCodec) writable() error       { return nil }
 
 func (c *protobufCodec) encode(dst []byte, v any) ([]byte, []int, error) {
@@ -89,12 +88,8 @@ func (c *protobufCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []i
 	if !footprint.ProtobufJSON(a, text) {
 		return nil, nil, tooCostly(a)
 	}
-	m := dynamicpb.NewMessage(c.written)
-	if err := (protojson.UnmarshalOptions{Resolver: c.types}).Unmarshal(text, m); err != nil {
-		return nil, nil, err
-	}
-	dst, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, m)
-	return dst, indexOf(c.written), err
+	dst, err := c.input().encode(dst, c.written, text)
+	return dst, c.index, err
 }
 
 // decode leaves the parsing to Protobuf's library, which alone can fill the caller's message.

@@ -190,15 +190,7 @@ func (r *Registry) encodeText(ctx context.Context, id int, text []byte, form fun
 }
 
 func encodeWithID(ctx context.Context, c codec, id int, text []byte) ([]byte, error) {
-	record, index, err := fromJSON(ctx, c, nil, text)
-	if err != nil {
-		return nil, err
-	}
-	if !c.indexed() {
-		index = nil
-	}
-	front, err := header.AppendEncode(nil, id, index)
-	return append(front, record...), err
+	return appendWithID(nil, id, func(dst []byte) ([]byte, []int, error) { return fromJSON(ctx, c, dst, text) })
 }
 
 // header is what stands before a record.

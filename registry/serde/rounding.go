@@ -40,7 +40,7 @@ type plainProtobuf struct{ *protobufCodec }
 
 func (c plainProtobuf) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
 	record, index, err := c.protobufCodec.fromJSON(a, dst, text)
-	if err != nil || !avrojson.MayRound(text, 32) {
+	if bits := c.input().floatBits; err != nil || bits == 0 || !avrojson.MayRound(text, bits) {
 		return record, index, err
 	}
 	if !a.Take(footprint.JSON(text)) {
@@ -48,7 +48,7 @@ func (c plainProtobuf) fromJSON(a *work.Account, dst, text []byte) ([]byte, []in
 	}
 	tree, err := format.ParseJSON(string(text))
 	if err == nil {
-		err = c.checkMessage(c.written, tree)
+		err = c.checkMessage(c.input().descriptor(c.written), tree)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -72,7 +72,7 @@ func (c plainProtobuf) checkMessage(m protoreflect.MessageDescriptor, n *format.
 			f = m.Fields().ByTextName(name)
 		}
 		if f == nil {
-			extension, err := c.types.FindExtensionByName(protoreflect.FullName(strings.Trim(name, "[]")))
+			extension, err := c.input().types.FindExtensionByName(protoreflect.FullName(strings.Trim(name, "[]")))
 			if err != nil {
 				continue // the @type of an Any
 			}
@@ -99,7 +99,7 @@ func (c plainProtobuf) checkAny(n *format.Node) error {
 	if url == nil {
 		return nil
 	}
-	packed, err := c.types.FindMessageByURL(url.Text)
+	packed, err := c.input().types.FindMessageByURL(url.Text)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/millrace-io/millrace/internal/client/memo"
 	"github.com/millrace-io/millrace/internal/footprint"
@@ -18,8 +19,6 @@ type codec interface {
 	language() format.Type
 	// expansion is the memory of the schema that is out of proportion to its text.
 	expansion() int64
-	// indexed reports whether records carry message indexes, as those of Protobuf do.
-	indexed() bool
 	// writable returns an error for a schema that is invalid, but whose records can be read.
 	writable() error
 	fields() map[string]Field
@@ -158,21 +157,30 @@ func (s *Serde) write(ctx context.Context, dst []byte, topic string, encode func
 	if err != nil {
 		return nil, err
 	}
-	if !s.codec.indexed() {
-		if dst, err = header.AppendEncode(dst, id, nil); err != nil {
-			return nil, err
-		}
-		dst, _, err = encode(dst)
-		return dst, err
-	}
-	record, index, err := encode(nil)
+	return appendWithID(dst, id, encode)
+}
+
+// buffers hold records while they grow, so that each result is allocated once, at its size. Those beyond maxBufferBytes are not kept.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+const maxBufferBytes = 64 << 10
+
+// appendWithID appends the header of a record, and then what encode writes. Only Protobuf's encoders return message indexes.
+func appendWithID(dst []byte, id int, encode func(dst []byte) (record []byte, index []int, err error)) ([]byte, error) {
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	record, index, err := encode((*buffer)[:0])
 	if err != nil {
 		return nil, err
 	}
-	if dst, err = header.AppendEncode(dst, id, index); err != nil {
+	size := len(record)
+	if record, err = header.AppendEncode(record, id, index); err != nil { // a Protobuf record's header is known only now
 		return nil, err
 	}
-	return append(slices.Grow(dst, len(record)), record...), nil
+	if cap(record) <= maxBufferBytes {
+		*buffer = record
+	}
+	return append(append(slices.Grow(dst, len(record)), record[size:]...), record[:size]...), nil
 }
 
 // Decode reads a record into a value, whatever version of the schema it was written with. It converts a time or a decimal to the unit or
