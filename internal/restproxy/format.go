@@ -63,6 +63,9 @@ func (f format) encode(data json.RawMessage) ([]byte, error) {
 		return nil, nil
 	}
 	if f == plainJSON { // numbers and texts stay as they were written
+		if isCompact(data) {
+			return data, nil
+		}
 		var b bytes.Buffer
 		err := json.Compact(&b, data)
 		return b.Bytes(), err
@@ -82,6 +85,23 @@ func (f format) encode(data json.RawMessage) ([]byte, error) {
 		return nil, badRequest("data=%s is not a valid base64 string.", beginning(data))
 	}
 	return b, nil
+}
+
+// isCompact reports whether valid JSON has no white space outside its strings. It costs a fraction of json.Compact, which validates again.
+func isCompact(data json.RawMessage) bool {
+	for i := 0; i < len(data); i++ {
+		if data[i] <= ' ' {
+			return false
+		}
+		if data[i] == '"' {
+			for i++; i < len(data) && data[i] != '"'; i++ {
+				if data[i] == '\\' {
+					i++
+				}
+			}
+		}
+	}
+	return true
 }
 
 // rawJSON returns JSON as it is written in a record.

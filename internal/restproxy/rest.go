@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
 	"net/http"
@@ -364,16 +365,29 @@ func (c *call) decodeRecords(into any) error {
 	return decodeJSON(c.body, into)
 }
 
+// inOnePass has the rules of a json.Decoder that disallows unknown fields, but not its errors, for which that reads a text three times.
+var inOnePass = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true), json.ReportErrorsWithLegacySemantics(false))
+
 func decodeJSON(text []byte, into any) error {
+	if jsonv2.Unmarshal(text, into, inOnePass) != nil {
+		if err := decodeWithReasons(text, into); err != nil {
+			return err
+		}
+	}
+	if avrojson.HasHalfPair(text) && hasReplacement(reflect.ValueOf(into)) {
+		return errBadRequest.with("The request cannot be read: %v.", avrojson.ErrHalfPair)
+	}
+	return nil
+}
+
+// decodeWithReasons decodes a text with the errors that clients are shown.
+func decodeWithReasons(text []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if err == nil {
 		if _, err := d.Token(); err != io.EOF {
 			return badRequest("the request has data after its JSON.")
-		}
-		if avrojson.HasHalfPair(text) && hasReplacement(reflect.ValueOf(into)) {
-			return errBadRequest.with("The request cannot be read: %v.", avrojson.ErrHalfPair)
 		}
 		return nil
 	}
