@@ -41,7 +41,7 @@ func TestAllocationsPerRow(t *testing.T) {
 		return testing.AllocsPerRun(1, func() { readAll(t, text) })
 	}
 	const want = 3 // the text of the row in each pass, and its JSON
-	if got := (allocations(2000) - allocations(1000)) / 1000; got > want+0.9 { // the race detector empties pools at random
+	if got := (allocations(2000) - allocations(1000)) / 1000; got > want+0.1 {
 		t.Errorf("%v allocations for each row, want %v", got, want)
 	}
 }
