@@ -96,7 +96,9 @@ func leftoverGroups(theirs []wire.DescribeConfigsResponseSourceGroups, ours *wir
 	}
 	copied := linkproto.PatternsOf(settings, kafka.LinkGroups)
 	for _, g := range theirs {
-		onlyThere := func(topic string) bool { return slices.Contains(topics, topic) && !slices.Contains(here[g.GroupID], topic) }
+		onlyThere := func(topic string) bool {
+			return slices.Contains(topics, topic) && !slices.Contains(here[g.GroupID], topic)
+		}
 		if g.State == "Empty" && copied.Match(g.GroupID) && slices.ContainsFunc(g.Topics, onlyThere) {
 			names = append(names, g.GroupID)
 		}
