@@ -107,3 +107,10 @@ func configuresConnect(r *record.Record) bool {
 	return hasConnectSecrets(r) && slices.ContainsFunc([]string{`"connector.class"`, `"task.class"`, `"creation-timestamp"`},
 		func(name string) bool { return bytes.Contains(r.Value, []byte(name)) })
 }
+
+// hideConnectConfig replaces the value of such a record.
+func hideConnectConfig(r *record.Record) {
+	if configuresConnect(r) {
+		r.Value = []byte(rights.Hidden)
+	}
+}

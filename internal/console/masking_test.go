@@ -171,4 +171,16 @@ func TestRecordsOfConnectHideSecretsUntilTheyAreDownloaded(t *testing.T) {
 	s.refuses(200, "shown", "GET topics/t/records/0/0")
 	s.refuses(200, "[hidden]", "GET topics/t/records/0/1")
 	s.refuses(200, "swordfish", "GET topics/t/records/0/1/value")
+	s.refuses(200, "[hidden]", `POST sql {"statement":"select value from t where key = 'connector-c'"}`)
+	s.refuses(200, "shown", `POST sql {"statement":"select value from t where key = 'task-1'"}`)
+}
+
+func TestACSVFileHidesTheSecretsOfConnect(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	c.CreateTopic("t", 1)
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "")
+	s.by("admin", "POST /api/topics/t/records", `{"key":"connector-c","value":"{\"properties\":{\"connector.class\":\"swordfish\"}}"}`, 200)
+	s.by("admin", "GET "+s.export("admin", "t", `{"format": "csv"}`)+"/file", "", 200, "[hidden]")
+	s.by("admin", "GET "+s.export("admin", "t", `{"format": "json"}`)+"/file", "", 200, "swordfish")
 }

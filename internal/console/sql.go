@@ -106,7 +106,13 @@ func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {
 		if err := r.require(readTopic, topic); err != nil {
 			return nil, err
 		}
-		return c.masker(ctx, r, topic), nil
+		mask := c.masker(ctx, r, topic)
+		return func(read *record.Record) {
+			if mask != nil {
+				mask(read)
+			}
+			hideConnectConfig(read)
+		}, nil
 	}
 	return cfg
 }
