@@ -120,6 +120,12 @@ func (s *Spec) leavesOut(transformed *connect.Record, name string) bool {
 		slices.ContainsFunc(s.Steps, s.includesFields)
 }
 
+// leavesOutOfMap is leavesOut for a record that has never had a schema.
+func (s *Spec) leavesOutOfMap(transformed *connect.Record, name string) bool {
+	return !mapMentions(transformed.Value.Value, name) && !mapMentions(transformed.Key.Value, name) &&
+		slices.ContainsFunc(s.Steps, s.includesFields)
+}
+
 func (s *Spec) includesFields(step Step) bool {
 	include, _ := s.Config.Lookup("transforms." + step.Name + ".include")
 	whitelist, _ := s.Config.Lookup("transforms." + step.Name + ".whitelist")
@@ -130,5 +136,12 @@ func (s *Spec) includesFields(step Step) bool {
 func mentions(s *connect.Schema, name string) bool {
 	return s != nil && slices.ContainsFunc(s.Fields(), func(f connect.Field) bool {
 		return strings.HasSuffix(f.Name, name) || mentions(f.Schema, name)
+	})
+}
+
+// mapMentions is mentions for a value without a schema.
+func mapMentions(v connect.Value, name string) bool {
+	return slices.ContainsFunc(v.Entries(), func(e connect.Entry) bool {
+		return strings.HasSuffix(e.Key.Str(), name) || mapMentions(e.Value, name)
 	})
 }

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"hash/maphash"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
 // A sink's settings hide (mask or exclude) fields by name, and records do not say that a column was renamed. If one schema change removes a hidden
@@ -29,6 +31,36 @@ const (
 	maxVersions   = 64
 )
 
+// fieldsVersion identifies the fields of a table's record: by its schema, or by a hash of their names if it has none.
+type fieldsVersion struct {
+	tableVersion
+	names uint64
+}
+
+var namesSeed = maphash.MakeSeed()
+
+// versionOf reports false for a record that does not show all fields of its table. Without a schema, only a change event does.
+func versionOf(r *connect.Record) (version fieldsVersion, known bool) {
+	if r.Value.Schema != nil {
+		return fieldsVersion{tableVersion: tableVersion{tableOf(r), r.Value.Schema}}, r.Value.Type() == connect.TypeStruct
+	}
+	columns := schemalessRow(r.Value.Value)
+	for _, column := range columns {
+		version.names += maphash.String(namesSeed, column.Key.Str())
+	}
+	version.table = envelope.OriginOf(r.Value.Value)
+	return version, len(columns) > 0 && version.table[2] != ""
+}
+
+// schemalessRow returns the columns of a change event without a schema.
+func schemalessRow(event connect.Value) []connect.Entry {
+	row, _ := event.Field("after")
+	if row.IsNull() {
+		row, _ = event.Field("before")
+	}
+	return row.Entries()
+}
+
 // identifiesTable reports whether records with the same layoutKey are of one table. A topic that merges tables alternates between schemas,
 // which would look like renames. Converters give some schemas a name that says nothing.
 func identifiesTable(v tableVersion) bool {
@@ -38,14 +70,14 @@ func identifiesTable(v tableVersion) bool {
 // checkRenames takes a record before and after its transforms. It returns an error if the record may have a hidden field under a new name.
 // stored is the result of lookUp: a column that it withholds is not written either.
 func (g *withholder) checkRenames(ctx context.Context, stored *storedTable, mark connect.Mark, original connect.Record, record *connect.Record) error {
-	if g.hidden == nil || g.KeySchemas == nil || original.Value.Schema == nil || original.Value.Type() != connect.TypeStruct {
+	if g.hidden == nil || g.KeySchemas == nil {
 		return nil
 	}
-	version := tableVersion{tableOf(&original), original.Value.Schema}
-	if g.accepted[version] || !identifiesTable(version) {
+	version, known := versionOf(&original)
+	if !known || g.accepted[version] || !identifiesTable(version.tableVersion) {
 		return nil
 	}
-	key, fields := historyPrefix+layoutKey(&original, version.table), fieldNames(rowSchema(version.schema))
+	key, fields := historyPrefix+layoutKey(&original, version.table), fieldNames(original.Value)
 	var history fieldHistory
 	_ = json.Unmarshal([]byte(g.KeySchemas.Load(key)), &history) // the first record of a table has none
 	if hash := crc32.ChecksumIEEE([]byte(strings.Join(fields, "\x00"))); !slices.Contains(history.Versions, hash) {
@@ -62,7 +94,7 @@ func (g *withholder) checkRenames(ctx context.Context, stored *storedTable, mark
 		}
 	}
 	if g.accepted == nil {
-		g.accepted = map[tableVersion]bool{}
+		g.accepted = map[fieldsVersion]bool{}
 	}
 	g.accepted[version] = true
 	return nil
@@ -82,6 +114,7 @@ func (g *withholder) renameCandidates(before, now []string, original connect.Rec
 		case slices.Contains(before, name):
 		case namesField(hidden, record.Topic, name):
 			successors++
+		case original.Value.Schema == nil && g.leavesOutOfMap(record, name):
 		case !g.confirms(record, name) && !g.ignores(record, name) && !g.leavesOut(record, name):
 			exposed = append(exposed, name)
 		}
@@ -92,10 +125,16 @@ func (g *withholder) renameCandidates(before, now []string, original connect.Rec
 	return gone, exposed
 }
 
-// fieldNames returns the sorted names of the fields of a struct.
-func fieldNames(s *connect.Schema) (names []string) {
-	for _, f := range s.Fields() {
-		names = append(names, f.Name)
+// fieldNames returns the sorted names of the fields of a record's row.
+func fieldNames(value connect.Datum) (names []string) {
+	if value.Schema == nil {
+		for _, column := range schemalessRow(value.Value) {
+			names = append(names, column.Key.Str())
+		}
+	} else {
+		for _, f := range rowSchema(value.Schema).Fields() {
+			names = append(names, f.Name)
+		}
 	}
 	slices.Sort(names)
 	return names

@@ -20,8 +20,8 @@ import (
 type withholder struct {
 	*sink
 	tables   map[tableVersion]*storedTable
-	accepted map[tableVersion]bool // by checkRenames
-	reported []string              // the columns that have a finding
+	accepted map[fieldsVersion]bool // by checkRenames
+	reported []string               // the columns that have a finding
 }
 
 type tableVersion struct {

@@ -122,6 +122,52 @@ func TestTheTablesOfAMergedTopicAreComparedOneByOne(t *testing.T) {
 	}
 }
 
+// A prime marks the record of another table, a minus a deletion, and a star a row that is no change event.
+func TestASinkStopsAtARenameInChangeEventsWithoutSchemas(t *testing.T) {
+	const unwrap = "ExtractField$Value field=after | "
+	for _, c := range []struct {
+		records, chain, settings string
+		stops                    bool
+	}{
+		{"as as ab", "", "", true},
+		{"as -ab", "", "", true},
+		{"as - ab", "", "", true},
+		{"as ab", unwrap + "ReplaceField$Value include=a,b", "transforms..include a,b", true},
+		{"as ab", unwrap + "ReplaceField$Value include=a", "transforms..include a", false},
+		{"as ab as ab", "", "transforms.r.renames b:b", false},
+		{"as ab", "", "transforms.m.fields s,b", false},
+		{"as asb ab", "", "", false},
+		{"as 'ab as 'ab", "", "", false},
+		{"*as *ab", "", "", false},
+	} {
+		s, stopped := maskingSink(schemasInMemory{}, c.settings), false
+		if c.chain != "" {
+			s.Steps = append(s.Steps, chainOf(t, c.chain)...)
+		}
+		g := withholder{sink: &sink{Sink: s, hidden: s.hiddenFields()}}
+		for letters := range strings.FieldsSeq(c.records) {
+			row, source := map[string]any{}, map[string]any{"table": "t"}
+			for _, letter := range strings.TrimLeft(letters, "'-*") {
+				row[string(letter)] = "x"
+			}
+			event := map[string]any{"before": nil, "after": row, "source": source}
+			switch letters[0] {
+			case '\'':
+				source["table"] = "other"
+			case '-':
+				event["before"], event["after"] = row, nil
+			case '*':
+				event = row
+			}
+			_, _, err := g.apply(t.Context(), connect.Mark{}, &connect.Record{Topic: "in", Value: connect.Free(event)})
+			stopped = stopped || err != nil
+		}
+		if stopped != c.stops {
+			t.Errorf("%+v: the task has stopped: %t", c, stopped)
+		}
+	}
+}
+
 // The sink's class does not have fields.whitelist.
 func TestWhichSettingsEndTheWithholding(t *testing.T) {
 	for settings, want := range map[string]string{
