@@ -59,6 +59,25 @@ func hasTransform(connector map[string]string, name string) bool {
 	})
 }
 
+// keyFields returns a test for the fields of a value that become a key: by one of these transforms, or in a JDBC sink that finds rows by them.
+func keyFields(connector map[string]string, steps []plugin.Step) func(name string) bool {
+	is := func(key, value string) bool { return strings.EqualFold(strings.TrimSpace(connector[key]), value) }
+	var names []string
+	for _, prefix := range []string{"pk.", "primary.key."} {
+		if is(prefix+"mode", "record_value") && (is("insert.mode", "upsert") || is("insert.mode", "update")) {
+			if names = fields(connector[prefix+"fields"]); names == nil {
+				return func(string) bool { return true }
+			}
+		}
+	}
+	for _, s := range steps {
+		if strings.HasSuffix(s.Class, ".ValueToKey") {
+			names = append(names, fields(connector["transforms."+s.Name+".fields"])...)
+		}
+	}
+	return func(name string) bool { return slices.Contains(names, name) }
+}
+
 // buildChain gives a task its converters and transforms. The caller closes the steps.
 func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[string]string) ([]plugin.Step, error) {
 	watch := func(part any) {
@@ -88,8 +107,11 @@ func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[stri
 		*to.into = task.Named{Converter: converter, Class: name}
 	}
 	steps, err := plugins.MakeChain(connector)
-	for _, s := range steps {
+	for i, s := range steps {
 		watch(s.Apply)
+		if t, can := s.Apply.(interface{ SetKeyFields(func(string) bool) }); can {
+			t.SetKeyFields(keyFields(connector, steps[i+1:]))
+		}
 		spec.Steps = append(spec.Steps, task.Step(s))
 	}
 	return steps, err

@@ -198,7 +198,38 @@ func TestFlattenDoesNotFailForAdditionalProperties(t *testing.T) {
 	writeRecord(t, c, "t", "", "\x00\x00\x00\x00\x01"+`{"id":"first","tags":{"a":"b"}}`)
 	n := start(t, c, nil)
 	n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonSchemaConverter",
-		"value.converter.schema.registry.url": registry.URL, "transforms": "f", "transforms.f.type": "Flatten$Value"})
+		"value.converter.schema.registry.url": registry.URL, "value.converter.json.fail.unknown.properties": "false",
+		"transforms": "f", "transforms.f.type": "Flatten$Value"})
 	await(t, "the record", func() bool { return strings.Contains(read(file), "first") })
 	n.awaitText("/connectors/s/explain", "the converter has dropped")
+}
+
+func TestASinkStopsAtAConvertedTimeThatALaterTransformMakesAnotherKey(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("t", 1)
+	writeRecord(t, c, "t", "", `{"at":"00.12","id":1}`)
+	n := start(t, c, nil)
+	for name, s := range map[string]struct{ order, key, mode, want string }{
+		"unset":   {"time,key", "at", "", ""},
+		"exact":   {"time,key", "at", "exact", "at=120"},
+		"connect": {"time,key", "at", "connect", "at=12"},
+		"earlier": {"key,time", "at", "", "at=120"},
+		"other":   {"time,key", "id", "", "at=120"},
+	} {
+		file := filepath.Join(t.TempDir(), "out")
+		config := map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "errors.tolerance": "all",
+			"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "transforms": s.order,
+			"transforms.time.type": "TimestampConverter$Value", "transforms.time.field": "at", "transforms.time.format": "ss.SSS",
+			"transforms.time.target.type": "unix", "transforms.key.type": "ValueToKey", "transforms.key.fields": s.key}
+		if s.mode != "" {
+			config["transforms.time.time.precision.mode"] = s.mode
+		}
+		if n.put(name, config); s.want == "" {
+			n.awaitText("/connectors/"+name+"/status", "time.precision.mode=exact")
+			continue
+		}
+		await(t, name, func() bool {
+			return strings.Contains(read(file), s.want+",") || strings.Contains(read(file), s.want+"}")
+		})
+	}
 }

@@ -26,6 +26,7 @@ var JSONSchema = connect.ConverterClass{
 			optional = never
 		}
 		made := &schemaConverter{json: &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepsNull(c, use)}}
+		made.dropsUnknown = !failUnknown.Get(c)
 		var err error
 		made.schemas, err = newRegistered(c, use, func(p format.Parsed) (jsonSchema, error) {
 			return parseJSONSchema(p, optional, made.noMaps)
@@ -38,13 +39,15 @@ var (
 	notRequired = connect.Optional("use.optional.for.nonrequired", false,
 		"Whether a property that is not required may be null. If the key is not set, it may unless a Connect converter wrote the schema.")
 	schemaDecimals = connect.Optional("decimal.format", "BASE64", "How decimals are written: BASE64 or NUMERIC.", connect.OneOf("BASE64", "NUMERIC"))
+	failUnknown    = connect.Optional("json.fail.unknown.properties", true,
+		"Whether a sink fails at a property that the record's schema does not declare. With false the property is dropped.", connect.Lenient())
 
-	jsonSchemaKeys = connect.ConfigDef{notRequired, schemaDecimals,
+	jsonSchemaKeys = connect.ConfigDef{notRequired, schemaDecimals, failUnknown,
 		connect.Refused("object.additional.properties, generate.index.for.unions", "Remove the key.", "true"),
 		connect.Refused("generalized.sum.type.support, flatten.singleton.unions, ignore.modern.dialects, scrub.invalid.names", "Remove the key.", "false"),
 		connect.Refused("json.fail.invalid.schema", "Records are checked for the types and required fields of their schema only: remove the key.", "false"),
 		connect.Refused("json.indent.output", "Records are written on one line: remove the key.", "false"),
-		connect.Ignored("json.fail.unknown.properties, json.key.type, json.value.type, json.oneof.for.nullables, json.schema.spec.version, json.schema.scan.packages, json.write.dates.iso8601, type.property",
+		connect.Ignored("json.key.type, json.value.type, json.oneof.for.nullables, json.schema.spec.version, json.schema.scan.packages, json.write.dates.iso8601, type.property",
 			"It applies to Java classes."),
 	}
 )
@@ -66,9 +69,10 @@ const (
 
 type schemaConverter struct {
 	Losses
-	schemas *registered[jsonSchema]
-	json    *jsonConverter
-	noMaps  bool
+	schemas      *registered[jsonSchema]
+	json         *jsonConverter
+	noMaps       bool
+	dropsUnknown bool // json.fail.unknown.properties=false
 }
 
 // AvoidMaps makes additionalProperties count as undeclared. The worker calls it before the first record if a transform refuses maps.
@@ -123,7 +127,12 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 	}
 	var found mismatch
 	v, err = m.fit("the value", s.schema, m.shaped(s.guide, v, &found), c.json.replaceNull)
-	if err == nil && found.dropped > 0 {
+	if err == nil && found.loses {
+		if !c.dropsUnknown {
+			return connect.Datum{}, connect.Fatal(fmt.Errorf("a record of %s has the property %.100q, which its JSON Schema does not declare, "+
+				"so the sink would not get it. To keep it, declare it in the producer's schema, and produce such records again. To drop it, set "+
+				"value.converter.json.fail.unknown.properties=false (or key.converter.json.fail.unknown.properties)", topic, found.lost))
+		}
 		c.Lose(topic, undeclared, "have properties that their JSON Schema does not declare, which the converter has dropped. "+
 			"Add them to the schema.")
 	}
@@ -244,7 +253,7 @@ func (m *meter) shaped(s *connect.Schema, v connect.Value, found *mismatch) conn
 			if at := s.FieldIndex(e.Key.Str()); at >= 0 {
 				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value, found)
 			} else {
-				found.dropped += valueCount(e.Value)
+				found.drop(e)
 			}
 		}
 		return connect.MapValue(entries...)

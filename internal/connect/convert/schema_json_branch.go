@@ -89,6 +89,17 @@ type mismatch struct {
 	violations int // values that break a constraint
 	dropped    int // values for which the schema has no field
 	rounded    int // numbers with more digits than their float
+
+	loses bool   // a dropped property is not null
+	lost  string // the name of one such property
+}
+
+// drop counts a property for which the schema has no field.
+func (a *mismatch) drop(property connect.Entry) {
+	a.dropped += valueCount(property.Value)
+	if !property.Value.IsNull() {
+		a.loses, a.lost = true, property.Key.Str()
+	}
 }
 
 func (a mismatch) less(b mismatch) bool {
@@ -122,5 +133,8 @@ func (m *meter) branch(s *connect.Schema, v connect.Value, total *mismatch) conn
 	total.violations += minMismatch.violations
 	total.dropped += minMismatch.dropped
 	total.rounded += minMismatch.rounded
+	if minMismatch.loses {
+		total.loses, total.lost = true, minMismatch.lost
+	}
 	return connect.MapValue(best)
 }

@@ -23,7 +23,7 @@ func TestConstraintsSelectTheBranch(t *testing.T) {
 		{extending(`{"enum":["a"]}`), extending(`{"enum":["b"]}`), `{"kind":"b"}`, "1"},
 		{`{"required":["x"],` + nullable + `}`, `{` + nullable + `}`, `{}`, "1"},
 		{`{"required":["x"],` + nullable + `}`, `{` + nullable + `}`, `{"x":null}`, "0"},
-		{`{"additionalProperties":false,` + nullable + `}`, `{` + nullable + `}`, `{"y":1}`, "1"},
+		{`{"additionalProperties":false,` + nullable + `}`, `{` + nullable + `}`, `{"y":null}`, "1"},
 	} {
 		url, texts := fakeRegistry(t)
 		*texts = append(*texts, `JSON{"$defs":{"text":{"type":"string"}},"oneOf":[`+c.first+`,`+c.second+`]}`)

@@ -35,7 +35,7 @@ func TestRecordsOfOtherSerializers(t *testing.T) {
 		{object(`{"$ref":"name.json"}`), `{"v":["a"]}`, `{"v":["a"]}`, ""},
 		{object(`{"$ref":"name.json#/definitions/part"}`), `{"v":"a"}`, `{"v":"a"}`, ""},
 		{object(`{"type":"object","additionalProperties":{"type":"integer"}}`), `{"v":{"a":1}}`, `{"v":{"a":1}}`, ""},
-		{object(`{"type":"object","additionalProperties":true}`), `{"v":{"a":1}}`, `{"v":{}}`, "undeclared"},
+		{object(`{"type":"object","additionalProperties":true}`), `{"v":{"a":null}}`, `{"v":{}}`, ""},
 		{message("uint64"), "\x08\xff\xff\xff\xff\xff\xff\xff\xff\x7f", `{"v":9223372036854775807}`, ""},
 		{message("google.protobuf.Struct"), "\x0a\x09\x0a\x07\x0a\x01a\x12\x02\x20\x01", `{"v":"{\"a\":true}"}`, ""},
 		{sr.Schema{Schema: `{"type":"long","logicalType":"timestamp-micros"}`}, "\x02", "1", ""},
@@ -71,6 +71,30 @@ func TestRecordsOfOtherSerializers(t *testing.T) {
 			if got := d.Text(); err != nil || got != c.want || loss != c.loss {
 				t.Errorf("%s, prefix %q: got %s, the loss %q and %v", c.schema.Schema, form.prefix, got, loss, err)
 			}
+		}
+	}
+}
+
+func TestAnUndeclaredPropertyIsDroppedOnlyOnRequest(t *testing.T) {
+	const object = `{"type":"object","properties":{"a":{"type":"integer"}}}`
+	for _, c := range []struct{ schema, data, want string }{
+		{object, `{"a":1,"extra":2}`, `{"a":1}`},
+		{`{"type":"object","properties":{"v":{"type":"object"}}}`, `{"v":{"extra":2}}`, `{"v":{}}`},
+		{`{"type":"array","items":` + object + `}`, `[{"a":1},{"a":2,"extra":2}]`, `[{"a":1},{"a":2}]`},
+		{`{"oneOf":[{"type":"string"},` + object + `]}`, `{"a":1,"extra":2}`, `{"a":1}`},
+	} {
+		registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(sr.Schema{Type: sr.TypeJSON, Schema: c.schema})
+		}))
+		t.Cleanup(registry.Close)
+		data := []byte("\x00\x00\x00\x00\x01" + c.data)
+		converter, _ := converterWith(t, JSONSchema, connect.ForValue, "schema.registry.url", registry.URL)
+		if d, err := converter.Decode("t", nil, data); !errors.Is(err, connect.ErrFatal) || !strings.Contains(err.Error(), `"extra"`) {
+			t.Errorf("%s: got %s and %v, want an error that fails the task", c.data, d.Text(), err)
+		}
+		converter, losses := converterWith(t, JSONSchema, connect.ForValue, "schema.registry.url", registry.URL, "json.fail.unknown.properties", "false")
+		if d, err := converter.Decode("t", nil, data); err != nil || !strings.Contains(d.Text(), c.want) || len(*losses) != 1 {
+			t.Errorf("%s with the setting: got %s, %v and the findings %v", c.data, d.Text(), err, *losses)
 		}
 	}
 }

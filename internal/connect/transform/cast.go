@@ -21,7 +21,9 @@ var (
 	castSpec = connect.Required[[]string]("spec", "The casts, as FIELD:TYPE pairs, or one TYPE for the whole key or value. A type is "+
 		"string, boolean, float64, float32, int64, int32, int16 or int8. Bytes can only become a string.",
 		connect.Check(func(all []string) error { _, err := parseCasts(all); return err }))
-	cast = lossySided("Cast", "Casts fields, or the whole key or value, to another type.", connect.ConfigDef{castSpec, replaceNull}, newCast)
+	castDigits = timeModeKey("exact keeps the digits of a time below a millisecond, or reports their loss. connect drops them as Kafka does.")
+	cast       = lossySided("Cast", "Casts fields, or the whole key or value, to another type.",
+		connect.ConfigDef{castSpec, castDigits, replaceNull}, newCast)
 )
 
 // casting is a field with its new type; field is "" and whole true for the key or value itself.
@@ -64,7 +66,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 	if err != nil {
 		return nil, err
 	}
-	replace := replaceNull.Get(c)
+	replace, caster := replaceNull.Get(c), caster{side, timeModeOf(c, castDigits)}
 	of := func(name string) *connect.Schema { // the last one counts
 		for _, cast := range slices.Backward(casts) {
 			if cast.field == name {
@@ -80,7 +82,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 		}
 		if d.Schema == nil {
 			if casts[0].whole {
-				v, err := side.cast(r, "", *d, casts[0].to.Type())
+				v, err := caster.cast(r, "", *d, casts[0].to.Type())
 				d.Value = v
 				return err
 			}
@@ -90,7 +92,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 			entries := slices.Clone(d.Entries())
 			for _, cast := range casts {
 				old, _ := d.Field(cast.field)
-				v, err := side.cast(r, cast.field, connect.Datum{Value: old}, of(cast.field).Type())
+				v, err := caster.cast(r, cast.field, connect.Datum{Value: old}, of(cast.field).Type())
 				if err != nil {
 					return fmt.Errorf("field %s: %w", cast.field, err)
 				}
@@ -129,7 +131,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 			return err
 		}
 		if casts[0].whole {
-			v, err := side.cast(r, "", *d, casts[0].to.Type())
+			v, err := caster.cast(r, "", *d, casts[0].to.Type())
 			if err != nil {
 				return err
 			}
@@ -140,7 +142,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 		for i, f := range d.Schema.Fields() {
 			values[i] = field(f, d.StructFields()[i], replace)
 			if to := of(f.Name); to != nil {
-				if values[i], err = side.cast(r, f.Name, connect.Datum{Schema: f.Schema, Value: values[i]}, to.Type()); err != nil {
+				if values[i], err = caster.cast(r, f.Name, connect.Datum{Schema: f.Schema, Value: values[i]}, to.Type()); err != nil {
 					return fmt.Errorf("field %s: %w", f.Name, err)
 				}
 			}
@@ -150,8 +152,14 @@ func newCast(c connect.Config, side *side) (change, error) {
 	}, nil
 }
 
+// caster casts the fields of one side of records.
+type caster struct {
+	*side
+	mode timeMode
+}
+
 // cast is castValue for a field of a record. It reports the digits that a time loses, and handles a number that does not fit.
-func (s *side) cast(r *connect.Record, field string, d connect.Datum, to connect.Type) (connect.Value, error) {
+func (s caster) cast(r *connect.Record, field string, d connect.Datum, to connect.Type) (connect.Value, error) {
 	if d.IsNull() { // it may remember a default for a later key, which gets the new type too
 		def, err := castValue(d.Schema, d.OrDefault(), to)
 		if err != nil {
@@ -159,10 +167,18 @@ func (s *side) cast(r *connect.Record, field string, d connect.Datum, to connect
 		}
 		return connect.NullWithDefault(def), nil
 	}
-	if d.SubMillis() != 0 && to != connect.TypeString {
-		if err := s.truncateTime(r, field, "Cast it to a string, which has all digits."); err != nil {
-			return d.Value, err
-		}
+	var err error
+	switch {
+	case d.SubMillis() == 0:
+	case s.mode == timeModeConnect:
+		d.Value = d.WithSubMillis(0)
+	case to != connect.TypeString:
+		err = s.truncateTime(r, field, "Cast it to a string, which has all digits, or set time.precision.mode=connect on the transform to accept that.")
+	case s.mode == timeModeUnset && s.makesKey(field):
+		err = s.changedKey(r, field)
+	}
+	if err != nil {
+		return d.Value, err
 	}
 	if _, long := d.ExactNumber(); long && s.isKey && !digits.Rounds(d.Value) { // its shortest text is the same key
 		d.Value = connect.Float64Value(d.Float())

@@ -75,6 +75,7 @@ func TestTimesAndNumbersAreExactOrTheLossIsKnown(t *testing.T) {
 	const (
 		stamp, stampKey = "TimestampConverter$Value", "TimestampConverter$Key"
 		sink, source    = true, false
+		iso             = "yyyy-MM-dd'T'HH:mm:ss.SSSSSSX"
 	)
 	micros := datumOf(logical.MicroTimestamp, time.UnixMicro(1781517600123456))
 	fine := connect.Datum{Schema: connect.TimestampSchema, Value: connect.Int64Value(1781517600123).WithSubMillis(456789)}
@@ -110,7 +111,16 @@ func TestTimesAndNumbersAreExactOrTheLossIsKnown(t *testing.T) {
 		{stampKey, "target.type=Timestamp; time.precision.mode=connect", fine, sink, "1781517600123", ""},
 		{stampKey, "target.type=Timestamp; time.precision.mode=connect", kafka(micros.Schema, -1500), sink, "-1", ""},
 		{stamp, "target.type=string; format=ss.SSSSSS", kafka(connect.TimestampSchema, 1023), sink, "01.023000", ""},
-		{stampKey, "target.type=string; format=ss.SSSSSS", micros, sink, "00.123456", ""},
+		{stampKey, "target.type=string; format=ss.SSSSSS; time.precision.mode=exact", micros, sink, "00.123456", ""},
+		{stampKey, "target.type=string; format=ss.SSSSSS", micros, sink, "null", "fatal"},
+		{stampKey, "target.type=string; format=ss.SSSSSS", micros, source, "00.123456", "key changed by " + stampKey},
+		{stampKey, "target.type=unix; format=ss.SSS", connect.String("00.12"), sink, "null", "fatal"},
+		{stampKey, "target.type=unix; format=ss.SSS", connect.String("00.120"), sink, "120", ""},
+		{stampKey, "target.type=unix; unix.precision=nanoseconds", fine, sink, "null", "fatal"},
+		{stampKey, "target.type=Timestamp", micros, sink, "Mon Jun 15 10:00:00.123456 UTC 2026", ""},
+		{stampKey, "target.type=unix; format=" + iso, zoned("1970-01-01T00:00:01.500000Z"), sink, "null", "fatal"},
+		{stampKey, "target.type=unix; time.precision.mode=connect; format=" + iso, zoned("1970-01-01T00:00:01.500000Z"), sink, "501000", ""},
+		{stampKey, "target.type=string; format=HH:mm:ss", zoned("1970-01-01T00:00:01.500000Z"), sink, "00:00:01", ""},
 		{stamp, "target.type=string; format=ssSSSSSS", fine, sink, "00123456", "time cut by " + stamp},
 		{stamp, "target.type=string; format=ss.SSSSSSSSSS", fine, sink, "00.1234567890", ""},
 		{stamp, "target.type=string; format=ss.SSSSSS", kafka(micros.Schema, -1500), sink, "59.998500", ""},
@@ -120,7 +130,7 @@ func TestTimesAndNumbersAreExactOrTheLossIsKnown(t *testing.T) {
 		{stamp, "target.type=string; format=dd ss.SSS", connect.String("15 00.123456789"), sink, "15 00.123", "time cut by " + stamp},
 		{stampKey, "target.type=string; format=yyyy-MM-dd", micros, sink, "2026-06-15", ""},
 		{stamp, "target.type=Timestamp; unix.precision=microseconds", connect.Free(1001), sink, "1", "time cut by " + stamp},
-		{stamp, "target.type=unix; format=yyyy-MM-dd'T'HH:mm:ss.SSSSSSX", zoned("1970-01-01T00:00:01.500000Z"), sink, "1500", ""},
+		{stamp, "target.type=unix; format=" + iso, zoned("1970-01-01T00:00:01.500000Z"), sink, "1500", ""},
 		{stamp, "target.type=string; format=yyyy", kafka(micros.Schema, math.MinInt64), sink, "-infinity", ""},
 		{stamp, "target.type=Timestamp", zoned("infinity"), source, "9223372036825200000", ""},
 		{stamp, "target.type=string; format=yyyy-MM-dd", kafka(connect.DateSchema, -719162), sink, "0001-01-01", ""},
@@ -138,6 +148,11 @@ func TestTimesAndNumbersAreExactOrTheLossIsKnown(t *testing.T) {
 		{"Cast$Value", "spec=v:string", fine, sink, "2026-06-15T10:00:00.123456789Z", ""},
 		{"Cast$Value", "spec=v:int64", fine, sink, "1781517600123", "time cut by Cast$Value"},
 		{"Cast$Key", "spec=v:int64", fine, sink, "null", "fatal"},
+		{"Cast$Key", "spec=v:int64; time.precision.mode=connect", fine, sink, "1781517600123", ""},
+		{"Cast$Key", "spec=v:string", fine, sink, "null", "fatal"},
+		{"Cast$Key", "spec=v:string", fine, source, "2026-06-15T10:00:00.123456789Z", "key changed by Cast$Key"},
+		{"Cast$Key", "spec=v:string; time.precision.mode=exact", fine, sink, "2026-06-15T10:00:00.123456789Z", ""},
+		{"Cast$Key", "spec=v:string; time.precision.mode=connect", fine, sink, "2026-06-15T10:00:00.123Z", ""},
 		{"Cast$Key", "spec=v:string", number("1234567890123456.78"), sink, "1234567890123456.78", ""},
 		{"Cast$Key", "spec=v:string", number("0.10000000000000001"), sink, "0.1", ""},
 		{"Cast$Value", "spec=v:float64", number("1234567890123456.78"), sink, "1234567890123456.78", ""},

@@ -26,10 +26,8 @@ var (
 	timeCalendar = connect.Optional("date.calendar.system", "PROLEPTIC_GREGORIAN",
 		"The calendar of strings for dates before October 1582: PROLEPTIC_GREGORIAN, as in PostgreSQL, or LEGACY (Julian), as in Kafka.",
 		connect.AnyCase("PROLEPTIC_GREGORIAN", "LEGACY"), connect.Importance("LOW"))
-	timeDigits = connect.Optional("time.precision.mode", "exact",
-		"exact keeps the digits below a millisecond, or reports their loss. connect drops them as Kafka does, also in keys. "+
-			"It also has the letter S count milliseconds, as in Kafka, which reads .123456 as 123 seconds.",
-		connect.AnyCase("exact", "connect"), connect.Importance("LOW"))
+	timeDigits = timeModeKey("exact keeps the digits below a millisecond, or reports their loss. connect drops them as Kafka does, also in keys. " +
+		"It also has the letter S count milliseconds, as in Kafka, which reads .123456 as 123 seconds.")
 	timestampConverter = lossySided("TimestampConverter",
 		"Converts a timestamp to a string, a Unix time, a date, a time of day or a timestamp.",
 		connect.ConfigDef{timeField, timeTarget, timeFormat, timePrecision, timeCalendar, timeDigits, replaceNull}, newTimestamp)
@@ -45,12 +43,15 @@ type timestamps struct {
 	unitIsSet bool
 	inMillis  bool // time.precision.mode=connect
 	bareNulls bool // replace.null.with.default=false is written, with which Kafka too has a null in a later key
+
+	kafka *timestamps // the same with time.precision.mode=connect, to compare keys with; nil if the mode is set
 }
 
 func newTimestamp(c connect.Config, side *side) (change, error) {
 	name, pattern, replace := timeField.Get(c), timeFormat.Get(c), replaceNull.Get(c)
 	t := &timestamps{side: side, field: name, target: timeTarget.Get(c), unit: unixUnits[timePrecision.Get(c)], unitIsSet: timePrecision.IsSet(c)}
-	t.inMillis = timeDigits.Get(c) == "connect"
+	mode := timeModeOf(c, timeDigits)
+	t.inMillis = mode == timeModeConnect
 	t.bareNulls = replaceNull.IsSet(c) && !replace
 	if strings.TrimSpace(pattern) != "" {
 		var err error
@@ -61,6 +62,9 @@ func newTimestamp(c connect.Config, side *side) (change, error) {
 		t.format.CountsMillis = t.inMillis
 	} else if t.target == "string" {
 		return nil, errors.New("TimestampConverter requires format option to be specified when using string timestamps")
+	}
+	if mode == timeModeUnset {
+		t.kafka = t.asInKafka()
 	}
 	to := map[string]*connect.Schema{"string": connect.StringSchema, "unix": connect.Int64Schema, "Date": connect.DateSchema, "Time": connect.TimeSchema, "Timestamp": connect.TimestampSchema}[t.target]
 	target := func(s *connect.Schema) *connect.Schema {
@@ -153,7 +157,31 @@ var unixUnits = map[string]time.Duration{
 	"seconds": time.Second, "milliseconds": time.Millisecond, "microseconds": time.Microsecond, "nanoseconds": time.Nanosecond,
 }
 
+// asInKafka returns a copy with time.precision.mode=connect that reports nothing.
+func (t *timestamps) asInKafka() *timestamps {
+	kafka := *t
+	kafka.side, kafka.inMillis = &side{name: t.name}, true
+	if t.format != nil {
+		kafka.format = new(*t.format)
+		kafka.format.CountsMillis = true
+	}
+	return &kafka
+}
+
+// convert is convertTime with the check of keys. A Timestamp or Time that differs only below the millisecond is left to the sink, which
+// knows whether it can store those digits.
 func (t *timestamps) convert(r *connect.Record, s *connect.Schema, v connect.Value) (connect.Value, error) {
+	out, err := t.convertTime(r, s, v)
+	if err != nil || t.kafka == nil || !t.makesKey(t.field) {
+		return out, err
+	}
+	if earlier, err := t.kafka.convertTime(r, s, v); err == nil && (earlier.Int() != out.Int() || earlier.Str() != out.Str()) {
+		return out, t.changedKey(r, t.field)
+	}
+	return out, nil
+}
+
+func (t *timestamps) convertTime(r *connect.Record, s *connect.Schema, v connect.Value) (connect.Value, error) {
 	from := logical.Of(s)
 	if s != nil && !from.IsTemporal() && s.Type() != connect.TypeString && s.Type() != connect.TypeInt64 {
 		return v, fmt.Errorf("Schema %s does not correspond to a known timestamp type format", s)
@@ -247,8 +275,13 @@ func (t *timestamps) infinite(sign int) connect.Value {
 	return connect.Int64Value(n)
 }
 
-// read takes a time by its logical type. The settings describe only values without one.
+// read takes a time by its logical type. The settings describe only values without one, except that Kafka parses every string with the format.
 func (t *timestamps) read(d connect.Datum) (time.Time, error) {
+	if t.inMillis && t.format != nil && d.Type() == connect.TypeString {
+		if at, err := t.format.Parse(d.Str()); err == nil {
+			return at, nil
+		}
+	}
 	if at, ok := d.Time(); ok {
 		return at, nil
 	}

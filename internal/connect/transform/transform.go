@@ -42,9 +42,10 @@ type change func(r *connect.Record, d *connect.Datum) error
 // side is a transform that changes either the key or the value.
 type side struct {
 	convert.Losses
-	name   string
-	isKey  bool
-	change change
+	name       string
+	isKey      bool
+	isKeyField func(name string) bool // see SetKeyFields; may be nil
+	change     change
 }
 
 func (s *side) Apply(r *connect.Record) (bool, error) {
