@@ -15,6 +15,7 @@ func TestSqlAgreesWithPostgreSQLOrStops(t *testing.T) {
 	tags := connect.Datum{Schema: connect.ArrayOf(connect.StringSchema), Value: connect.ArrayValue(connect.StringValue("a"))}
 	document := connect.Datum{Schema: connect.StringSchema.Named(logical.DebeziumJSON.Name), Value: connect.StringValue(`{"a":[1]}`)}
 	raw := connect.Datum{Schema: connect.BytesSchema, Value: connect.BytesValue([]byte("ab"))}
+	label := connect.Datum{Schema: connect.StringSchema.WithParam("io.confluent.connect.avro.Enum", "P"), Value: connect.StringValue("high")}
 	nested := rowOf(decimalOf("7", 0)).Value
 	for _, c := range []struct {
 		in          connect.Datum
@@ -31,6 +32,12 @@ func TestSqlAgreesWithPostgreSQLOrStops(t *testing.T) {
 		{document, "v.a[0] = 1", "{…"},
 		{connect.Datum{Schema: tags.Schema, Value: connect.ArrayValue()}, "v = '{}'", "{…"},
 		{tags, "v = '{a}'", "fatal…jsonb_build_array"},
+		{tags, "v::text = '{a}'", "fatal…COLUMN::string"},
+		{tags, `v::string = '["a"]'`, "{…"},
+		{count(logical.MicroTimestamp, 1), "v::text like '1970-01-01 %'", "fatal…to_char"},
+		{count(logical.MicroTimestamp, 1), "extract(hour from v at time zone 'Asia/Tokyo') = 15", "fatal…COLUMN::timestamptz"},
+		{connect.Datum{Schema: connect.ArrayOf(raw.Schema), Value: connect.ArrayValue(raw.Value)}, "length(v->0) = 2", "{…"},
+		{label, "v > 'low'", "fatal…cannot be ordered"},
 		{raw, "length(v) = 2", "{…"},
 		{raw, "v || v = 'abab'", "fatal…COLUMN::text"},
 		{count(logical.MicroDuration, 3600e6), "v = '1 hour'", "{…"},

@@ -192,7 +192,7 @@ func sampleOf(row *logical.Type) (d connect.Datum, holds, fails string) {
 	}
 	switch {
 	case row == logical.ZonedTime:
-		return text("10:00:01Z"), "v = '10:00:01Z'", "v > '10:00:01Z'"
+		return text("10:00:01Z"), "v::time = '10:00:01'", "v::time > '10:00:01'"
 	case row.Kind == logical.Date:
 		return datumOf(row, at), "v = '2026-06-15' and v + 1 = date '2026-06-16'", "v < '2026-06-15'"
 	case row.Kind == logical.Time:
@@ -274,7 +274,7 @@ func TestSqlComputesExactlyOrFails(t *testing.T) {
 		{connect.Float64(math.Inf(1)), "(v > 1e308)::boolean", "true"},
 		{connect.Bool(true), "(not v)::boolean", "false"},
 		{at, "(v + interval '1 day')::timestamp", `"2026-06-16T10:00:00.123456Z"`},
-		{at, "(v at time zone 'Europe/Berlin')::timestamp", `"2026-06-15T12:00:00.123456Z"`},
+		{at, "(v::timestamptz at time zone 'Europe/Berlin')::timestamp", `"2026-06-15T12:00:00.123456Z"`},
 		{at, "v::time", `"10:00:00.123456"`},
 		{fine, "v::timestamptz", `"2026-06-15T10:00:00.123456Z"`},
 		{micros(-1), "v::date", `"1969-12-31"`},

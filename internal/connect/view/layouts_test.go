@@ -41,6 +41,12 @@ func TestAChangedLayoutGivesAllRowsOrNone(t *testing.T) {
 	write("migrated", false, "1 id st", "2 id st", "1 id state discount")
 	write("added", false, "1 id", "2 id", "3 id st")
 	write("dropped", false, "1 id st", "1 id", "2 id st")
+	s.cluster.CreateTopic("listed", 1)
+	for _, field := range []string{"st", "state"} {
+		prefix := s.register("listed", "AVRO", `{"type":"record","name":"List","fields":[{"name":"o","type":{"type":"array","items":`+
+			`{"type":"record","name":"Item","fields":[{"name":"`+field+`","type":"string","default":""}]}}}]}`)
+		s.produce(&kgo.Record{Topic: "listed", Key: []byte(field), Value: append(prefix, "\x02\x08paid\x00"...)})
+	}
 	for _, topic := range []string{"cdc", "cdcdropped", "cdcdeleted"} {
 		s.cluster.CreateTopic(topic, 1)
 		s.change(topic, `1 {"id":1,"st":"paid","doc":{"a":1}}`, `2 {"id":2,"st":"paid","doc":{}}`)
@@ -50,35 +56,46 @@ func TestAChangedLayoutGivesAllRowsOrNone(t *testing.T) {
 	s.change("cdcdeleted", "2")
 	const other, newest = "may be its earlier name or its later one", "The newest row"
 	for from, want := range map[string]string{
-		"table(rolling) where st = 'paid'":                                       other,
-		"stream(rolling) where st = 'paid'":                                      other,
-		"table(rolling) where state = 'paid'":                                    newest,
-		"table(rolling) where coalesce(state, st) = 'paid'":                      "3 rows",
-		"stream(rolling) where ifnull(st, lower(state)) = 'paid'":                "4 rows",
-		"table(rolling) where st = 'paid' and state is null":                     newest,
-		"table(cdc) where after.st = 'paid' and after.state is null":             newest,
-		"table(migrated) where st = coalesce(discount, 'paid')":                  newest,
-		"table(migrated) where coalesce(st || discount, '') = ''":                newest,
-		"table(migrated) where coalesce(st, id) = 'paid'":                        newest,
-		"table(migrated) where coalesce(state, st) = st":                         newest,
-		"table(migrated) where coalesce(state, st) = coalesce(discount, 'paid')": "2 rows",
-		"table(rolling) where value->>'st' = 'paid'":                             "2 rows",
-		"table(renamed) where state = 'paid'":                                    other,
-		"table(renamed) where coalesce(state, st) = 'paid'":                      "2 rows",
-		"table(nested) where o.st = 'paid'":                                      other,
-		"table(nested) where coalesce(o.state, o.st) = 'paid'":                   "3 rows",
-		"table(rolling) where st = 'paid' and coalesce(state, st) > ''":          other,
-		"table(renamed) where state = 'paid' and coalesce(state, st) > ''":       other,
-		"table(added) where st is null":                                          "2 rows",
-		"table(dropped) where st = 'paid'":                                       "with the later schema",
-		"table(cdc) where after.st = 'paid'":                                     `has no column "after.st"`,
-		"table(cdc) c where c.value.after.state = 'paid'":                        other,
-		"table(cdc) where coalesce(after.state, after.st) = 'paid'":              "2 rows",
-		"table(cdcdropped) where after.st = 'paid'":                              newest,
-		"table(cdcdeleted) where after.st = 'paid' and after.doc.a = 1":          "1 rows",
-		"captured(cdcdeleted) where doc.a = 1":                                   "1 rows",
+		"table(rolling) where st = 'paid'":                                                       other,
+		"stream(rolling) where st = 'paid'":                                                      other,
+		"table(rolling) where state = 'paid'":                                                    newest,
+		"table(rolling) where coalesce(state, st) = 'paid'":                                      "3 rows",
+		"stream(rolling) where ifnull(st, lower(state)) = 'paid'":                                "4 rows",
+		"table(rolling) where st = 'paid' and state is null":                                     newest,
+		"table(cdc) where after.st = 'paid' and after.state is null":                             newest,
+		"table(migrated) where st = coalesce(discount, 'paid')":                                  newest,
+		"table(migrated) where coalesce(st || discount, '') = ''":                                newest,
+		"table(migrated) where coalesce(st, id) = 'paid'":                                        newest,
+		"table(migrated) where coalesce(state, st) = st":                                         newest,
+		"table(migrated) where coalesce(state, st) = coalesce(discount, 'paid')":                 "2 rows",
+		"table(rolling) where value->>'st' = 'paid'":                                             "2 rows",
+		"table(renamed) where state = 'paid'":                                                    other,
+		"table(renamed) where coalesce(state, st) = 'paid'":                                      "2 rows",
+		"table(nested) where o.st = 'paid'":                                                      other,
+		"table(nested) where coalesce(o.state, o.st) = 'paid'":                                   "3 rows",
+		"table(rolling) where st = 'paid' and coalesce(state, st) > ''":                          other,
+		"table(renamed) where state = 'paid' and coalesce(state, st) > ''":                       other,
+		"(select rowoffset as n, o from table(nested)) i where i.o.st = 'paid'":                  other,
+		"(select rowoffset as n, after as a from table(cdc)) i where a.st = 'paid'":              newest,
+		"(select rowoffset as n, o from table(nested)) i where coalesce(o.state, o.st) = 'paid'": "3 rows",
+		"table(rolling) where value->'st' = 'paid'":                                              other,
+		"table(listed), unnest(o) as item where item.st = 'paid'":                                newest,
+		"table(listed) where o->0->'st' = 'paid'":                                                newest,
+		"table(listed), unnest(o) as item where coalesce(item.st, item.state) = 'paid'":          "2 rows",
+		"table(added) where st is null":                                                          "2 rows",
+		"table(dropped) where st = 'paid'":                                                       "with the later schema",
+		"table(cdc) where after.st = 'paid'":                                                     `has no column "after.st"`,
+		"table(cdc) c where c.value.after.state = 'paid'":                                        other,
+		"table(cdc) where coalesce(after.state, after.st) = 'paid'":                              "2 rows",
+		"table(cdcdropped) where after.st = 'paid'":                                              newest,
+		"table(cdcdeleted) where after.st = 'paid' and after.doc.a = 1":                          "1 rows",
+		"captured(cdcdeleted) where doc.a = 1":                                                   "1 rows",
 	} {
-		v := must(view.Parse(s.spec("v", "select rowoffset as n from "+from, "n int").Props()))
+		statement := "select rowoffset as n from " + from
+		if from[0] == '(' {
+			statement = "select n from " + from
+		}
+		v := must(view.Parse(s.spec("v", statement, "n int").Props()))
 		d, err := v.Compare(t.Context(), s.cfg, nil)
 		got := fmt.Sprint(err)
 		if err == nil {

@@ -45,6 +45,12 @@ func TestAComparisonThatPostgreSQLMayDecideOtherwiseIsRefused(t *testing.T) {
 		"\x02c\x02\x02\x08high")
 	write("described", string(s.register("described", "JSON", `{"type":"object","properties":{"p":{"type":"string","title":`+enum+`}}}`)),
 		`{"p":"high"}`)
+	write("symbols", string(s.register("symbols", "AVRO", `{"type":"record","name":"S","fields":[{"name":"p","type":`+
+		`{"type":"enum","name":"P","symbols":["low","high"]}}]}`)), "\x02")
+	// The durations are 9s, 10s and 10.000000001s.
+	write("proto", string(s.register("proto", "PROTOBUF", `syntax = "proto3"; import "google/protobuf/duration.proto";
+		message M { P p = 1; google.protobuf.Duration d = 2; repeated P all = 3; enum P { low = 0; high = 1; } }`))+"\x00",
+		"\x12\x02\x08\x09\x1a\x01\x01", "\x12\x02\x08\x0a", "\x12\x04\x08\x0a\x10\x01")
 
 	const padding, order, id = "trailing spaces", "cannot be ordered", "select id from captured(o) "
 	for _, c := range [][2]string{
@@ -86,6 +92,13 @@ func TestAComparisonThatPostgreSQLMayDecideOtherwiseIsRefused(t *testing.T) {
 		{"select after.id from table(o) where after.p >= 'mid'", order},
 		{"select 1 as id from captured(avro) where p >= 'mid'", order},
 		{"select 1 as id from table(described) where p >= 'mid'", order},
+		{"select 1 as id from table(symbols) where p >= 'mid'", order},
+		{"select 1 as id from table(proto) where p >= 'mid'", order},
+		{`select 1 as id from table(proto), unnest("all") as e where e >= 'mid'`, order},
+		{"select rowoffset as id from table(proto) where d > '9.5s'", "2 rows"},
+		{"select rowoffset as id from table(proto) where d > interval '10 seconds'", "1 rows"},
+		{"select 1 as id from table(proto) having min(d) = '9s' and count(distinct d) = 3 and rtrim(max(d), 's') = '10.000000001'", "1 rows"},
+		{"select a.rowoffset as id from table(proto) a join (select interval '10 seconds' as d) b on a.d = b.d", "1 rows"},
 		{"select min(id) as id from captured(o) group by p order by p", "as in order by p::text"},
 		{"select min(id) as id from captured(o) group by p order by p::text", "2 rows"},
 		{"select distinct on (p) id from captured(o) order by p, id desc", "as in order by p::text"},

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
@@ -12,6 +13,9 @@ type namedField struct {
 	name    name
 	prefix  string // the Field.Parent of its members
 	members []*namedField
+	element *namedField // stands for all elements of an array; nil unless the statement reads them
+	asText  []name      // the members that the statement reads with ->>
+	isWhole bool        // an expression needs more of it than members
 	found   bool        // in the object that is being walked
 	uses    [][]operand // for each use in the statement, the arguments of coalesce that it is part of
 }
@@ -27,21 +31,60 @@ func (f *namedField) member(n name) *namedField {
 	return m
 }
 
-// nameField records the field that an expression such as a.b.c names. It returns nil if the expression is no field of a record's value.
-func (r *resolver) nameField(e *syntax.Expr) *namedField {
-	if ref, is := r.reference(e); is {
-		if ref.part != partField && !r.isScalar || r.columns[ref] == nil {
-			return nil
+// namedFields are the fields from which the values of an expression come. A column of a union has several.
+type namedFields []*namedField
+
+func (all namedFields) member(n name) (members namedFields) {
+	for _, f := range all {
+		members = append(members, f.member(n))
+	}
+	return members
+}
+
+func (all namedFields) elements() (elements namedFields) {
+	for _, f := range all {
+		if f.element == nil {
+			f.element = &namedField{prefix: strings.TrimSuffix(f.prefix, ".") + "[0]."}
 		}
-		return ref.source.named.member(ref.name)
+		elements = append(elements, f.element)
 	}
-	if e.Kind != syntax.Member {
-		return nil
+	return elements
+}
+
+// nameFields records the fields that an expression such as a.b[0].c names, also through the columns of inner selects. It returns nil if
+// the expression is no part of a record's key or value.
+func (r *resolver) nameFields(e *syntax.Expr) (all namedFields) {
+	r.charge(e, 0)
+	switch ref, is := r.reference(e); {
+	case r.isOuter(e):
+		return r.outer.nameFields(e)
+	case is && r.columns[ref] == nil:
+	case is && (ref.part == partField || r.isScalar):
+		return namedFields{ref.source.named.member(ref.name)}
+	case is && ref.part == partValue:
+		return namedFields{&ref.source.named}
+	case is && ref.part == partKey:
+		return namedFields{&ref.source.key}
+	case is && ref.part == partColumn:
+		all = slices.Clone(ref.source.elements)
+		for _, p := range ref.source.Selects() {
+			all = append(all, p.nameFieldsOf(r.columns[ref].index)...)
+		}
+	case is:
+	case e.Kind == syntax.Member:
+		return r.nameFields(e.Args[0]).member(nameOf(e))
+	case e.Kind == syntax.Operator && e.Text == "[]":
+		return r.nameFields(e.Args[0]).elements()
+	case e.Kind == syntax.Call && (e.Text == "coalesce" || e.Text == "ifnull"):
+		for _, arg := range e.Args {
+			for _, f := range r.nameFields(arg) {
+				if !slices.Contains(all, f) {
+					all = append(all, f)
+				}
+			}
+		}
 	}
-	if parent := r.nameField(e.Args[0]); parent != nil {
-		return parent.member(nameOf(e))
-	}
-	return nil
+	return all
 }
 
 // Field is a field that a value has, or one that it lacks although the statement names it.
@@ -104,5 +147,14 @@ func (f *namedField) walk(text string, payload bool, depth int, visit func(Field
 func (f *namedField) enter(text string, depth int, visit func(Field)) {
 	if depth > 0 && len(f.members) > 0 && strings.HasPrefix(text, "{") {
 		f.walk(text, false, depth, visit)
+	}
+	if f.element != nil && f.origin == fromArrayColumn && strings.HasPrefix(text, "[") {
+		entered := false // the elements have one type, so the first stands for all
+		skipArray(text, 0, 0, func(element string) {
+			if !entered && structured(element) {
+				entered = true
+				f.element.enter(element, depth, visit)
+			}
+		})
 	}
 }

@@ -144,6 +144,8 @@ func (s scope) argument(e *syntax.Expr, a *Aggregate) node {
 		return constant(boolean(true))
 	case e.Text == "count" && first.Kind == syntax.List:
 		return s.key(first, first.Args)
+	case e.Text == "string_agg":
+		return s.strict(e, s.all(e.Args[:1]), s.checking(e, ambiguityOfTexts, func(v []Value) (Value, error) { return v[0], nil }))
 	case !a.pairs:
 		return s.compile(first)
 	case e.Distinct:

@@ -62,7 +62,7 @@ func (s *Source) ReadingOf(index int, field string) Reading {
 	case c.name.fits("before") != fitsNot || c.name.fits("source") != fitsNot: // these parts of a change event are not the new row
 	case c.field.hasMember(field):
 		return ReadAsMember
-	case len(c.field.members) == 0 && c.name.fits("after") != fitsNot:
+	case (len(c.field.members) == 0 || c.field.isWhole) && c.name.fits("after") != fitsNot:
 		return ReadInWhole
 	}
 	return NotRead
@@ -73,5 +73,6 @@ func (s *Source) NamesField(index int) bool { return s.columns[index].field != n
 
 // hasMember reports whether the statement names a field at any depth within f.
 func (f *namedField) hasMember(field string) bool {
-	return slices.ContainsFunc(f.members, func(m *namedField) bool { return m.name.fits(field) != fitsNot || m.hasMember(field) })
+	return slices.ContainsFunc(f.asText, func(n name) bool { return n.fits(field) != fitsNot }) ||
+		slices.ContainsFunc(f.members, func(m *namedField) bool { return m.name.fits(field) != fitsNot || m.hasMember(field) })
 }

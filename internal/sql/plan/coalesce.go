@@ -68,4 +68,7 @@ func (f *namedField) each(visit func(*namedField, Field)) {
 		visit(m, Field{Parent: f.prefix, Name: m.name.text, Named: true})
 		m.each(visit)
 	}
+	if f.element != nil {
+		f.element.each(visit)
+	}
 }

@@ -14,7 +14,7 @@ func Compare(a, b Value) (int, error) {
 	case a.Kind.Numeric() && b.Kind.Numeric():
 		return compareNumbers(a, b), nil
 	case a.Kind == JSON && b.Kind == JSON:
-		return strings.Compare(a.String(), b.String()), nil
+		return strings.Compare(canonicalJSON(a.s), canonicalJSON(b.s)), nil
 	case a.Kind == Interval && b.Kind == Interval:
 		return cmp.Compare(a.length(), b.length()), nil
 	case a.Kind == b.Kind && (a.Kind == Text || a.Kind == Bytes):
@@ -41,8 +41,8 @@ func Compare(a, b Value) (int, error) {
 
 // CheckComparable returns an error if no comparison can take the types of two values that are not null.
 func CheckComparable(a, b Value) error {
-	if _, decided, _ := new(comparer).compareDeclared(&a, &b); decided {
-		return nil
+	if _, decided, err := new(comparer).compareDeclared(&a, &b); decided || err != nil {
+		return err
 	}
 	_, err := Compare(a, b)
 	return err
@@ -72,7 +72,9 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 // Strings that are the same time have the same.
 func (v Value) AppendKey(b []byte) []byte {
 	if v.Kind == Text && v.origin == fromIntervalColumn {
-		v = v.duration()
+		if exact, is := secondsIn(v.s); !is || exact.trimmed().scale <= 6 { // an interval has no nanoseconds
+			v = v.duration()
+		}
 	}
 	if v.Kind == Text && v.origin != fromCast {
 		if t, ok := TimeOf(v.s); ok && t.Nanosecond()%1000 == 0 {
@@ -92,7 +94,7 @@ func (v Value) AppendKey(b []byte) []byte {
 	case Interval:
 		v.n, v.scale = v.length(), 0
 	case JSON:
-		v.s = v.String()
+		v.s = canonicalJSON(v.s)
 		fallthrough
 	case Text, Bytes:
 		return append(binary.AppendUvarint(append(b, byte(v.Kind)), uint64(len(v.s))), v.s...)

@@ -48,13 +48,8 @@ const (
 	sawJSONAndText                           // an object or an array, and a text that is not JSON
 	sawJSONOrdered
 	sawSmallEpoch
-	sawSameTime        // two different strings of records that are equal as times
-	sawClockAndInstant // the result of at time zone, and a time that has a zone
-	sawZoneAbbreviation
-	sawCarry        // a field of an interval whose origin is fromCarry
-	sawDateAndClock // a date, and a constant in quotes with a time of day
-	sawOffset       // a constant in quotes with an offset, cast to a type without a zone
-	sawNanoseconds  // a string that has lost digits by becoming a time
+	sawSameTime    // two different strings of records that are equal as times
+	sawNanoseconds // a string that has lost digits by becoming a time
 )
 
 // comparer returns the comparer of an expression.
@@ -92,9 +87,13 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 	case a.Kind == Text && b.Kind == Text:
 		return c.compareTexts(a, b)
 	case a.origin == fromZone && zoned(b), b.origin == fromZone && zoned(a):
-		c.seen |= sawClockAndInstant
-	case c.seen&sawDateAndClock == 0 && (dateAndClock(a, b) || dateAndClock(b, a)):
-		c.seen |= sawDateAndClock
+		if err := c.ambiguous(ambiguousLocalTime); err != nil {
+			return 0, err
+		}
+	case c.ambiguity == "" && (dateAndClock(a, b) || dateAndClock(b, a)):
+		if err := c.ambiguous(ambiguousClock); err != nil {
+			return 0, err
+		}
 	}
 	if c.at.Kind != Null {
 		b = &c.at
@@ -287,18 +286,6 @@ func (c *comparer) note() string {
 		return note(string(c.ambiguity) + ".")
 	case saw(sawSmallEpoch):
 		return note(smallEpochNote)
-	case saw(sawClockAndInstant):
-		return note("a local time was compared with a time in UTC. Write at time zone on both sides, or on neither.")
-	case saw(sawZoneAbbreviation):
-		return note("CET, EET, MET and WET have summer time here, but not in PostgreSQL. Name a zone such as Europe/Berlin.")
-	case saw(sawCarry):
-		return note("24 hours of an interval count as a day here, while PostgreSQL keeps days and hours apart. " +
-			"extract(epoch from …) / 3600 gives all its hours.")
-	case saw(sawDateAndClock):
-		return note("a date counts as its midnight in UTC, while PostgreSQL drops the time of day of the constant. " +
-			"Write the constant as a date, or with timestamptz before it.")
-	case saw(sawOffset):
-		return note("the constant was converted to UTC, while PostgreSQL ignores its offset. Write timestamptz before it.")
 	case saw(sawNanoseconds):
 		return note("a time was cut to microseconds. A field keeps its nanoseconds where it is selected, compared or grouped without a cast.")
 	case saw(sawSameTime):

@@ -56,6 +56,7 @@ type scope struct {
 	grouped bool          // rows are groups, with the GROUP BY keys and then the aggregates
 	aliases []syntax.Item // the select items whose aliases a name may refer to
 	opened  *syntax.Expr  // the expression to which a subscript applies
+	parent  *syntax.Expr  // the expression of which only a member is read, or only whether it is null
 	within  []operand     // the arguments of coalesce that are being compiled
 
 	takesWindows bool // window functions are allowed
@@ -71,13 +72,15 @@ func (s scope) compile(e *syntax.Expr) node {
 		c, u := s.column(ref), ref.source.uses
 		if !strings.HasSuffix(s.text(e), "*") {
 			c.markWritten(e != s.opened || ref.part != partValue) // value->>'value' means the whole value
-			s.use(c.field)
+			if s.use(c.field); c.field != nil && e != s.parent {
+				c.field.isWhole = true
+			}
 		}
 		if ref.part != partPartition {
 			u |= usesRecords
 		}
 		if s.isScalar {
-			return slot(c.slot, u, typeOfField(s.nameField(e)))
+			return slot(c.slot, u, typeOfFields(s.nameFields(e)...))
 		}
 		return slot(c.slot, u, c.numberType())
 	}
@@ -191,11 +194,11 @@ func cause(err error) error {
 }
 
 // placed names the expression in the error of a computation.
-func (s scope) placed(e *syntax.Expr, err error) error {
-	if err == nil || err == s.Account.Err() {
+func (r *resolver) placed(e *syntax.Expr, err error) error {
+	if err == nil || err == r.Account.Err() {
 		return err
 	}
-	return &evalError{s.text(e), err}
+	return &evalError{r.text(e), err}
 }
 
 // strict makes the node of a function that is null if one of its arguments is.
@@ -255,9 +258,11 @@ func (s scope) cast(e *syntax.Expr) node {
 			f = s.watching(e, sawNanoseconds, haveNanoseconds, f)
 		}
 		if e.Text != "timestamptz" {
-			f = s.watching(e, sawOffset, func(v []Value) bool { return quotedWithOffset(&v[0]) }, f)
+			f = s.checking(e, ambiguityOfOffset, f)
 		}
 		return s.strict(e, s.all(e.Args), f)
+	case len(e.Args) == 1 && (e.Text == "text" || e.Text == "varchar"):
+		return s.strict(e, s.all(e.Args), s.checking(e, ambiguityOfTexts, func(v []Value) (Value, error) { return to(v[0]) }))
 	case len(e.Args) == 1:
 		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return to(v[0]) })
 	case e.Text != "numeric" && e.Text != "decimal" || len(e.Args) > 3:

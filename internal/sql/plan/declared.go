@@ -14,6 +14,7 @@ import (
 type Type interface {
 	Meaning() (*logical.Type, Storage)
 	Members() iter.Seq2[string, Type]
+	Element() Type // nil unless it is an array
 }
 
 // Storage is the plain type of a value, where its JSON does not show that.
@@ -32,6 +33,7 @@ const (
 type declaration struct {
 	origin origin // of its values, by the last schema. A field that any schema has declared as an enumeration stays one.
 	width  width  // the widest so far, because PostgreSQL converts the old rows when a column is widened
+	local  bool   // it is a timestamp without a time zone
 }
 
 // Declare takes the type of a record's value before Fill, or nil.
@@ -51,8 +53,28 @@ func (s *Source) Declare(t Type) {
 	}
 }
 
+// DeclareKey is Declare for the key.
+func (s *Source) DeclareKey(t Type) {
+	if t != nil && t != s.declaredKey {
+		s.declaredKey = t
+		s.key.declare(t)
+	}
+}
+
+// forget drops the declarations of a field and of all within it.
+func (f *namedField) forget() {
+	f.declaration = declaration{}
+	for _, m := range f.members {
+		m.forget()
+	}
+	if f.element != nil {
+		f.element.forget()
+	}
+}
+
 func (f *namedField) declare(t Type) {
 	meaning, storage := t.Meaning()
+	f.local = meaning.Kind == logical.Timestamp && !meaning.Zoned
 	if f.origin != fromEnum {
 		f.origin = originOf(meaning, storage)
 	}
@@ -61,6 +83,11 @@ func (f *namedField) declare(t Type) {
 		f.width = widthNumeric
 	case storage == StoredBigint:
 		f.width = max(f.width, widthBigint)
+	}
+	if f.element != nil {
+		if element := t.Element(); element != nil {
+			f.element.declare(element)
+		}
 	}
 	for _, m := range f.members {
 		if f.prefix == "" && m.name.isPayload() {
@@ -88,6 +115,8 @@ func originOf(meaning *logical.Type, storage Storage) origin {
 		return fromArrayColumn
 	case storage == StoredBytes && meaning == logical.Plain:
 		return fromBytesColumn
+	case meaning == logical.DebeziumBits:
+		return fromBitsColumn
 	}
 	return logicalOrigins[meaning.Kind]
 }
@@ -101,6 +130,14 @@ func (f *namedField) valueOf(json string) Value {
 	return v
 }
 
+func (all namedFields) valueOf(json string) Value {
+	v := fromJSON(json)
+	for _, f := range all {
+		f.mark(&v)
+	}
+	return v
+}
+
 // mark gives a value the declared type of its field, if it has the form of that type. A masked value, for one, may not.
 func (d *declaration) mark(v *Value) {
 	fits := v.Kind == Text
@@ -109,7 +146,7 @@ func (d *declaration) mark(v *Value) {
 		return
 	case fromIntervalColumn, fromTimestampColumn:
 		fits = fits || v.Kind == Decimal && v.scale == 0 && v.big == nil
-	case fromBytesColumn:
+	case fromBytesColumn, fromBitsColumn:
 		fits = fits && len(v.s) >= len(hexPrefix) && v.s[:len(hexPrefix)] == hexPrefix
 	case fromArrayColumn, fromJSONColumn:
 		fits = v.Kind == JSON

@@ -13,15 +13,15 @@ import (
 
 const (
 	ambiguousDuration ambiguity = "a time of day or an interval cannot be compared with this value. " +
-		"Write a constant as '18:30:00' or '1 day 2 hours', or COLUMN::text to compare the bytes"
+		"Write a constant as '18:30:00' or '1 day 2 hours', or COLUMN::string to compare the bytes"
 	ambiguousDurationText ambiguity = "two strings have another order as times of day or intervals, and no schema says that they are such. " +
 		"Write COLUMN::time or COLUMN::interval, or COLUMN::text to compare the bytes"
 	ambiguousTime ambiguity = "a time is compared with a string that is not a time of ISO 8601 within the years 1 to 9999. " +
-		"Write a constant as '2026-01-31' or '2026-01-31 18:00', or COLUMN::text to compare the bytes"
+		"Write a constant as '2026-01-31' or '2026-01-31 18:00', or COLUMN::string to compare the bytes"
 	ambiguousArray ambiguity = "an array or an object is compared with a string. " +
 		"Write jsonb_build_array('a', 'b') for an array, cardinality(COLUMN) = 0 for an empty one, or 'a' = any(COLUMN) for an element"
 	ambiguousStructureOrder ambiguity = "arrays and objects cannot be ordered. " +
-		"Name a part of them, or write COLUMN::text for the order of their bytes"
+		"Name a part of them, or write COLUMN::string for the order of their bytes"
 )
 
 // compareDeclared decides a comparison if the type of one value says how to read the other.
@@ -41,6 +41,8 @@ func (c *comparer) compareAs(v, other *Value) (order int, decided bool, err erro
 		return c.compareDurations(v, other)
 	case v.origin == fromDateColumn, v.origin == fromTimestampColumn, v.Kind.instant():
 		return c.compareInstants(v, other)
+	case v.origin == fromBitsColumn && (c.purpose != forEquality || !strings.HasPrefix(other.s, hexPrefix)):
+		return 0, false, c.ambiguous(ambiguousBits)
 	case other.origin != fromQuotes:
 	case v.origin == fromBytesColumn && strings.HasPrefix(other.s, hexPrefix):
 		return strings.Compare(v.s, strings.ToLower(other.s)), true, nil
@@ -64,6 +66,8 @@ func (v Value) duration() Value {
 	switch {
 	case !v.holdsDuration():
 		return v
+	case v.Kind == Decimal && max(v.n, -v.n) >= day: // the microseconds do not say how many of them were days
+		return Value{Kind: Interval, origin: fromCarry, n: v.n}
 	case v.Kind == Decimal:
 		return Value{Kind: Interval, n: v.n}
 	}
@@ -75,6 +79,14 @@ func (v Value) duration() Value {
 		d.origin = fromClock
 	}
 	return d
+}
+
+// secondsIn reads the JSON of a google.protobuf.Duration, such as 1.500s.
+func secondsIn(s string) (Value, bool) {
+	if len(s) < len("0s") || len(s) > smallText || s[len(s)-1] != 's' || skipNumber(s, 0) != len(s)-1 {
+		return Value{}, false
+	}
+	return numberOf(s[:len(s)-1])
 }
 
 // durationOperands is duration for arithmetic. Microseconds stay a number beside another number, as in elapsed / 1000.
@@ -110,7 +122,7 @@ func durationKey(s string) (Value, bool) {
 	if len(s) < 2 || len(s) > smallText || s[0] > '9' && (s[0] != 'P' || s[1] > '9') || s[len(s)-1] <= '9' && !strings.Contains(s, ":") {
 		return Value{}, false
 	}
-	if s[0] != 'P' && !strings.ContainsAny(s, ": ") { // intervalOf would allocate an error for an id
+	if _, is := secondsIn(s); !is && s[0] != 'P' && !strings.ContainsAny(s, ": ") { // intervalOf would allocate an error for an id
 		return Value{}, false
 	}
 	return intervalOf(strings.TrimSuffix(s, "Z"))
@@ -126,6 +138,17 @@ func inOneClockLayout(a, b string) bool {
 func orderOfDurations(a, b *Value) (order int, ok bool) {
 	x, okA := durationIn(a)
 	y, okB := durationIn(b)
+	exactA, isA := secondsIn(a.s)
+	exactB, isB := secondsIn(b.s)
+	if isA || isB { // these may have nanoseconds
+		if !isA {
+			exactA = seconds(x.length())
+		}
+		if !isB {
+			exactB = seconds(y.length())
+		}
+		return compareNumbers(exactA, exactB), okA && okB
+	}
 	return cmp.Or(cmp.Compare(x.length(), y.length()), strings.Compare(a.finerDigits(), b.finerDigits())), okA && okB
 }
 
@@ -133,6 +156,8 @@ func (c *comparer) compareDurations(v, other *Value) (order int, decided bool, e
 	switch {
 	case v.Kind.Numeric() && other.Kind.Numeric():
 		return 0, false, nil
+	case (v.lacksOffset() || other.lacksOffset()) && c.ambiguous(ambiguousTimeOffset) != nil:
+		return 0, false, ambiguousTimeOffset
 	case inOneClockLayout(v.s, other.s):
 		return strings.Compare(v.s, other.s), true, nil
 	}
@@ -181,6 +206,8 @@ func (c *comparer) compareInstants(v, other *Value) (order int, decided bool, er
 		return cmp.Compare(x, y), true, nil
 	case !isTime(v) && (v.Kind == Text || other.Kind == Text):
 		return 0, false, c.ambiguous(ambiguousTime)
+	case v.Kind == Text && other.untyped && other.origin != fromQuotes && otherUnit(other): // such as a key that counts days
+		return 0, false, errOtherUnit(*other)
 	case c.refuses && (v.Kind == Date || v.origin == fromDateColumn) && other.origin == fromQuotes && len(other.s) > len(time.DateOnly):
 		if _, ok := TimeOf(other.s); ok { // PostgreSQL reads only its date
 			order, err = Compare(*v, untyped(other.s[:len(time.DateOnly)]))

@@ -120,6 +120,7 @@ func (r *resolver) addUnnest(tree syntax.Unnest) {
 		r.fail(tree.Array, "an array of the outer select cannot be joined with a table; unnest it in a subquery of its own")
 	}
 	u := &Unnest{Array: array.eval, syntax: tree, source: &Source{side: len(r.Sources) + len(r.Unnests), uses: usesElements}}
+	u.source.elements = r.nameFields(tree.Array).elements()
 	u.slot, r.Unnests = r.column(u.reference()).slot, append(r.Unnests, u)
 }
 
@@ -139,7 +140,7 @@ func (r *resolver) element(table string, n name) *Unnest {
 func (u *Unnest) Each(array Value, row []Value, next func([]Value) error) (err error) {
 	n := array.elements(func(_ int64, element string) {
 		if err == nil {
-			if row[u.slot] = array.part(fromJSON(element)); u.syntax.AsText {
+			if row[u.slot] = array.part(u.source.elements.valueOf(element)); u.syntax.AsText {
 				row[u.slot] = textFromJSON(element)
 			}
 			err = next(row)

@@ -29,7 +29,6 @@ var comparing = map[string]struct {
 	body    func(*comparer) body
 }{
 	"nullif": {forEquality, nullIf}, "greatest": {forSorting, extreme(1)}, "least": {forSorting, extreme(-1)},
-	"array_contains": {forEquality, arrayContains},
 }
 
 // hints has what to write in place of a function of another database.
@@ -119,12 +118,19 @@ func (s scope) call(e *syntax.Expr) node {
 	args := s.arguments(e)
 	switch e.Text {
 	case "regexp_replace":
-		f.body = s.replacer(e, args)
+		f.body = s.checking(e, ambiguityOfTexts, s.replacer(e, args))
+	case "array_contains":
+		f.body = arrayContains(s.comparer(e, forEquality), s.nameFields(e.Args[0]).elements())
+	case "concat", "concat_ws":
+		f.body = s.checking(e, ambiguityOfConcat, f.body)
+	case "lower", "lcase", "upper", "ucase", "initcap", "char_length", "len", "starts_with", "left", "right", "lpad", "rpad", "replace",
+		"split_part":
+		f.body = s.checking(e, ambiguityOfTexts, f.body)
 	case "timezone":
 		args[1] = s.zoneOperand(e.Args[1], args[1])
-		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return ambiguousZone(v[0].s) }, f.body)
+		f.body = s.checking(e, ambiguityOfConversion(args[1].number.fields), f.body)
 	case "date_trunc":
-		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return len(v) > 2 && ambiguousZone(v[2].s) }, f.body)
+		f.body = s.checking(e, ambiguityOfTruncation, f.body)
 	case "age":
 		if len(args) == 1 {
 			args = []node{constant(instant(floorTo(s.now.UnixMicro(), day))), args[0]}
@@ -132,7 +138,7 @@ func (s scope) call(e *syntax.Expr) node {
 	case "from_unixtime":
 		f.body = s.watching(e, sawSmallEpoch, func(v []Value) bool { return smallEpoch(&v[0]) }, f.body)
 	case "extract", "date_part":
-		f.body = s.watching(e, sawCarry, splitsCarried, f.body)
+		f.body = s.checking(e, ambiguityOfExtract, f.body)
 	case "substring":
 		if e.Args[1].Kind == syntax.String { // PostgreSQL takes '404' as a pattern
 			s.fail(e.Args[1], "substring takes a position without quotes; regexp_replace takes a pattern")
@@ -140,7 +146,7 @@ func (s scope) call(e *syntax.Expr) node {
 	}
 	switch e.Text {
 	case "length", "octet_length", "substr", "substring", "strpos", "trim", "btrim", "ltrim", "rtrim": // PostgreSQL has these for bytea
-		f.body = s.ofBytes(e, f.body)
+		f.body = s.checking(e, ambiguityOfTexts, s.ofBytes(e, f.body))
 	}
 	if c, compares := comparing[e.Text]; compares {
 		f.body = c.body(s.comparer(e, c.purpose))
@@ -337,15 +343,15 @@ func arrayLength(v []Value) (Value, error) {
 	return integer(array.elements(nil)), err
 }
 
-func arrayContains(c *comparer) body {
+func arrayContains(c *comparer, elements namedFields) body {
 	return func(v []Value) (Value, error) {
 		found, wanted := false, v[1]
 		if wanted.Kind == JSON { // Compare would make its text again for each element
-			wanted = untyped(wanted.String())
+			wanted = untyped(canonicalJSON(wanted.s))
 		}
 		n := v[0].elements(func(_ int64, element string) {
-			if e := fromJSON(element); !found && e.Kind != Null && v[1].Kind == JSON {
-				found = e.Kind == JSON && e.String() == wanted.s
+			if e := elements.valueOf(element); !found && e.Kind != Null && v[1].Kind == JSON {
+				found = e.Kind == JSON && canonicalJSON(e.s) == wanted.s
 			} else if !found && e.Kind != Null && c.affords(&e, &wanted) {
 				order, err := c.compare(&e, &wanted)
 				found = order == 0 && err == nil

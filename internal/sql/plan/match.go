@@ -24,7 +24,7 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 			s.fail(e.Args[1], "%v", err)
 		}
 	}
-	return s.strict(e, args, s.ofBytes(e, typed(func(v []Value) (Value, error) {
+	return s.strict(e, args, s.checking(e, ambiguityOfTexts, s.ofBytes(e, typed(func(v []Value) (Value, error) {
 		if matches == nil || v[1].s != pattern {
 			pattern = strings.Clone(v[1].s)
 			if matches, err = matcher(s.Account, e.Text, pattern); err != nil {
@@ -36,7 +36,7 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 			matches = nil
 		}
 		return boolean(found != (e.Text[0] == '!')), s.Account.Err()
-	}, asText)))
+	}, asText))))
 }
 
 // maxPattern is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.

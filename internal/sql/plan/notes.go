@@ -153,6 +153,7 @@ type grouping struct {
 func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
 	g := &grouping{expr: r.text(e)}
 	r.watchers = append(r.watchers, g)
+	c := r.comparer(e, forEquality)
 	return func(row []Value) (Value, error) {
 		v, err := eval(row)
 		switch {
@@ -161,6 +162,8 @@ func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
 		case v.Kind.instant():
 			g.times = true
 		case v.Kind != Text:
+		case v.lacksOffset():
+			err = r.placed(e, c.ambiguous(ambiguousTimeOffset))
 		case timeShaped(v.s):
 			g.times, v.origin = true, g.originOfTime(v.origin)
 		case otherDate(v.s):

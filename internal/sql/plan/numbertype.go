@@ -40,12 +40,13 @@ type summedField struct {
 // maxSummedFields bounds the work for a long expression. Further fields count as integers, which can only cause a refusal.
 const maxSummedFields = 32
 
-// typeOfField returns the type of a number in a record. f is nil if no schema can declare it.
-func typeOfField(f *namedField) numberType {
-	if f == nil {
-		return numberType{width: widthNumeric}
+// typeOfFields returns the type of a number in a record. It has no fields if no schema can declare it.
+func typeOfFields(all ...*namedField) numberType {
+	t := numberType{width: widthNumeric}
+	for _, f := range all[:min(len(all), maxSummedFields)] {
+		t.fields = append(t.fields, summedField{f, 0})
 	}
-	return numberType{width: widthNumeric, fields: []summedField{{f, 0}}}
+	return t
 }
 
 // with returns the wider of two types.
@@ -101,8 +102,10 @@ func (c *column) numberType() numberType {
 		return typeBigint
 	case c.source.Inner != nil:
 		return c.source.numbers[c.index]
+	case c.field != nil:
+		return typeOfFields(c.field)
 	}
-	return typeOfField(c.field)
+	return typeOfFields(c.source.elements...)
 }
 
 // typeAs takes the node of an expression with the widest type of its operands, and returns it with the type of that expression.
@@ -112,8 +115,9 @@ func typeAs(e *syntax.Expr, n node) node {
 		return n.widened()
 	case syntax.Operator:
 		switch e.Text {
-		case "[]", "->>":
-			n.number = typeOfField(nil)
+		case "[]":
+		case "->>":
+			n.number = typeOfFields()
 		case "^":
 			n.number = typeNumeric
 		}

@@ -26,6 +26,8 @@ func (s scope) operator(e *syntax.Expr) node {
 		return s.apply(e, []node{s.condition(e.Args[0])}, false, func(v []Value) (Value, error) { return boolean(v[0] == want), nil })
 	case "[]", "->>":
 		return s.subscript(e)
+	case "is null":
+		s.parent = e.Args[0]
 	}
 	args := s.all(e.Args)
 	if op, quantifier, _ := strings.Cut(e.Text, " "); quantifier == "any" || quantifier == "all" {
@@ -50,7 +52,7 @@ func (s scope) operator(e *syntax.Expr) node {
 	case "<@":
 		return s.strict(e, args, func(v []Value) (Value, error) { return contains(s.Account, v[1], v[0]) })
 	case "||":
-		return s.strict(e, args, s.ofBytes(e, keepingTextType(args, concatenate)))
+		return s.strict(e, args, s.checking(e, ambiguityOfTexts, s.ofBytes(e, keepingTextType(args, concatenate))))
 	case "^":
 		return s.strict(e, args, typed(power, asNumber))
 	}
@@ -76,7 +78,7 @@ func concatenate(v []Value) (Value, error) {
 		return v.Kind == JSON
 	}
 	if (v[0].Kind == JSON || v[1].Kind == JSON) && mergeable(v[0]) && mergeable(v[1]) {
-		return Value{}, errors.New("|| does not merge arrays or objects; ::text joins their texts")
+		return Value{}, errors.New("|| does not merge arrays or objects; ::string joins their texts")
 	}
 	return join("", v)
 }
@@ -155,7 +157,7 @@ func (s scope) membership(e *syntax.Expr, args []node) node {
 
 // quantified compares a value with any or all elements of an array. The result of one comparison is decisive: true for any, false for all.
 func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node) node {
-	test := s.pairTest(e, op, args[0])
+	test, elements := s.pairTest(e, op, args[0]), s.nameFields(e.Args[1]).elements()
 	return s.apply(e, args, false, func(v []Value) (Value, error) {
 		if v[1].Kind == Null {
 			return Value{}, nil
@@ -166,7 +168,7 @@ func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node)
 			if err != nil || result == boolean(decisive) {
 				return
 			}
-			element := fromJSON(json)
+			element := elements.valueOf(json)
 			if element.Kind == Text && args[1].uses == 0 {
 				element.origin = fromQuotes
 			}
@@ -263,27 +265,39 @@ func distinct(c *comparer) body {
 }
 
 func (s scope) member(e *syntax.Expr) node {
+	s.parent = e.Args[0]
 	args := s.all(e.Args)
 	n, p := nameOf(e), s.path(e)
-	field := s.nameField(e)
-	s.use(field)
+	fields := s.nameFields(e)
+	for _, f := range fields {
+		s.use(f)
+	}
 	member := s.apply(e, args, false, func(v []Value) (Value, error) {
 		json := v[0].member(n)
 		p.step(&v[0], true, json)
-		return v[0].part(field.valueOf(json)), nil
+		return v[0].part(fields.valueOf(json)), nil
 	})
-	member.number = typeOfField(field)
+	member.number = typeOfFields(fields...)
 	return member
 }
 
 func (s scope) subscript(e *syntax.Expr) node {
 	s.opened = e.Args[0]
-	args := s.all(e.Args)
+	byName := e.Args[1].Kind == syntax.String // with ->>; the other operators make a Member of that
+	if byName {
+		s.parent = e.Args[0]
+	}
+	args, elements := s.all(e.Args), s.nameFields(e)
+	if byName {
+		for _, f := range s.nameFields(e.Args[0]) {
+			f.asText = append(f.asText, name{e.Args[1].Text, true})
+		}
+	}
 	p, refuses := s.path(e), s.isStrict && e.Brackets
 	if of := e.Args[0]; of.Kind == syntax.Call && of.Text == "array_agg" && args[1].constant.n > 0 {
 		s.note(fmt.Sprintf("%.80s: the first element is [0], while PostgreSQL's array_agg counts from 1.", s.text(e)))
 	}
-	return s.apply(e, args, false, func(v []Value) (Value, error) {
+	n := s.apply(e, args, false, func(v []Value) (Value, error) {
 		if v[1].Kind == Null {
 			return Value{}, nil
 		}
@@ -292,10 +306,12 @@ func (s scope) subscript(e *syntax.Expr) node {
 		}
 		json, err := v[0].subscript(v[1])
 		if p.step(&v[0], v[1].Kind == Text, json); e.Text == "[]" {
-			return v[0].part(fromJSON(json)), err
+			return v[0].part(elements.valueOf(json)), err
 		}
 		return textFromJSON(json), err
 	})
+	n.number = typeOfFields(elements...)
+	return n
 }
 
 // textFromJSON converts a valid JSON value as ->> does.
@@ -315,11 +331,10 @@ func textFromJSON(json string) Value {
 
 // sum is + or - of two operands.
 func (s scope) sum(e *syntax.Expr, args []node) node {
-	dropsClock := func(v []Value) bool { return dateAndClock(&v[0], &v[1]) || dateAndClock(&v[1], &v[0]) }
 	add := s.watching(e, sawNanoseconds, haveNanoseconds, func(v []Value) (Value, error) {
 		return arithmetic(e.Text[0], v[0], v[1])
 	})
-	return s.strict(e, args, s.watching(e, sawDateAndClock, dropsClock, add))
+	return s.strict(e, args, s.checking(e, ambiguityOfSum, add))
 }
 
 func power(v []Value) (Value, error) { return floatResult(math.Pow(v[0].float(), v[1].float()), v...) }

@@ -55,6 +55,8 @@ type Plan struct {
 	notes       []string
 	watchers    []watcher
 	mergedTimes bool
+
+	nameFieldsOf func(column int) namedFields // for the select that has this one in FROM
 }
 
 // Sample returns the shape of the newest records of a topic. Resolve calls it only for a star, for ts, and for names that may mean two things.
@@ -204,6 +206,7 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 		}
 	}
 	r.Columns, r.headings, in.aliases = unique(names), names, items
+	r.nameFieldsOf = func(column int) namedFields { return r.nameFields(items[column].Expr) }
 	for _, o := range s.OrderBy {
 		at := r.output(o.Expr, items, names)
 		if at < 0 {

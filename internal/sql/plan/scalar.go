@@ -19,7 +19,7 @@ type Scalar struct {
 // Declare takes the type of a record's value, or nil, and gives the row of Eval the types of its fields. Earlier records do not count.
 func (s *Scalar) Declare(t Type, row []Value) {
 	if t != s.source.declared {
-		s.source.named.each(func(f *namedField, _ Field) { f.declaration = declaration{} })
+		s.source.named.forget()
 		s.source.declared = nil
 		s.source.Declare(t)
 	}
@@ -72,7 +72,7 @@ func (s *Scalars) resolve(source string, e *syntax.Expr, compile func(scope, *sy
 		columns: map[reference]*column{}, paths: map[string]*path{}, isStrict: true, isScalar: true}
 	inputs := r.inputsOf(e)
 	for _, in := range inputs {
-		row.Inner.Columns, row.numbers = append(row.Inner.Columns, in.Name), append(row.numbers, typeOfField(nil))
+		row.Inner.Columns, row.numbers = append(row.Inner.Columns, in.Name), append(row.numbers, typeOfFields())
 	}
 	row.Inner.headings = row.Inner.Columns
 	scalar.Eval = compile(scope{resolver: r, clause: "an expression of one record"}, e).eval

@@ -99,7 +99,10 @@ type Source struct {
 	star     bool      // the fields stand for all that a record has
 	hiding   []*column // fields that the statement's key, value or headers hide; they have no slot in a row
 	named    namedField
-	declared Type // the last that Declare has taken
+	key      namedField  // the root of the fields of the key
+	elements namedFields // of an unnest
+	// The last types that Declare and DeclareKey have taken.
+	declared, declaredKey Type
 	// What the records have shown so far.
 	records, texts int64
 	extra          string // a field that the star lacks
@@ -155,8 +158,10 @@ func (s *Source) Fill(row []Value, r *Record) error {
 			*v = c.header(r.Headers)
 		case partKey:
 			*v, c.seen = r.Key.value(), c.seen || r.Key.Bytes != nil
+			s.key.mark(v)
 		case partValue:
 			*v = r.Value.value()
+			s.named.mark(v)
 		case partHeaders:
 			*v = headers(r.Headers)
 		case partTime:

@@ -223,11 +223,6 @@ func (v Value) days() float64 {
 	return float64(v.n / day)
 }
 
-// splitsCarried reports whether the arguments of extract ask for a field that PostgreSQL may give otherwise.
-func splitsCarried(v []Value) bool {
-	return v[1].origin == fromCarry && !strings.EqualFold(v[0].s, "epoch")
-}
-
 // timeOfDay returns the time since the last midnight.
 func timeOfDay(us int64) Value {
 	return Value{Kind: Interval, origin: fromClock, n: us - floorTo(us, day)}

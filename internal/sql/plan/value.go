@@ -79,6 +79,7 @@ const (
 	fromDateColumn      // a string, whose year has seven digits for an infinity
 	fromTimestampColumn // a string, or a number for an infinity
 	fromBytesColumn     // a string such as \x00ff
+	fromBitsColumn      // a bit string, as the string of its bytes
 	fromArrayColumn     // an array of SQL
 	fromJSONColumn      // an array or an object of the type json, a part of one, or the result of ::json
 )

@@ -30,11 +30,6 @@ func zoneOf(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// ambiguousZone reports whether a name is both a zone with summer time and the abbreviation of its winter time.
-func ambiguousZone(name string) bool {
-	return name == "CET" || name == "EET" || name == "MET" || name == "WET"
-}
-
 var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")
 
 // atTimeZone implements AT TIME ZONE. As in PostgreSQL, it converts an instant to the local time of a zone, and a local time to an instant.

@@ -64,7 +64,7 @@ func TestDeclaredTypesAreComparedAsInPostgreSQL(t *testing.T) {
 		{idsWhere("t", "tm = any(array['9:00'])"), "[[1]]"},
 		{idsWhere("t", "tm + iv > time '10:00'"), "[[2] [3]]"},
 		{idsWhere("t", "ns > '9:00'"), "[[1]]"},
-		{idsWhere("t", "tz > '9:00'"), "[[2]]"},
+		{idsWhere("t", "tz::time > '9:00'"), "[[2]]"},
 		{idsWhere("t", "iv > '5 days'"), "[[2]]"},
 		{idsWhere("t", "iv = '2 days'"), "[[1] [3]]"},
 		{idsWhere("t", "coalesce(iv, '12 days') > '5 days'"), "[[2] [4]]"},

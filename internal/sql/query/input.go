@@ -47,6 +47,7 @@ type input struct {
 	// language and schemaID are those of the schema of the value that decodeColumns has decoded last.
 	language format.Type
 	schemaID int
+	keyType  plan.Type // of the key that decode has decoded last
 
 	skipped tally    // records that cannot be decoded
 	lost    []string // batches and offsets that cannot be read, and what a table lacks
@@ -138,7 +139,8 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	d := &in.decoded
 	d.Partition, d.Offset, d.Timestamp, d.Headers = partition, r.Offset, r.Timestamp, r.Headers
 	if key {
-		d.Key = in.keys.open(in.decoder, r)
+		opened := in.keys.open(in.decoder, r)
+		d.Key, in.keyType = opened.Datum, opened.Type
 	}
 	if value {
 		d.Value = in.decoder.Read(decode.ValuePart, r.Value, r.Headers).Datum
@@ -149,6 +151,9 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 // decodeColumns is decode for what Fill reads.
 func (in *input) decodeColumns(partition int32, r *record.Record) *plan.Record {
 	d := in.decode(partition, r, in.Key, false)
+	if in.Key {
+		in.DeclareKey(in.keyType)
+	}
 	if in.WantsValue() {
 		value := in.decoder.ReadFields(r.Value, r.Headers)
 		d.Value, in.language, in.schemaID = value.Datum, value.Language, value.ID

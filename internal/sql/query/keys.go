@@ -18,12 +18,12 @@ type keyReader struct {
 	integers, others [9]bool
 }
 
-func (k *keyReader) open(d *decode.Decoder, r *record.Record) plan.Datum {
+func (k *keyReader) open(d *decode.Decoder, r *record.Record) decode.Opened {
 	key := r.Key
 	if k.format != "" && !k.masked {
-		return decode.Key(key, k.format)
+		return decode.Opened{Datum: decode.Key(key, k.format)}
 	}
-	opened := d.Read(decode.KeyPart, key, r.Headers).Datum
+	opened := d.Read(decode.KeyPart, key, r.Headers)
 	if k.masked {
 		return opened
 	}

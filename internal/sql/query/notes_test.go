@@ -203,7 +203,8 @@ func TestArraysAreNotJoinedAsTexts(t *testing.T) {
 	m.write("t", `{"tags":[1]}`)
 	m.refuses("select tags || tags from t", "does not merge arrays")
 	m.refuses(`select value || '{"a":1}' from t`, "does not merge arrays")
-	m.answers(noted{"select '[tags] ' || tags from t", "[[[tags] [1]]]", ""})
+	m.answers(noted{"select '[tags] ' || tags from t", "[[[tags] [1]]]", "COLUMN::string"},
+		noted{"select '[tags] ' || tags::string from t", "[[[tags] [1]]]", ""})
 }
 
 func TestDifferentStringsCountAsOneTimeOnlyWithANote(t *testing.T) {

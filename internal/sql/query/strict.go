@@ -38,7 +38,7 @@ func check(s *syntax.Select) (o Outline, _ error) {
 	}
 	slices.Sort(o.Topics)
 	o.Topics = slices.Compact(o.Topics)
-	p, err := plan.Resolve(s, func(topic string, _ bool) (*plan.Shape, error) {
+	p, err := plan.ResolveStrict(s, func(topic string, _ bool) (*plan.Shape, error) {
 		return nil, failure(fmt.Errorf("the meaning of the statement depends on the newest records of %s. Name the columns in place of *, "+
 			`qualify each column in a join or a subquery, group by a column's number in place of its alias, and write ts as "ts"`, topic))
 	}, time.Now())

@@ -2,6 +2,7 @@ package decode
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -34,6 +35,14 @@ func (t *connectType) Members() iter.Seq2[string, plan.Type] {
 	}
 }
 
+// Element implements plan.Type.
+func (t *connectType) Element() plan.Type {
+	if t.Items == nil {
+		return nil
+	}
+	return t.Items
+}
+
 // avroType is a type of Avro. A union has the fields of all its branches.
 type avroType struct{ avroformat.Type }
 
@@ -42,10 +51,10 @@ func (t avroType) branches() []avroformat.Type { return append(t.Branches(), t.T
 // Meaning implements plan.Type. A union means nothing if it has several branches besides null, unless one is an enumeration.
 func (t avroType) Meaning() (*logical.Type, plan.Storage) {
 	only, count := t.Type, 0
+	if slices.ContainsFunc(t.branches(), func(b avroformat.Type) bool { return b.Kind() == "enum" || b.Meaning().Kind == logical.Enum }) {
+		return logical.DebeziumEnum, plan.StoredOther
+	}
 	for _, b := range t.Branches() {
-		if b.Meaning().Kind == logical.Enum {
-			return b.Meaning().Type, plan.StoredOther
-		}
 		if b.Kind() != "null" {
 			only = b
 			count++
@@ -70,20 +79,37 @@ func (t avroType) Members() iter.Seq2[string, plan.Type] {
 	}
 }
 
+// Element implements plan.Type. A union has at most one array.
+func (t avroType) Element() plan.Type {
+	for _, branch := range t.branches() {
+		if branch.Kind() == "array" {
+			return avroType{branch.Items()}
+		}
+	}
+	return nil
+}
+
 // protobufType is a message or a field of Protobuf, with what the header of ProtobufConverter says about it.
 type protobufType struct {
 	message protoreflect.MessageDescriptor // nil for a scalar
 	storage plan.Storage
 	mark    *supplement.Mark
+	isEnum  bool
+	isList  bool // the other fields are about its elements
 }
 
 // Meaning implements plan.Type.
 func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
 	switch {
-	case t.storage == plan.StoredArray:
+	case t.isList:
+		return logical.Plain, plan.StoredArray
+	case t.isEnum:
+		return logical.DebeziumEnum, t.storage
 	case t.mark != nil && t.mark.Type != nil:
 		return t.mark.Type, t.storage
 	case t.message == nil:
+	case t.message.FullName() == "google.protobuf.Duration":
+		return logical.Interval, t.storage
 	case t.message.FullName().Parent() == "google.protobuf" && t.message.Fields().Len() == 1 && t.message.Fields().Get(0).Name() == "value":
 		return t.field(t.message.Fields().Get(0)).Meaning() // such as Int64Value
 	case strings.HasSuffix(logical.VariableScaleDecimal.Name, ".data."+string(t.message.Name())):
@@ -95,19 +121,25 @@ func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
 }
 
 func (t protobufType) field(f protoreflect.FieldDescriptor) protobufType {
-	switch {
-	case f.IsList():
-		return protobufType{storage: plan.StoredArray}
-	case f.IsMap():
+	if f.IsMap() {
 		return protobufType{}
 	}
-	return protobufType{f.Message(), storages[f.Kind().String()], t.mark.Of(int(f.Number()))}
+	return protobufType{f.Message(), storages[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList()}
+}
+
+// Element implements plan.Type.
+func (t protobufType) Element() plan.Type {
+	if !t.isList {
+		return nil
+	}
+	t.isList = false
+	return t
 }
 
 // Members implements plan.Type.
 func (t protobufType) Members() iter.Seq2[string, plan.Type] {
 	return func(yield func(string, plan.Type) bool) {
-		for i := 0; t.message != nil && i < t.message.Fields().Len(); i++ {
+		for i := 0; t.message != nil && !t.isList && i < t.message.Fields().Len(); i++ {
 			if f := t.message.Fields().Get(i); !yield(string(f.Name()), t.field(f)) {
 				return
 			}
@@ -135,12 +167,26 @@ func TypeOf(s *connect.Schema) plan.Type {
 	return schemaType{s}
 }
 
+// enumParams are the parameters with which converters mark an enumeration of Avro or Protobuf.
+var enumParams = []string{"io.confluent.connect.avro.Enum", "io.confluent.connect.protobuf.Enum", "org.apache.kafka.connect.data.Enum"}
+
 var connectStorages = map[connect.Type]plan.Storage{connect.TypeInt64: plan.StoredBigint, connect.TypeFloat32: plan.StoredFloat,
 	connect.TypeFloat64: plan.StoredFloat, connect.TypeBytes: plan.StoredBytes, connect.TypeArray: plan.StoredArray}
 
 // Meaning implements plan.Type.
 func (t schemaType) Meaning() (*logical.Type, plan.Storage) {
+	if slices.ContainsFunc(enumParams, func(key string) bool { return t.schema.Param(key) != "" }) {
+		return logical.DebeziumEnum, plan.StoredOther
+	}
 	return logical.Of(t.schema), connectStorages[t.schema.Type()]
+}
+
+// Element implements plan.Type.
+func (t schemaType) Element() plan.Type {
+	if t.schema.Type() != connect.TypeArray {
+		return nil
+	}
+	return TypeOf(t.schema.Values())
 }
 
 // Members implements plan.Type.
