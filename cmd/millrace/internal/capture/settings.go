@@ -78,14 +78,14 @@ func newConnector(class, name, registry string) map[string]string {
 		migrationsKey: "snapshot", skippedKey: "none",
 		"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "-1",
 	}
-	// In a key, both converters write a column's default in place of its NULL unless they are told otherwise.
-	converter := map[string]string{"": "org.apache.kafka.connect.json.JsonConverter", ".schemas.enable": "true"}
-	if registry == "" {
-		props["key.converter.replace.null.with.default"] = "false"
-	} else {
-		props["key.converter.ignore.default.for.nullables"] = "true"
+	// Unless they are told otherwise, both converters write a column's default in place of its NULL in keys. On a worker of Apache
+	// Kafka or of Millrace 0.9.0, they do that in values too.
+	converter := map[string]string{
+		"": "org.apache.kafka.connect.json.JsonConverter", ".schemas.enable": "true", ".replace.null.with.default": "false",
+	}
+	if registry != "" {
 		converter = map[string]string{
-			"": "io.confluent.connect.avro.AvroConverter", ".schema.registry.url": registry,
+			"": "io.confluent.connect.avro.AvroConverter", ".schema.registry.url": registry, ".ignore.default.for.nullables": "true",
 			".subject.compatibility.fallback": "NONE", // the database decides the schema
 		}
 		props["schema.name.adjustment.mode"], props["field.name.adjustment.mode"] = "avro", "avro"
