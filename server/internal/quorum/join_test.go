@@ -62,3 +62,32 @@ func TestJoinSaysWhyItGetsNoMetadata(t *testing.T) {
 		expectErrorText(t, Join(timeout(t, time.Second), o), "no controller is known")
 	})
 }
+
+func TestAnInterruptedJoinLeavesNoSnapshotWithoutItsRaftIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := vfs.NewMem()
+		s := storeWith(t, source, dataBetween(0, 5, 1)...)
+		addSnapshot(t, s, SnapshotPosition{ID: SnapshotOf(4, 1)})
+		check(t, s.Close())
+		leader := startNode(t, source)
+		for calls := 0; ; calls++ {
+			disk := vfs.NewMem()
+			dying := vfs.NewFail(disk)
+			dying.Add(&vfs.Rule{Skip: calls, Err: errInjected})
+			err := Join(timeout(t, fetchBackoff/2), joinOptions(dying, leader.ask))
+			if has, _ := HasMetadata(disk, "/meta"); has {
+				found, _ := reopen(t, disk)
+				expect(t, "snapshot", found.Snapshot, snapshotAt(4, 1))
+			}
+			if err == nil {
+				return
+			}
+		}
+	})
+}
+
+func TestAnIOErrorDoesNotHideThatANodeHasJoined(t *testing.T) {
+	disk := vfs.NewFail(vfs.NewMem())
+	disk.Add(&vfs.Rule{Path: joinedFile, Err: errInjected})
+	expect(t, "joined", joined(disk, "/meta"), true)
+}

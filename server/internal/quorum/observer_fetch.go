@@ -149,9 +149,10 @@ func (g *leaderFinder) failed(queried int32, err error) bool {
 // when controller.quorum.voters is empty.
 const joinedFile = "millrace-quorum-joined"
 
+// joined reports whether a directory has joinedFile. An I/O error counts as yes, so that the node does not take itself for the only voter.
 func joined(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, joinedFile))
-	return err == nil
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // HasMetadata reports whether a metadata.log.dir has a snapshot of its cluster's metadata. A directory that was formatted without
@@ -222,15 +223,17 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	if err := fetchElectors(ctx, o, from); err != nil {
 		return err
 	}
-	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Call, o.NodeID, SnapshotInstall{f.leader.Node, *f.snapshot}, acceptAnySnapshot)
-	if err != nil || content.index > 0 || index <= 1 {
-		return err
+	index, err := downloadSnapshot(ctx, o.FS, dir, o.Call, o.NodeID, SnapshotInstall{f.leader.Node, *f.snapshot})
+	if err == nil && index > 1 {
+		// A snapshot that Apache Kafka wrote does not contain its Raft index, so store the index that the leader has sent. That comes
+		// first, because a node that has a snapshot does not join again. The durable floor (the offset up to which the log is known to
+		// be fsynced) stays 0 until the first start has created the log, because a durable floor without a segment would mean that
+		// records were lost.
+		state := raftState{offset: f.snapshot.end, index: index + 1}
+		err = vfs.WriteFileAtomic(o.FS, path.Join(dir, raftStateFile), state.append(nil))
 	}
-	// A snapshot that Apache Kafka wrote does not contain its Raft index, so store the index that the leader has sent. The durable
-	// floor (the offset up to which the log is known to be fsynced) stays 0 until the first start has created the log, because a
-	// durable floor without a segment would mean that records were lost.
-	state := raftState{offset: content.id.end, index: index + 1}
-	return vfs.WriteFileAtomic(o.FS, path.Join(dir, raftStateFile), state.append(nil))
+	_, err = finalizeSnapshot(o.FS, dir, *f.snapshot, acceptAnySnapshot, err)
+	return err
 }
 
 // fetchLoop fetches committed batches from the leader whenever Step.MustFetch reports that no leader sends them to this node. It

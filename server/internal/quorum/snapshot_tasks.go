@@ -228,10 +228,17 @@ func acceptAnySnapshot(SnapshotHead) error { return nil }
 // fetchSnapshot fetches a snapshot of another controller into a directory, and returns it with the Raft index that its sender gives it.
 func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, call CallFunc, me int32, i SnapshotInstall,
 	validate func(SnapshotHead) error) (*snapshotContent, uint64, error) {
+	index, err := downloadSnapshot(ctx, fsys, dir, call, me, i)
+	content, err := finalizeSnapshot(fsys, dir, i.ID, validate, err)
+	return content, index, err
+}
+
+// downloadSnapshot stores a snapshot of another controller under its temporary name, and returns the Raft index that its sender gives it.
+func downloadSnapshot(ctx context.Context, fsys vfs.FS, dir string, call CallFunc, me int32, i SnapshotInstall) (uint64, error) {
 	partial := path.Join(dir, i.ID.String()+".part")
 	f, err := fsys.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
-		return nil, 0, err
+		return 0, err
 	}
 	index, err := copySnapshot(ctx, call, me, i, f)
 	if err == nil {
@@ -240,8 +247,7 @@ func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, call CallFunc, 
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
-	content, err := finalizeSnapshot(fsys, dir, i.ID, validate, err)
-	return content, index, err
+	return index, err
 }
 
 // copySnapshot downloads a snapshot into a file with successive FetchSnapshot requests (KIP-630). It returns the
