@@ -28,6 +28,9 @@ const (
 	// many searches: spilled producers, which are not in memory, cannot share one, and a client may retry a refused batch for
 	// minutes.
 	maxSearchedBytes = 1 << 30
+
+	// searchedElections is how many elections a batch may be resent across.
+	searchedElections = 4
 )
 
 // searchCost counts the bytes that the searches for earlier batches have read in one leader epoch.
@@ -61,8 +64,8 @@ func (l *Log) checkProducer(h *hotState, b *record.Header, m txnMarker, a *Appen
 	return original, nil
 }
 
-// findBeforeElection searches the log for the original of b among the last keptBatches that its producer had written when this leader
-// was elected. It returns nil if there is none. It prevents this failure:
+// findBeforeElection searches the log for the original of b among the last keptBatches that its producer had written at each of the
+// last elections. It returns nil if there is none. It prevents this failure:
 //
 //  1. A Java producer has batches in flight to a leader that has replicated them and then becomes unreachable.
 //  2. The producer learns of the new leader, and writes five more batches there.
@@ -74,7 +77,17 @@ func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batc
 	if p == nil || !p.precedesKnownBatches(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
 		return nil, nil
 	}
-	elected := h.epochs.entries[len(h.epochs.entries)-1].Start
+	elections := h.epochs.entries[max(0, len(h.epochs.entries)-searchedElections):]
+	for _, e := range slices.Backward(elections) {
+		if original, err := findBefore(h, p, b, e.Start, leaderEpoch); original != nil || err != nil {
+			return original, err
+		}
+	}
+	return nil, nil
+}
+
+// findBefore searches for the original of b among the last keptBatches that the producer p has written below the offset elected.
+func findBefore(h *hotState, p *producer, b *record.Header, elected int64, leaderEpoch int32) (*batchMetadata, error) {
 	for window := int64(minHistoryBytes); window <= maxHistoryBytes && h.historySearchCost.allows(leaderEpoch); window *= 4 {
 		from, err := offsetNear(h, elected, -window)
 		if err != nil {

@@ -211,6 +211,18 @@ func resentBatch(id int64, sequence int32) sent {
 	return idem(id, 0, 1+sequence, strings.Repeat("v", 1000))
 }
 
+func TestBatchesInFlightStayDuplicatesAcrossTwoElections(t *testing.T) {
+	l := newTestLog(t, vfs.NewMem(), testConfig())
+	for sequence := range int32(3 * keptBatches) {
+		mustAppend(t, l, idem(7, 0, sequence, "v"), sequence/keptBatches, t0)
+	}
+	for sequence := range int32(keptBatches) {
+		if info := mustAppend(t, l, idem(7, 0, sequence, "v"), 2, t0); !info.Duplicate || info.FirstOffset != int64(sequence) {
+			t.Errorf("batch %d again: duplicate %v of offset %d", sequence, info.Duplicate, info.FirstOffset)
+		}
+	}
+}
+
 func TestProducersThatResendTogetherShareTheSearch(t *testing.T) {
 	const producers = 200
 	for name, c := range map[string]struct {
