@@ -183,6 +183,36 @@ func TestEveryUseOfATimestampRebuildsACorruptIndex(t *testing.T) {
 	}
 }
 
+// With timestamps that do not ascend, the check of a time index reads most of its segment. Appends wait for Log.mu.
+func TestRetentionChecksTimeIndexesWithoutBlockingAppends(t *testing.T) {
+	const batches = 400
+	c := &closedLog{disk: vfs.NewMem(), config: testConfig(func(c *Config) { c.SegmentBytes, c.RetentionMs = 1<<30, 1 })}
+	c.fail = vfs.NewFail(c.disk)
+	l := newTestLog(t, c.disk, c.config)
+	for i := range int64(batches) {
+		mustAppend(t, l, plain(t0.UnixMilli()-i, strings.Repeat("x", 10_000)), 1, t0)
+	}
+	if err := l.Roll(t0); err != nil {
+		t.Fatal(err)
+	}
+	c.summary = mustClose(t, l)
+
+	l, blocking := c.cold(), 0
+	c.fail.Add(&vfs.Rule{Ops: vfs.OpRead, Path: fileOf(0, segment.LogSuffix), Hook: func(vfs.Op, string) {
+		if l.mu.TryLock() {
+			l.mu.Unlock()
+		} else {
+			blocking++
+		}
+	}})
+	if _, err := l.Retain(t0.Add(time.Hour), batches); err != nil || l.StartOffset() != batches {
+		t.Fatalf("the log starts at %d (%v), want %d", l.StartOffset(), err, batches)
+	}
+	if blocking > 2 {
+		t.Errorf("%d reads of the segment have blocked appends", blocking)
+	}
+}
+
 // Retention is what frees a full disk, so it must not depend on writing the rebuilt index.
 func TestRetentionPassesACorruptIndexOnAFullDisk(t *testing.T) {
 	c := newClosedLog(t, 10)

@@ -25,7 +25,7 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	if !l.Hot() && !l.retentionDue(&c, now) {
 		return 0, nil
 	}
-	_, err = l.ensureLoaded()
+	h, err := l.ensureLoaded()
 	if err == nil {
 		err = l.ExpireProducers(now)
 	}
@@ -35,9 +35,12 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	if err != nil {
 		return 0, err
 	}
+	if c.Delete && c.RetentionMs >= 0 {
+		l.verifyTimesBefore(h, now.UnixMilli()-c.RetentionMs)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h, err := l.writable()
+	h, err = l.writable()
 	if err == nil {
 		err = l.checkActiveExists(h)
 	}
@@ -120,6 +123,23 @@ func (l *Log) retentionDue(c *Config, now time.Time) bool {
 		return true
 	}
 	return c.RetentionBytes >= 0 && l.size > c.RetentionBytes && (l.segments.Load() > 1 || c.RetentionBytes == 0)
+}
+
+// verifyTimesBefore checks the time indexes of the oldest segments, as far as they seem to be older than thresholdMs. That can read most
+// of a segment, so it is done before Retain takes mu, for which appends wait. Each segment keeps its result. After an error,
+// isOlderThan repeats the check, and handles the error.
+func (l *Log) verifyTimesBefore(h *hotState, thresholdMs int64) {
+	l.viewMu.Lock()
+	segs := h.segs
+	l.viewMu.Unlock()
+	for _, seg := range segs {
+		if indexed, err := readTimes(seg); err != nil || indexed.largest >= thresholdMs {
+			return
+		}
+		if _, err := l.timesOf(seg); err != nil {
+			return
+		}
+	}
 }
 
 // isOlderThan reports whether the time from which retention counts the age of a segment lies before thresholdMs. For a tiered log that
