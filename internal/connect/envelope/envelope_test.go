@@ -256,6 +256,14 @@ func TestCaptures(t *testing.T) {
 	expect(t, "ranks", fmt.Sprint(f.Rank("x", "orders"), f.Rank("x", "t")), "0 2")
 }
 
+func TestTheProgressOfASinkIsCapturedOnlyByName(t *testing.T) {
+	for settings, want := range map[string]bool{"": false, `table.include.list=s\..*`: false, "table.include.list=s.millrace_sink_progress": true} {
+		if f, _ := newFrame(settings); f.Captures("s", SinkProgressTable) != want {
+			t.Errorf("with %q: want %t", settings, want)
+		}
+	}
+}
+
 func TestTransaction(t *testing.T) {
 	f, _ := newFrame("provide.transaction.metadata=true message.prefix.exclude.list=quiet")
 	w := must(f.Table(orders()))

@@ -75,6 +75,7 @@ type Frame struct {
 
 	skipped                                         []string
 	tombstones, skipUnchanged, transactions, strict bool
+	namesSinkProgress                               bool // table.include.list has the name SinkProgressTable
 
 	open    transaction
 	message messageSchemas
@@ -90,6 +91,7 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
 		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail", placeholder: placeholderHeader(c),
+		namesSinkProgress: strings.Contains(listOf(tableLists.include, c), SinkProgressTable),
 	}
 	if r.err != nil {
 		return nil, r.err
@@ -133,6 +135,10 @@ func (f *Frame) topic(parts ...string) string { return topicName(strings.Join(pa
 // TopicOf returns the topic of a table.
 func (f *Frame) TopicOf(schema, table string) string { return f.topic(f.prefix, schema, table) }
 
+// SinkProgressTable is the table in which the JDBC sink stores its positions. They mean nothing in another database, so it is captured
+// only if table.include.list has its name.
+const SinkProgressTable = "millrace_sink_progress"
+
 // Captures reports whether the lists of schemas and tables let a table pass. If an expression is too costly to decide, the table
 // passes, and [Frame.Table] returns the error.
 func (f *Frame) Captures(schema, table string) bool {
@@ -141,6 +147,9 @@ func (f *Frame) Captures(schema, table string) bool {
 }
 
 func (f *Frame) captures(schema, table string) (bool, error) {
+	if table == SinkProgressTable && !f.namesSinkProgress {
+		return false, nil
+	}
 	if ok, err := f.schemas.passes(schema); !ok || err != nil {
 		return ok, err
 	}
