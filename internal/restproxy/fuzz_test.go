@@ -13,7 +13,13 @@ func FuzzRecord(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var r recordV3
-		if checkJSON(text) != nil || decodeJSON(text, &r) != nil || r.Value == nil || r.Value.check() != nil || r.Value.Type == nil {
+		if checkJSON(text) != nil || decodeJSON(text, &r) != nil {
+			return
+		}
+		if err := decodeWithReasons(text, new(recordV3)); err != nil {
+			t.Errorf("one pass has accepted %q, and a decoder says: %v", text, err)
+		}
+		if r.Value == nil || r.Value.check() != nil || r.Value.Type == nil {
 			return
 		}
 		b, err := r.Value.Type.encode(r.Value.Data)
