@@ -68,6 +68,26 @@ func testJoinedRowsWithEqualKeys(t *testing.T, db *database) {
 	}
 }
 
+// A deleted row keeps the id of its command. The snapshot of an earlier transaction still sees it.
+func testJoinedDeletions(t *testing.T, db *database) {
+	const plain = "CREATE TABLE t (id int PRIMARY KEY); "
+	var tombstones []sdk.SinkRecord
+	for id := range int32(20) {
+		tombstones = append(tombstones, sdk.SinkRecord{Record: sdk.Record{Topic: "t", Key: sdk.Int32(id)}})
+	}
+	earlier := db.session()
+	for sql, statements := range map[string]int{
+		plain: 2, plain + "CREATE TABLE child (t int REFERENCES t)": 20, plain + "CREATE RULE r AS ON DELETE TO t DO ALSO NOTIFY t": 20,
+	} {
+		db.exec("DROP TABLE IF EXISTS t, child; " + sql + "; INSERT INTO t SELECT generate_series(0, 20)")
+		earlier.exec("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t")
+		newSinkTask(t, postgres.Sink, db.settings("pk.mode=record_key; pk.fields=id; delete.enabled=true")).Put(tombstones...)
+		earlier.expect("SELECT count(DISTINCT (xmax::text, cmax::text)) FROM t WHERE id < 20 /* "+sql+" */", fmt.Sprintf("(%d)", statements))
+		earlier.exec("COMMIT")
+		db.expect("SELECT id FROM t /* "+sql+" */", "(20)")
+	}
+}
+
 func testUnjoinedRows(t *testing.T, db *database) {
 	db.exec("CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'; CREATE TABLE parent (id int PRIMARY KEY)")
 	db.exec("CREATE FUNCTION stable() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")

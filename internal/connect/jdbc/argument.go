@@ -32,6 +32,7 @@ type columnType struct {
 	rounds   bool   // the column, or each item of it, keeps only scale digits of a number's or a second's fraction
 	scale    int
 	point    string // the decimal point of a MONEY
+	lastUnit string // of an INTERVAL that has no seconds
 	length   int    // of a VARCHAR
 	anyCase  bool   // its collation takes a and A as equal
 

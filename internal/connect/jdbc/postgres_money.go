@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/big"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -60,7 +61,28 @@ func (c *columnType) roundsMoney(text string) (rounds bool) {
 		rounds = rounds || c.roundsItem(number)
 		return number
 	})
-	return rounds
+	if rounds || c.point == "" || plainAmount.MatchString(text) {
+		return rounds
+	}
+	items := []string{text}
+	if arrayLiteral.MatchString(text) {
+		items = arrayItems.FindAllString(text, -1)
+	}
+	return slices.ContainsFunc(items, c.roundsFormatted)
+}
+
+// roundsFormatted is roundsMoney for a string in the notation of the column, such as $1.255.
+func (c *columnType) roundsFormatted(item string) bool {
+	if plainAmount.MatchString(strings.Trim(item, ` "`)) {
+		return false
+	}
+	for _, fraction := range strings.Split(item, c.point)[1:] { // a currency's symbol may have a point too
+		digits := fraction[:len(fraction)-len(strings.TrimLeft(fraction, "0123456789"))]
+		if len(strings.TrimRight(digits, "0")) > c.scale {
+			return true
+		}
+	}
+	return false
 }
 
 // replaceAmounts replaces a text that is a number, or the numbers of an array literal. It quotes the latter, because they may get a comma.

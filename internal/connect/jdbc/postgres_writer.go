@@ -20,6 +20,7 @@ type postgresWriter struct {
 	*sink
 	postgresSession
 	parameters []string // $1, $2 and so on
+	texts      argumentBlock
 }
 
 func (a *postgresAddress) writer(s *sink) writer {
@@ -104,6 +105,9 @@ func (c columnType) withPostgresScale() columnType {
 	} else if m := postgresLength.FindStringSubmatch(c.declared); m != nil {
 		c.length, _ = strconv.Atoi(m[1])
 	}
+	if m := intervalLastUnit.FindStringSubmatch(c.declared); m != nil {
+		c.lastUnit = m[1]
+	}
 	return c
 }
 
@@ -151,7 +155,6 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 		}
 		t.fields[column] = s.normal(f.name)
 	}
-	var arg []byte
 	c := t.columns[column]
 	if c.isVector() {
 		f.asPgvector(c)
@@ -159,7 +162,23 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 	if err := s.encoder.admit(&f, &c); err != nil {
 		return "", err
 	}
-	text := s.encoder.argument(&f, &c)
+	arg, err := s.argument(st, &f, column, &c)
+	if err != nil {
+		return "", err
+	}
+	if st.args == nil && st.plan != nil {
+		st.args = make([][]byte, 0, len(st.plan.columns))
+	}
+	st.args = append(st.args, arg)
+	return s.parameter(len(st.args)), nil
+}
+
+// argument returns the text of a field that has been admitted to its column, or nil for null.
+func (s *postgresWriter) argument(st *statement, f *field, column string, c *columnType) ([]byte, error) {
+	if f.isPlainNumber() && !c.mayRoundNumbers() {
+		return s.texts.number(f.value), nil
+	}
+	text := s.encoder.argument(f, c)
 	if f.value.Type() == connect.TypeBoolean && (c.family == bitString || (c.managed && c.declared != "text")) { // it may be a number by now
 		text = "0"
 		if f.value.Bool() {
@@ -167,20 +186,16 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 		}
 	}
 	if s.mapper.events != nil && c.refusesNUL(text) {
-		return "", errNUL
+		return nil, errNUL
 	}
-	text, err := s.checkRounding(st, &f, column, &c, text)
+	text, err := s.checkRounding(st, f, column, c, text)
+	if err != nil || f.value.IsNull() {
+		return nil, err
+	}
 	if c.isMoney() {
 		text = c.moneyText(text)
 	}
-	if !f.value.IsNull() {
-		arg = []byte(text)
-	}
-	if st.args == nil && st.plan != nil {
-		st.args = make([][]byte, 0, len(st.plan.columns))
-	}
-	st.args = append(st.args, arg)
-	return s.parameter(len(st.args)), err
+	return s.texts.text(text), nil
 }
 
 // parameter returns $n.

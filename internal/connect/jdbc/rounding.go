@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/digits"
 	"github.com/millrace-io/millrace/internal/connect/invalidtext"
+	"github.com/millrace-io/millrace/internal/logical"
 )
 
 // Both databases round a value that has more digits than its column, without an error. The sink refuses it, except that a time or a float
@@ -64,17 +65,34 @@ func (f *field) fitted(v connect.Value, c *columnType) connect.Value {
 	return v.Rounded()
 }
 
+// isPlainNumber reports whether a field is a number that is written as it is. fitNumbers must have seen the field.
+func (f *field) isPlainNumber() bool {
+	switch f.value.Type() {
+	case connect.TypeInt8, connect.TypeInt16, connect.TypeInt32, connect.TypeInt64, connect.TypeFloat32, connect.TypeFloat64:
+		return !f.epoch && !f.fine && !f.rounded && logical.Of(f.schema) == logical.Plain
+	}
+	return false
+}
+
+// mayRoundNumbers reports whether checkRounding has anything to check for a plain number.
+func (c *columnType) mayRoundNumbers() bool { return c.rounds || c.isFloat32() }
+
+func (c *columnType) isFloat32() bool { return c.declared == "float" || c.declared == "real" }
+
 // checkRounding refuses or reports a value that its column would round. It takes the text of a field, and returns the text to send.
 func (s *sink) checkRounding(st *statement, f *field, column string, c *columnType, text string) (string, error) {
 	if (f.key || strings.Contains(text, "\uFFFD")) && invalidtext.In(f.value) {
 		return "", s.invalidText(st.row, f)
 	}
-	if (c.declared == "float" || c.declared == "real") && f.value.Type() != connect.TypeFloat32 && !fitsFloat32(text) {
+	if c.isFloat32() && f.value.Type() != connect.TypeFloat32 && !fitsFloat32(text) {
 		s.reportLoss(st.row, column, "values have more digits than their column keeps, and lose them; make it a DOUBLE PRECISION")
 	}
 	clockLost := c.declared == "date" && strings.Contains(text, ":") && !strings.Contains(text, "00:00:00")
 	if !clockLost && !f.rounded && !c.roundsText(text) {
 		return text, nil
+	}
+	if c.droppedUnits(text) >= 1 { // that is no rounding
+		return "", s.failAt(st.row, errIntervalUnit)
 	}
 	isTime := c.time || c.holdsTimes()
 	approximate := isTime || c.family == duration || f.rounded || hasFloat(f.value) && (c.scale != 0 || c.array || !s.strict)
@@ -93,10 +111,8 @@ func (s *sink) checkRounding(st *statement, f *field, column string, c *columnTy
 	case isTime && s.onlyInserts() && (c.primary || !f.key): // times that become equal violate the primary key
 	case s.strict && !f.fine && c.rejectsRecords() && (f.key || !approximate):
 		return "", refusal
-	case st.row.mark.IsZero():
-		return "", errorf(fatal, "%w (table: %s)", refusal, st.row.table)
 	default: // nearly all records of such a field may be affected, which errors.tolerance=all would lose
-		return "", errorf(fatal, "%w (record: %s, table: %s, key: %s)", refusal, st.row.mark, st.row.table, s.keyOf(st.row))
+		return "", s.failAt(st.row, refusal)
 	}
 	if f.rounded {
 		s.reportLoss(st.row, column, "numbers have more digits than their column keeps, and lose them; make it a DECIMAL or a text")
@@ -108,6 +124,14 @@ func (s *sink) checkRounding(st *statement, f *field, column string, c *columnTy
 		text = truncateFractions(text, max(c.scale, 3))
 	}
 	return text, nil
+}
+
+// failAt returns an error that fails the task at a row.
+func (s *sink) failAt(r *row, cause error) error {
+	if r.mark.IsZero() {
+		return errorf(fatal, "%w (table: %s)", cause, r.table)
+	}
+	return errorf(fatal, "%w (record: %s, table: %s, key: %s)", cause, r.mark, r.table, s.keyOf(r))
 }
 
 // invalidText fails the task for a key that is not valid UTF-8, or for a nested string whose bytes JSON has replaced.
@@ -140,6 +164,8 @@ func (c *columnType) roundsText(text string) bool {
 		return false
 	case c.isMoney():
 		return c.roundsMoney(text)
+	case c.lastUnit != "":
+		return c.droppedUnits(text) > 0
 	case c.family == duration:
 		return strings.Contains(text, ".") && slices.ContainsFunc(secondsWithFraction.FindAllString(text, -1), c.roundsItem)
 	case c.array:

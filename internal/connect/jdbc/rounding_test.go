@@ -12,8 +12,13 @@ func TestWhichValuesAPostgresColumnRounds(t *testing.T) {
 		{"interval", []string{"", "00:00:01.123456", "1.1234567 years"}, []string{"PT1.1234567S"}},
 		{"interval(1)", []string{"1.25 hours", "P1.25Y", "00:00:01.500"}, []string{"00:00:01.25", "P1.5DT-6.78S", "1.25 seconds", "1.25"}},
 		{"interval day to second(0)[]", []string{`{"00:00:01",NULL}`}, []string{`{"00:00:01","00:00:01.5"}`}},
-		{"money", []string{"", "12.5", "12.5000", "1.234,56 €", "1.2345E7"}, []string{"12.505", "-.001", "1e-3"}},
-		{"money[]", []string{`{"1.234,56 €",NULL,"1.25"}`, "{12.5,1}"}, []string{`{"1","1.255"}`, "{1,1.255}"}},
+		{"interval day", []string{"", "3 days", "1 year 2 mons -3 days", "P1Y2M3DT0H0M0S", "00:00:00", "1-2"}, []string{"3 04:00", "P1DT1M", "1.5 days"}},
+		{"interval year to month", []string{"P1Y2M0DT0H0M0S", "1 year 2 months", "1.5 years"}, []string{"P1M1D", "1 mon 00:00:01"}},
+		{"interval year", []string{"P24M", "2-0"}, []string{"P13M", "1-1"}},
+		{"interval day to minute[]", []string{`{"3 04:05",NULL,"PT120S","2 minutes"}`}, []string{`{"1 day","-00:01:00.5"}`, "{PT61S}"}},
+		{"interval hour", []string{"72:00:00", "PT120M"}, []string{"90 mins"}},
+		{"money", []string{"", "12.5", "12.5000", "1.234,56 €", "1,2500 €", "1.2345E7"}, []string{"12.505", "-.001", "1e-3", "1,255 €", "1,255"}},
+		{"money[]", []string{`{"1.234,56 €",NULL,"1.25"}`, "{12.5,1}", "{1,255}"}, []string{`{"1","1.255"}`, "{1,1.255}", `{1,"1,255 €"}`}},
 	} {
 		column := columnType{declared: c.declared, family: postgresFamily(c.declared), array: c.declared[len(c.declared)-1] == ']'}.withPostgresScale()
 		if column.isMoney() {

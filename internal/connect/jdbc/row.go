@@ -13,19 +13,19 @@ import (
 
 // field is a named value of a record.
 type field struct {
-	name   string
-	schema *connect.Schema // nil: schema-free
-	value  connect.Value
-	key    bool
-	epoch  bool // timestamp.fields.list names it
-	digits keyDigits
+	name    string
+	schema  *connect.Schema // nil: schema-free
+	value   connect.Value
+	logical string        // the SQL type of a logical type that convert has read; the value is then in text form
+	plain   connect.Value // the value before convert
 
-	logical     string        // the SQL type of a logical type that convert has read; the value is then in text form
-	plain       connect.Value // the value before convert
-	fine        bool          // the value may have digits that Kafka Connect's types lack
-	rounded     bool          // fitNumbers has rounded a number
-	unavailable bool          // the value is a placeholder, or a header says that it was not sent
-	lacksSRID   bool          // the value is a point that has had one
+	key         bool
+	epoch       bool // timestamp.fields.list names it
+	digits      keyDigits
+	fine        bool // the value may have digits that Kafka Connect's types lack
+	rounded     bool // fitNumbers has rounded a number
+	unavailable bool // the value is a placeholder, or a header says that it was not sent
+	lacksSRID   bool // the value is a point that has had one
 }
 
 // row is the change that a record makes to a table.
@@ -93,39 +93,35 @@ func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err e
 	if out.action == remove && !w.remove {
 		return out, errors.New("the record has no value, and delete.enabled is false")
 	}
-	value, err := w.fieldsOf(r.Value)
 	plain := r.Value.Schema != nil && r.Value.Type() == connect.TypeString && w.mode != "record_value"
-	if plain {
-		value, err = []field{{name: w.stringColumn, schema: connect.StringSchema.Optional(), value: r.Value.Value}}, nil
-	}
-	if err != nil && out.action == store {
+	count, err := countFields(r.Value)
+	if err != nil && out.action == store && !plain {
 		return out, fmt.Errorf("the value: %w", err)
 	}
-	if out.fields, err = w.primaryKey(r, value); err != nil {
+	keys, err := w.primaryKey(r)
+	if err != nil {
 		return out, err
 	}
-	keys := out.fields
-	out.fields = slices.Grow(out.fields, len(value))
-	for _, f := range value {
-		isKey := slices.ContainsFunc(keys, func(k field) bool { return k.name == f.name })
-		if isKey && plain {
-			return out, fmt.Errorf("string.output.value.column.name is %q, which is a column of the primary key", f.name)
-		}
-		if !isKey && (plain || len(w.fields) == 0 || slices.Contains(w.fields, f.name)) {
-			out.fields = append(out.fields, f)
-		}
+	isKey := func(name string) bool { return slices.ContainsFunc(keys, func(k field) bool { return k.name == name }) }
+	out.fields = w.appendFields(slices.Grow(keys, count), r.Value, func(name string) bool { return !isKey(name) && selects(w.fields, name) })
+	if plain && isKey(w.stringColumn) {
+		return out, fmt.Errorf("string.output.value.column.name is %q, which is a column of the primary key", w.stringColumn)
+	}
+	if plain {
+		out.fields = append(out.fields, field{name: w.stringColumn, schema: connect.StringSchema.Optional(), value: r.Value.Value})
 	}
 	if len(out.fields) == 0 {
 		return out, errors.New("the record has no field for a column")
 	}
 	unchanged := envelope.FieldsIn(r.Headers, envelope.UnchangedHeader)
-	for i, f := range out.fields {
+	for i := range out.fields {
+		f := &out.fields[i]
 		if f.name == "" || strings.ContainsRune(f.name, 0) {
 			return out, fmt.Errorf("a column can't have the name %q", f.name)
 		}
-		out.fields[i].epoch = slices.Contains(w.epochs, f.name)
-		out.fields[i].unavailable = w.unavailable.Is(f.value) || slices.Contains(unchanged, f.name)
-		if out.fields[i].unavailable && f.key {
+		f.epoch = slices.Contains(w.epochs, f.name)
+		f.unavailable = w.unavailable.Is(f.value) || slices.Contains(unchanged, f.name)
+		if f.unavailable && f.key {
 			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, unavailable.Advice)
 		}
 	}
@@ -133,7 +129,8 @@ func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err e
 }
 
 // primaryKey applies pk.mode.
-func (w *rowMapper) primaryKey(r *connect.SinkRecord, value []field) (out []field, err error) {
+func (w *rowMapper) primaryKey(r *connect.SinkRecord) (out []field, err error) {
+	inKey := func(name string) bool { return selects(w.keys, name) }
 	switch w.mode {
 	case "kafka":
 		names := w.keys
@@ -150,11 +147,13 @@ func (w *rowMapper) primaryKey(r *connect.SinkRecord, value []field) (out []fiel
 		if r.Key.IsNull() {
 			return nil, errNoKey
 		}
-		key, err := w.fieldsOf(r.Key)
-		if err != nil { // a plain value
-			if len(w.keys) != 1 {
-				return nil, errors.New("the key is a single value, so pk.fields must have exactly one name")
-			}
+		var key []field
+		switch _, err := countFields(r.Key); {
+		case err == nil:
+			key = w.appendFields(nil, r.Key, inKey)
+		case len(w.keys) != 1:
+			return nil, errors.New("the key is a single value, so pk.fields must have exactly one name")
+		default:
 			key = []field{{name: w.keys[0], schema: r.Key.Schema, value: r.Key.Value}}
 		}
 		if out, err = w.key(key); err != nil {
@@ -169,7 +168,7 @@ func (w *rowMapper) primaryKey(r *connect.SinkRecord, value []field) (out []fiel
 			return nil, fmt.Errorf("the headers: %w", err)
 		}
 	case "record_value":
-		if out, err = w.key(value); err != nil {
+		if out, err = w.key(w.appendFields(nil, r.Value, inKey)); err != nil {
 			return nil, fmt.Errorf("the value: %w", err)
 		}
 	}
@@ -203,33 +202,57 @@ func (w *rowMapper) key(from []field) (out []field, err error) {
 	return out, nil
 }
 
-func (w *rowMapper) fieldsOf(d connect.Datum) (out []field, err error) {
+// selects reports whether a list has a name. An empty list selects all names.
+func selects(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
+
+// countFields fails unless a value is a struct, or a map whose keys are strings.
+func countFields(d connect.Datum) (int, error) {
+	switch d.Type() {
+	case connect.TypeStruct:
+		return len(d.StructFields()), nil
+	case connect.TypeMap:
+		if slices.ContainsFunc(d.Entries(), func(e connect.Entry) bool { return e.Key.Type() != connect.TypeString }) {
+			return 0, errors.New("it is a map whose keys are not strings")
+		}
+		return len(d.Entries()), nil
+	}
+	return 0, noFieldsError(d.Type())
+}
+
+// appendFields appends the wanted fields of a struct or a map. Any other value has none.
+func (w *rowMapper) appendFields(out []field, d connect.Datum, wanted func(name string) bool) []field {
 	switch d.Type() {
 	case connect.TypeStruct:
 		values := d.StructFields()
-		out = make([]field, 0, len(values))
 		for i, f := range d.StructSchema().Fields() {
+			if !wanted(f.Name) {
+				continue
+			}
 			v := values[i]
 			if v.IsNull() && (w.defaults || !f.Schema.IsOptional()) {
 				v = connect.Datum{Schema: f.Schema, Value: v}.OrDefault()
 			}
 			out = append(out, field{name: f.Name, schema: f.Schema, value: v})
 		}
-		return out, nil
 	case connect.TypeMap:
-		for _, e := range d.Entries() {
-			if e.Key.Type() != connect.TypeString {
-				return nil, errors.New("it is a map whose keys are not strings")
-			}
-			f := field{name: e.Key.Str(), value: e.Value}
-			if d.Schema != nil && !w.plain && hasLogicalType(d.Schema.Values()) {
-				f.schema = d.Schema.Values().Optional()
-			}
-			out = append(out, f)
+		var schema *connect.Schema
+		if d.Schema != nil && !w.plain && hasLogicalType(d.Schema.Values()) {
+			schema = d.Schema.Values().Optional()
 		}
-		return out, nil
+		for _, e := range d.Entries() {
+			if wanted(e.Key.Str()) {
+				out = append(out, field{name: e.Key.Str(), schema: schema, value: e.Value})
+			}
+		}
 	}
-	return nil, fmt.Errorf("its type is %s, which has no fields", d.Type())
+	return out
+}
+
+// noFieldsError has the type of a value without fields. It makes its text late, because each tombstone and each plain key causes one.
+type noFieldsError connect.Type
+
+func (e noFieldsError) Error() string {
+	return fmt.Sprintf("its type is %s, which has no fields", connect.Type(e))
 }
 
 var errNoKey = errors.New("the record has no key, and pk.mode is record_key")
