@@ -23,4 +23,11 @@ func testLetterCase(t *testing.T, db anyDatabase) {
 
 	debeziumSink(t, db, "topics=Customer,other").Put(event("Customer", "alone")...)
 	db.expect(rows, "(alone)")
+
+	// The source table is t. Its name comes from the event, and that of the other table only from a topic.
+	const bySource = "collection.name.format=X${source.table}; topics="
+	db.exec("CREATE TABLE xt (id INT PRIMARY KEY)")
+	mentions(t, debeziumSink(t, db, bySource+"db.shop.t,db.shop.T").Err(event("db.shop.t", "new")...).Error(), "both map to the table")
+	debeziumSink(t, db, bySource+"db.shop.T").Put(event("db.shop.T", "renamed")...)
+	db.expect("SELECT c0 FROM xt", "(renamed)")
 }

@@ -12,9 +12,9 @@ import (
 
 // A table name also resolves to a table whose name differs in letter case, or is PostgreSQL's truncated form of it. Two source tables would
 // then overwrite each other's rows in one table. A task's memory is no guard against that, because the task restarts, and other tasks have
-// other topics. So a task compares the names of all subscribed topics before it uses a table. Names that come from records cannot be
-// compared in advance. Of two names that reach one table, at least one is not exactly the table's name, so the task that uses the inexact
-// name raises a note.
+// other topics. So a task compares the names of all subscribed topics before it uses a table. Names that come from records can be
+// compared in advance only if the topics have the form PREFIX.SCHEMA.TABLE. Of two names that reach one table, at least one is not exactly the
+// table's name, so the task that uses the inexact name raises a note.
 
 // Subscription is what a worker knows about the topics of a task's connector.
 type Subscription interface {
@@ -53,7 +53,7 @@ type collisions struct {
 	// topics has the subscribed topics by the name of their table, as they were in a round of the sink.
 	topics map[string][]string
 	round  int
-	// incomplete says that topics lacks names, because they depend on the content of records.
+	// incomplete says that topics may lack names, because they depend on the content of records.
 	incomplete bool
 }
 
@@ -88,8 +88,9 @@ func (s *sink) checkCollisions(ctx context.Context, name string, t *target) erro
 	if err != nil {
 		return connect.Retry(fmt.Errorf("listing the subscribed topics before the table %s is used: %w", t.name, err))
 	}
+	fromSource := sourceField.MatchString(s.mapper.table)
 	for _, other := range slices.Sorted(maps.Keys(topics)) {
-		if !mayCollide(name, other) {
+		if !mayCollide(name, other) || fromSource && topics[name] == nil { // the other may be the renamed topic of this very table
 			continue
 		}
 		if collides, err := s.collides(ctx, t, other, topics[other]); err != nil {
@@ -98,7 +99,7 @@ func (s *sink) checkCollisions(ctx context.Context, name string, t *target) erro
 			return s.collision(other, name, t)
 		}
 	}
-	if !t.exact && (s.collisions.incomplete || sourceField.MatchString(s.mapper.table)) {
+	if !t.exact && (s.collisions.incomplete || fromSource) {
 		s.t.ReportLoss(possibleCollision(name, t))
 	}
 	s.collisions.claims[t.id] = name
@@ -157,7 +158,7 @@ func (s *sink) subscription() Subscription {
 	return s.worker.Subscription
 }
 
-// topicsByTable leaves out the names that depend on the content of records.
+// topicsByTable takes a source's schema and table from the topic's name, and leaves out other names that depend on the content of records.
 func (s *sink) topicsByTable(ctx context.Context) (map[string][]string, error) {
 	if c := &s.collisions; c.topics != nil && c.round == s.round {
 		return c.topics, nil
@@ -169,10 +170,13 @@ func (s *sink) topicsByTable(ctx context.Context) (map[string][]string, error) {
 	topics := map[string][]string{}
 	s.collisions.incomplete = false
 	for topic, routed := range routes {
-		if name := s.mapper.tableOf(routed); !strings.Contains(name, AnyName) && !sourceField.MatchString(name) {
-			topics[name] = append(topics[name], topic)
-		} else {
+		format := s.mapper.tableOf(routed)
+		name := withSourceOf(topic, format)
+		if name != format || strings.Contains(name, AnyName) {
 			s.collisions.incomplete = true
+		}
+		if !strings.Contains(name, AnyName) {
+			topics[name] = append(topics[name], topic)
 		}
 	}
 	s.collisions.topics, s.collisions.round = topics, s.round
@@ -180,6 +184,10 @@ func (s *sink) topicsByTable(ctx context.Context) (map[string][]string, error) {
 }
 
 func (s *sink) collision(first, second string, t *target) error {
+	if strings.EqualFold(first, second) && sourceField.MatchString(s.mapper.table) {
+		return errorf(fatal, "%q and %q both map to the table %s, because they differ only in letter case; "+
+			"give each a table with exactly its name, or remove one's topic from the subscription", first, second, t.name)
+	}
 	if strings.EqualFold(first, second) {
 		return errorf(fatal, "%q and %q both map to the table %s, because they differ only in letter case; "+
 			"give one of them another name with the RegexRouter transform, or remove its topic from the subscription", first, second, t.name)
