@@ -77,7 +77,7 @@ func testIDs(_ *testing.T, db *database) {
 		"date":          {"0044-03-15 BC", "2024-01-01", "2024-01-02"},
 	} {
 		db.exec("DROP TABLE IF EXISTS t; CREATE TABLE t (id " + kind + ", at timestamp DEFAULT '2020-01-01', v text); INSERT INTO t (id, v) VALUES ('" + ids[1] + "', 'b'), ('" + ids[0] + "', 'a')")
-		s, both := db.source("mode=incrementing; incrementing.column.name=id"), db.source("mode=timestamp+incrementing; incrementing.column.name=id; timestamp.column.name=at")
+		s, both := db.source("mode=incrementing; incrementing.column.name=id; validate.non.null=false"), db.source("mode=timestamp+incrementing; incrementing.column.name=id; timestamp.column.name=at")
 		for _, s := range []*sourceTask{s, both} {
 			s.expect("a b")
 			s.restart()
@@ -99,6 +99,34 @@ func testIDs(_ *testing.T, db *database) {
 	s.expect("a a")
 	db.exec("INSERT INTO t VALUES (2, 'b')")
 	s.expect("b")
+}
+
+func testNullPositions(t *testing.T, db *database) {
+	db.exec("CREATE TABLE t (id int, at timestamptz, other timestamptz, v text); INSERT INTO t VALUES (1, '2020-01-01', NULL, 'a')")
+	const byID, byTime = "mode=incrementing; incrementing.column.name=id;", "mode=timestamp; timestamp.column.name=at"
+	all := []string{byID, byTime, byTime + ",other", byID + "topic.prefix=q; query=SELECT * FROM t"}
+	for _, settings := range all {
+		db.source(settings).expect("a")
+	}
+	db.exec("INSERT INTO t (v) VALUES ('b')")
+	for _, settings := range all {
+		mentions(t, db.source(settings).Err().Error(), "a row has null in", "validate.non.null=false")
+		db.source(settings + "; validate.non.null=false").expect("a")
+		db.source(settings + "; missed.rows.handling.mode=warn").expect("a")
+	}
+}
+
+// London has UTC for half of the year.
+func testServerZone(t *testing.T, db *database) {
+	db.exec("CREATE TABLE t (zoned timestamptz NOT NULL, local timestamp NOT NULL, v text); INSERT INTO t VALUES ('2020-01-01', '2020-01-01', 'a')")
+	const byTime = "mode=timestamp; timestamp.column.name="
+	db.exec("ALTER DATABASE " + db.name() + " SET timezone TO 'Europe/London'")
+	mentions(t, db.source(byTime+"local").Err().Error(), "Europe/London", "Set db.timezone")
+	for _, column := range []string{"zoned", "local; db.timezone=UTC", "local; db.timezone=Europe/London"} {
+		db.source(byTime + column).expect("a")
+	}
+	db.exec("ALTER DATABASE " + db.name() + " SET timezone TO 'GMT'")
+	db.source(byTime + "local").expect("a")
 }
 
 // shiftedClock gives the database a function clock.now, which runs ahead of the real time by the seconds in the sequence clock.shift. It returns

@@ -40,6 +40,7 @@ func TestPostgres(t *testing.T) {
 		"DeferredTrigger":            testDeferredTriggerInTheFirstBatch,
 		"PlainProtobufStrings":       testPlainProtobufStrings,
 		"JoinedRows":                 testJoinedRows, "JoinedRowsWithEqualKeys": testJoinedRowsWithEqualKeys, "UnjoinedRows": testUnjoinedRows,
+		"JoinedDeletions": testJoinedDeletions, "NullPositions": testNullPositions, "ServerZone": testServerZone,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

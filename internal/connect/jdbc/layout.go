@@ -82,9 +82,11 @@ func (s *source) describe(t *table) (*layout, error) {
 		return nil, err
 	}
 	if l.constrained {
-		return l, s.checkNulls(t, l)
+		if err := s.checkNulls(t, l); err != nil {
+			return nil, err
+		}
 	}
-	return l, nil
+	return l, s.checkNullRows(t, l)
 }
 
 func (s *source) findColumn(fields []resultColumn, name string) (resultColumn, error) {

@@ -1,6 +1,12 @@
 package jdbc
 
-import "github.com/millrace-io/millrace/connect"
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
 
 // Some servers and tables let a row appear behind the stored position although the source waits for the transactions that it sees. The
 // source stops there before it reads a row. Unlike a CDC connector, it holds nothing in the database while it is stopped.
@@ -25,4 +31,41 @@ func (s *source) hidesTransactions(t *table, cause, remedy string) error {
 	}
 	return s.mayMissRows(t, cause, remedy+", or use a mode with a timestamp, and set timestamp.delay.interval.ms above the longest "+
 		"transaction plus any replication lag")
+}
+
+// unknownZone is the error for a timestamp column without a time zone, if the server does not use UTC and db.timezone is not set.
+func unknownZone(serverZone, columnType string) error {
+	return errorf(fatal, "the server's time zone %s, so a %s may have local time or UTC, and the wrong choice shifts times and can miss "+
+		"rows. Set db.timezone to the zone of the values. A connector that has run without it has read them as UTC", serverZone, columnType)
+}
+
+// nullCheckInterval limits the cost of checkNullRows, which may scan a table. A late check loses nothing, because the rows stay.
+const nullCheckInterval = time.Minute
+
+// checkNullRows looks for a row that the source would never read, because it has no position. Most columns that allow null never have
+// one, so the column's definition is no reason to stop.
+func (s *source) checkNullRows(t *table, l *layout) error {
+	if t.from == nil || nonNull.IsSet(s.c) || time.Since(t.nullsChecked) < nullCheckInterval {
+		return nil
+	}
+	columns := l.times
+	if len(columns) == 0 {
+		columns = []string{l.id}
+	}
+	if slices.ContainsFunc(columns, func(name string) bool { return l.notNull[name] }) {
+		return nil
+	}
+	q := &selection{layout: l}
+	for _, name := range columns {
+		q.where(l.db.quote(name) + " IS NULL")
+	}
+	p, found, err := s.newest(t, q)
+	if err == nil && found && p.time == "" && (len(l.times) > 0 || p.idBound == atNullID) { // in MySQL, IS NULL also finds zero dates
+		err = s.mayMissRows(t, "a row has null in "+strings.Join(columns, " and "),
+			"Give such rows a new id or the current time, or set validate.non.null=false to leave them out")
+	}
+	if err == nil {
+		t.nullsChecked = time.Now()
+	}
+	return err
 }

@@ -147,9 +147,7 @@ func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 			"name columns of one type")
 	}
 	if l.localTimes && s.serverOffset != s.offset && !timezone.IsSet(s.c) {
-		return errorf(fatal, "the server's time zone has the offset %s, so a DATETIME may have local time or UTC, and the wrong choice "+
-			"shifts times and can miss rows. Set db.timezone to the zone of the values. A connector that has run without it has read them as UTC",
-			time.Duration(s.serverOffset)*time.Second)
+		return unknownZone("has the offset "+(time.Duration(s.serverOffset)*time.Second).String(), "DATETIME")
 	}
 	if l.localTimes && s.serverOffset != s.offset {
 		s.warnOnce(t, "the server's time zone is not db.timezone; "+

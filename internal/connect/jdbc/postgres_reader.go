@@ -58,6 +58,8 @@ type postgresReader struct {
 	postgresSession
 	standby  bool
 	xidsOnly bool // the locks of writers can't be seen
+	// serverZone is the time zone of a new session, if that is not UTC all year, and the mode needs a db.timezone that is not set.
+	serverZone string
 }
 
 func (a *postgresAddress) reader(s *source) reader {
@@ -78,7 +80,10 @@ func (s *postgresReader) dial(ctx context.Context) error {
 	if level := isolation.Get(s.c); level != "DEFAULT" {
 		set += "; SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL " + strings.ReplaceAll(level, "_", " ")
 	}
-	if _, err = s.conn.Exec(ctx, set); err == nil {
+	if err = s.readServerZone(ctx); err == nil {
+		_, err = s.conn.Exec(ctx, set)
+	}
+	if err == nil {
 		err = s.conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&s.standby)
 		s.xidsOnly = s.standby
 	}
@@ -86,6 +91,15 @@ func (s *postgresReader) dial(ctx context.Context) error {
 		_ = s.disconnect()
 	}
 	return err
+}
+
+// readServerZone must run before the session gets its own time zone.
+func (s *postgresReader) readServerZone(ctx context.Context) error {
+	if !usesTime(s.c) || timezone.IsSet(s.c) {
+		return nil
+	}
+	return s.conn.QueryRow(ctx, `SELECT CASE WHEN extract(timezone FROM now()) = 0 AND extract(timezone FROM now() + interval '6 months') = 0
+		THEN '' ELSE current_setting('TimeZone') END`).Scan(&s.serverZone)
 }
 
 func (s *postgresReader) now() (now time.Time, err error) {
@@ -145,6 +159,9 @@ func (s *postgresReader) serialColumn(t *table) (name string, err error) {
 }
 
 func (s *postgresReader) checkOrder(t *table, l *layout) error {
+	if l.localTimes && s.serverZone != "" {
+		return unknownZone("is "+s.serverZone, "TIMESTAMP")
+	}
 	if s.standby {
 		err := s.hidesTransactions(t, "the server is a standby, which shows a transaction only after its first write", "Read from the primary")
 		if err != nil {

@@ -42,6 +42,8 @@ type table struct {
 	fence    *fence   // nil: no rows are held back
 	next     time.Time
 	failures int // in a row
+
+	nullsChecked time.Time // see checkNullRows
 }
 
 func (t *table) isQuery() bool { return t.relation == relation{} }
@@ -269,7 +271,7 @@ func (s *source) newest(t *table, q *selection) (p position, found bool, err err
 	if err != nil {
 		return p, false, err
 	}
-	order := t.layout.orderColumns(rows.columns())
+	order := q.orderColumns(rows.columns())
 	row, err := rows.next()
 	if row == nil {
 		return p, false, err
