@@ -436,6 +436,36 @@ func TestWhatAPromotionLeavesOutIsNamed(t *testing.T) {
 	}, "connectors", "provenance")
 }
 
+func TestAPromotionMovesNoGroupOfARegionOnTheWay(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ setting, offset, cause string }{
+		"each region has the group":   {"", "2", "has run in B, which is not promoted"},
+		"the group does not travel":   {"B->C.groups=other", "2", ""},
+		"the flow replicates offsets": {"A->B.sync.group.offsets.enabled=true", "9", ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, map[string]string{"clusters": "A,B,C"})
+			a, b := w.sites["A"], w.sites["B"]
+			for _, s := range w.sites {
+				s.CreateTopic("t", 1)
+			}
+			a.write("t", 10)
+			if c.setting != "" {
+				w.set(c.setting)
+			}
+			w.run("provenance.header.enable=true", "A->B.enabled=true", "B->C.enabled=true", "C->A.enabled=true")
+			w.stop()
+			b.commit("g", "t", 2)
+			a.commit("g", "t", 9)
+			v, mismatches := w.failOver("C")
+			w.is(name+": the offset in B", b.offset("g", "t"), c.offset)
+			if (v.Refusal == "") != (c.cause == "") || !strings.Contains(mismatches, c.cause) {
+				t.Errorf("%s: got the refusal %q with %s, want the cause %q", name, v.Refusal, mismatches, c.cause)
+			}
+		})
+	}
+}
+
 func TestAPromotionHandsOverAlongARing(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []bool{false, true} {

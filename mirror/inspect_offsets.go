@@ -110,6 +110,11 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			kind = copyrules.KindShareGroups
 		}
 		switch move := p.move(); {
+		case c.transit.ends(p):
+		case c.transit.owns(p):
+			level = unchecked
+			why = fmt.Sprintf("it has run in %s, which is not promoted, so it is not moved there, and its offset from %s is not handed over; "+
+				"add it to groups.exclude if each region has its own group of that name, or else delete it in %[1]s", c.Target, c.Source)
 		case p.runsBehind() && (c.promoting || !p.from.members):
 			level = c.blockerIfFailoverExpected()
 			why = "it has members there, so it is not moved, and repeats finished records; " +

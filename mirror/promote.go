@@ -246,6 +246,10 @@ func (r *Runner) newPromotion(ctx context.Context, region string, options Promot
 		}
 		f.cutoff.ignores = f.missesPromotedRegion
 		p.flows = append(p.flows, f)
+		if f.transit, err = newTransit(f); err != nil {
+			p.Close()
+			return nil, err
+		}
 		covered[f.Source] = f.direct()
 	}
 	if len(p.flows) == 0 {

@@ -61,8 +61,11 @@ func (p *groupPosition) move() reconcile.Move {
 
 // heldBack reports whether only a failover (a promotion) may move this share group. A group that has run in the target may belong to that
 // region and only be stopped for a while. Its members would never get the records that the move skips.
-func (p *groupPosition) heldBack() bool {
-	return p.share && p.move() >= reconcile.Forward && p.to.entry.Local() && p.to.At != reconcile.NoOffset && p.to.At != p.offer.Resume
+func (p *groupPosition) heldBack() bool { return p.share && p.movesLocalOffset() }
+
+// movesLocalOffset reports whether the move would change an offset that the target's own clients have committed.
+func (p *groupPosition) movesLocalOffset() bool {
+	return p.move() >= reconcile.Forward && p.to.entry.Local() && p.to.At != reconcile.NoOffset && p.to.At != p.offer.Resume
 }
 
 // runsBehind reports whether a share group would be moved forward if it had no members in the target.
