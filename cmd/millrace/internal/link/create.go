@@ -133,6 +133,7 @@ func createCommand() *cobra.Command {
 
 A broker first authenticates with the source and tests its permissions there. It needs READ and DESCRIBE_CONFIGS on the topics, and DESCRIBE
 on the groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas) on the cluster. The command names each missing permission.
+The settings of groups also need DESCRIBE_CONFIGS on the groups, without which a planned promotion is refused.
 
 With --standby, the defaults are --topics '.*' --groups '.*' --sync acls,quotas. The link then deletes the ACLs and quotas of clients
 that the source lacks, and overwrites offsets that were committed here.`,
