@@ -556,3 +556,7 @@ select to_char(0, '999'), to_char(12, 'FM9.'), to_char(0.5, '.99'), to_char(0, '
 !select lower(region order by id) from orders
 !select width_bucket(1, 2, 2, 3)
 !select id from orders where tags @> 'red'
+
+-- Equality of jsonb.
+select '{"a": 1, "b": [1.0, "\u00e9"]}'::jsonb = '{"b":[1,"é"],"a":1.00}'::jsonb, '[1, 2]'::jsonb = '[2, 1]'::jsonb, '{"a": 10}'::jsonb = '{"a": 1}'::jsonb
+select count(*) from orders where address = ('{"zip": ' || (address ->> 'zip') || ', "city": "Oslo"}')::jsonb
