@@ -88,7 +88,11 @@ func fromAnotherPage(r *http.Request) bool {
 // proxyHeaders begin the names of headers that proxies add.
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-", "X-Real-Ip", "X-Client-Ip", "X-Envoy-", "True-Client-Ip", "Cf-Connecting-Ip"}
 
-func hasProxyHeader(r *http.Request) bool {
+// isProxied reports whether a request shows signs of a proxy. An unconfigured nginx adds no header, but it speaks HTTP/1.0.
+func isProxied(r *http.Request) bool {
+	if !r.ProtoAtLeast(1, 1) {
+		return true
+	}
 	for header := range r.Header {
 		if slices.ContainsFunc(proxyHeaders, func(begin string) bool { return strings.HasPrefix(header, begin) }) {
 			return true
@@ -98,11 +102,10 @@ func hasProxyHeader(r *http.Request) bool {
 }
 
 // fromThisMachine reports whether a request has come over loopback, with no sign of a proxy. The name of the host must be loopback's,
-// too: a proxy passes on the name that its client used, and a page whose name was rebound to loopback sends its own. An unconfigured nginx
-// replaces the name and adds no header, but it speaks HTTP/1.0.
+// too: a proxy passes on the name that its client used, and a page whose name was rebound to loopback sends its own.
 func fromThisMachine(r *http.Request) bool {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil || !peer.Addr().Unmap().IsLoopback() || !r.ProtoAtLeast(1, 1) || hasProxyHeader(r) {
+	if err != nil || !peer.Addr().Unmap().IsLoopback() || isProxied(r) {
 		return false
 	}
 	host, _, err := net.SplitHostPort(r.Host)

@@ -36,7 +36,7 @@ const AnonymousHeader = "X-Millrace-Anonymous"
 
 // IsRelayedAnonymous reports whether a console or a reverse proxy has made a request for a caller who may be anonymous and remote.
 func IsRelayedAnonymous(r *http.Request) bool {
-	return r.Header.Get(AnonymousHeader) != "" || !isAuthenticated(r) && hasProxyHeader(r)
+	return r.Header.Get(AnonymousHeader) != "" || !isAuthenticated(r) && isProxied(r)
 }
 
 // refuseRemote answers the anonymous requests of other machines with Config.LocalOnly, except for probes.

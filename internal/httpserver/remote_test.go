@@ -41,3 +41,12 @@ func TestLocalOnlyRefusesAnonymousCallersOnOtherMachines(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAnonymousRequestInHTTP10CountsAsRelayed(t *testing.T) {
+	r := httptest.NewRequest("PUT", "/connectors/c/config", nil)
+	direct := IsRelayedAnonymous(r)
+	r.Proto, r.ProtoMinor = "HTTP/1.0", 0
+	if direct || !IsRelayedAnonymous(r) || IsRelayedAnonymous(WithIdentity(r, Identity{Name: "ada"})) {
+		t.Error("only the anonymous request in HTTP/1.0 must count as relayed")
+	}
+}
