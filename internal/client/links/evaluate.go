@@ -392,7 +392,7 @@ func (l *Link) checkGroups(all *findings, e *evidence) {
 // checkLeftovers names the topics in which copied groups have offsets only here. A link keeps them, so a group that has run only in a drill,
 // or was deleted there in order to read from the start, would skip records here.
 func (l *Link) checkLeftovers(all *findings, e *evidence) {
-	if !e.now.source.hasAllGroups() {
+	if e.FromBackup || !e.now.source.hasAllGroups() {
 		return
 	}
 	copied, ours, theirs := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), e.localGroupTopics(), e.now.source.allGroupTopics()

@@ -77,6 +77,10 @@ func TestTheChecksNameOffsetsThatTheSourceHasDeleted(t *testing.T) {
 		return source.committed("app", "orders", 0)
 	})
 	here.plans(links.Choice{}, true, "the group app has offsets in orders here, and none at the source")
+	// A backup's source does not list the offsets of share groups, so it would seem to lack them.
+	if plan, err := here.open().Plan(t.Context(), links.Choice{FromBackup: true}); err != nil || mentions(plan.Findings, "none at the source") {
+		t.Errorf("the plan of a restore is %+v, %v", plan, err)
+	}
 }
 
 func TestAPromotionWithoutTheGroupsOfALostCoordinator(t *testing.T) {
