@@ -7,11 +7,13 @@ import (
 )
 
 // canonicalJSON returns a text that is the same for values which PostgreSQL's jsonb finds equal. The order of an object's members, white
-// space, escapes and zeros at the end of a fraction do not count. A text that is no JSON stays as it is.
-func canonicalJSON(json string) string {
-	valid, is := document(json)
-	if !is {
-		return json
+// space, escapes and zeros at the end of a fraction do not count.
+func (v Value) canonicalJSON() string {
+	valid, is := v.s, true
+	if v.untyped { // fit has taken a text as it is
+		if valid, is = document(v.s); !is {
+			return v.s
+		}
 	}
 	w := canonicalWriter{text: valid, out: make([]byte, 0, len(valid))}
 	w.value(0)

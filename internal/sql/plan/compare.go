@@ -14,7 +14,7 @@ func Compare(a, b Value) (int, error) {
 	case a.Kind.Numeric() && b.Kind.Numeric():
 		return compareNumbers(a, b), nil
 	case a.Kind == JSON && b.Kind == JSON:
-		return strings.Compare(canonicalJSON(a.s), canonicalJSON(b.s)), nil
+		return strings.Compare(a.canonicalJSON(), b.canonicalJSON()), nil
 	case a.Kind == Interval && b.Kind == Interval:
 		return cmp.Compare(a.length(), b.length()), nil
 	case a.Kind == b.Kind && (a.Kind == Text || a.Kind == Bytes):
@@ -63,7 +63,7 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 	case kind == Interval:
 		fitted, err = asInterval(v)
 	default: // JSON and bytes are compared with the text as it is
-		fitted = Value{Kind: kind, s: v.s}
+		fitted = Value{Kind: kind, untyped: true, s: v.s}
 	}
 	return fitted, err == nil
 }
@@ -94,7 +94,7 @@ func (v Value) AppendKey(b []byte) []byte {
 	case Interval:
 		v.n, v.scale = v.length(), 0
 	case JSON:
-		v.s = canonicalJSON(v.s)
+		v.s = v.canonicalJSON()
 		fallthrough
 	case Text, Bytes:
 		return append(binary.AppendUvarint(append(b, byte(v.Kind)), uint64(len(v.s))), v.s...)

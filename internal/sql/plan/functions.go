@@ -347,11 +347,11 @@ func arrayContains(c *comparer, elements namedFields) body {
 	return func(v []Value) (Value, error) {
 		found, wanted := false, v[1]
 		if wanted.Kind == JSON { // Compare would make its text again for each element
-			wanted = untyped(canonicalJSON(wanted.s))
+			wanted = untyped(wanted.canonicalJSON())
 		}
 		n := v[0].elements(func(_ int64, element string) {
 			if e := elements.valueOf(element); !found && e.Kind != Null && v[1].Kind == JSON {
-				found = e.Kind == JSON && canonicalJSON(e.s) == wanted.s
+				found = e.Kind == JSON && e.canonicalJSON() == wanted.s
 			} else if !found && e.Kind != Null && c.affords(&e, &wanted) {
 				order, err := c.compare(&e, &wanted)
 				found = order == 0 && err == nil
