@@ -71,6 +71,13 @@ var otherProcedures = map[string]string{
 	"docs/operate/cluster.md#add-or-remove-controllers":                     "TestAStaticVoterIsReplaced and TestVotersChange in nodetest",
 }
 
+// runbookSteps has the runbooks whose procedure is that of a step, which names the page with the details.
+var runbookSteps = map[string]string{
+	"docs/runbooks/disk-failure.md#replace-the-disk": "replace-disk",
+	"docs/runbooks/lost-machine.md":                  "replace-disk",
+	"docs/runbooks/partition-offline.md":             "elect-unclean",
+}
+
 // regionLosses are the procedures that the tests of unplanned failovers rehearse on two sites.
 var regionLosses = []string{"docs/move/standby.md#unplanned-failover", "docs/move/failover.md#fail-over"}
 
@@ -84,7 +91,8 @@ func TestEveryDisasterHasAStep(t *testing.T) {
 		rehearsed := false
 		for _, link := range regexp.MustCompile(`\]\((.*?)\)`).FindAllStringSubmatch(row, -1) {
 			procedure := path.Join("docs/operate", link[1])
-			if slices.Contains(regionLosses, procedure) || slices.ContainsFunc(steps, func(s step) bool { return s.manual == procedure }) {
+			rehearses := func(s step) bool { return s.manual == procedure || s.name == runbookSteps[procedure] }
+			if slices.Contains(regionLosses, procedure) || slices.ContainsFunc(steps, rehearses) {
 				rehearsed = true
 			} else if otherProcedures[procedure] == "" {
 				t.Errorf("nothing runs %s", procedure)
