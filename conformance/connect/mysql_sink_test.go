@@ -151,6 +151,19 @@ func testMySQLGrowth(t *testing.T, db *mysqlDatabase) {
 			t.Errorf("%d records took %d statements", size, n)
 		}
 	}
+	const tables = 20
+	var deletions []sdk.SinkRecord
+	for i := range tables {
+		db.exec(fmt.Sprintf("CREATE TABLE shop_t%d (id INT PRIMARY KEY)", i))
+		deletion := changeEvent("d", 1)[0]
+		deletion.Topic = fmt.Sprint("shop.t", i)
+		deletions = append(deletions, deletion)
+	}
+	db.exec("SET GLOBAL log_output = 'TABLE'; SET GLOBAL general_log = 1")
+	debeziumSink(t, db, "delete.enabled=true").Put(deletions...)
+	db.exec("SET GLOBAL general_log = 0")
+	db.expect(fmt.Sprintf("SELECT COUNT(*) BETWEEN 1 AND %d FROM mysql.general_log WHERE argument LIKE '%%referential_constraints%%'", tables/2), "(1)")
+
 	const views = 100
 	for i := range views {
 		db.exec(fmt.Sprintf("CREATE VIEW v%d AS SELECT id FROM t WHERE id = %[1]d", i))

@@ -63,8 +63,9 @@ func (s *sink) checkCascades(ctx context.Context, deletion *statement) error {
 		case found:
 			last := chain[len(chain)-1]
 			return errorf(fatal, "a deletion from %s (key: %s) would change rows of %s through the foreign key %s. The sink also writes that "+
-				"table, from a topic that has no order with this one, so those rows may be newer than the deletion. Drop the foreign key in "+
-				"this database; the source sends its own changes of those rows. If it does not, set delete.cascade.enabled=true",
+				"table, from a topic that has no order with this one, so those rows may be newer than the deletion. If the source is "+
+				"MariaDB or MySQL before 9.6, which send no changes of those rows, set delete.cascade.enabled=true. Otherwise drop the "+
+				"foreign key in this database",
 				deletion.table.name, s.keyOf(deletion.row), last.child.name, last.name)
 		}
 	}
@@ -156,7 +157,27 @@ func (s *postgresWriter) references(ctx context.Context, t *target) (keys []fore
 	return keys, err
 }
 
-func (s *mysqlWriter) references(ctx context.Context, t *target) (keys []foreignKey, _ error) {
+// serverKeys has the foreign keys of a whole MySQL server, by the id of the table that they refer to. Reading them scans the server's
+// catalog, so all tables that ask within serverKeysKept share one result.
+type serverKeys struct {
+	byParent map[string][]foreignKey
+	read     time.Time
+}
+
+const serverKeysKept = 5 * time.Second
+
+func (s *mysqlWriter) references(ctx context.Context, t *target) ([]foreignKey, error) {
+	if time.Since(s.foreignKeys.read) > serverKeysKept {
+		byParent, err := s.readForeignKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.foreignKeys = serverKeys{byParent, time.Now()}
+	}
+	return s.foreignKeys.byParent[t.id], nil
+}
+
+func (s *mysqlWriter) readForeignKeys(ctx context.Context) (map[string][]foreignKey, error) {
 	names := func(column string) string {
 		return "GROUP_CONCAT(CONCAT('`', REPLACE(" + column + ", '`', '``'), '`') ORDER BY ordinal_position)"
 	}
@@ -166,13 +187,13 @@ func (s *mysqlWriter) references(ctx context.Context, t *target) (keys []foreign
 			ON r.constraint_schema = k.constraint_schema AND r.constraint_name = k.constraint_name AND r.table_name = k.table_name
 		WHERE delete_rule IN ('CASCADE', 'SET NULL') AND @@foreign_key_checks AND k.referenced_table_name IS NOT NULL
 		GROUP BY 1, 2, 3, 4, 7, 8`)
+	byParent := map[string][]foreignKey{}
 	for _, r := range rows {
-		if s.idOf(r[6], r[7]) == t.id {
-			keys = append(keys, foreignKey{name: r[0], child: target{id: s.idOf(r[1], r[2]), name: s.quote(r[1], r[2])}, table: r[2],
-				deletes: r[3] == "CASCADE", columns: r[4], referenced: r[5]})
-		}
+		parent, child := s.idOf(r[6], r[7]), target{id: s.idOf(r[1], r[2]), name: s.quote(r[1], r[2])}
+		byParent[parent] = append(byParent[parent],
+			foreignKey{name: r[0], child: child, table: r[2], deletes: r[3] == "CASCADE", columns: r[4], referenced: r[5]})
 	}
-	return keys, err
+	return byParent, err
 }
 
 // idOf returns the target.id of a table that exists.

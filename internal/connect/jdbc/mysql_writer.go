@@ -18,6 +18,7 @@ type mysqlWriter struct {
 	mysqlSession
 	keyCollation string // compares bytes, so that keys which differ in Kafka differ in the table
 	packet       []byte
+	foreignKeys  serverKeys
 }
 
 func (a *mysqlAddress) writer(s *sink) writer {

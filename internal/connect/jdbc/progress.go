@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/connect/envelope"
 )
 
 // After a crash, the records since the last offset commit are delivered again. In a table with a second unique key, an old version of one
@@ -26,7 +27,7 @@ import (
 //
 // A task also deletes the rows when it gives up a partition, since the offsets can be reset only after that.
 // If the database refuses the table, or a publication would cover it, the sink writes records again, as it does in other tables.
-const progressTable = "millrace_sink_progress"
+const progressTable = envelope.SinkProgressTable
 
 // The columns reader and target have hashes: of the connector, the topic's id and the partition, and of the table's name.
 var progressColumns = []string{
