@@ -441,7 +441,12 @@ func appendString(b []byte, text string) []byte {
 	return b
 }
 
-var columnName = regexp.MustCompile(`^[\pL_][\pL\d_ .-]{0,40}$`)
+// columnName has no bound on its length, because compiling one over all letters would delay the start of every command.
+var columnName = regexp.MustCompile(`^[\pL_][\pL\d_ .-]*$`)
+
+func isColumnName(text string) bool {
+	return utf8.RuneCountInString(text) <= 41 && columnName.MatchString(text)
+}
 
 // ResemblesCSV reports whether a text begins with a row of names and a row of as many cells, one of which is a number.
 func ResemblesCSV(start []byte) bool {
@@ -450,6 +455,6 @@ func ResemblesCSV(start []byte) bool {
 	names, _ := r.Read()
 	cells, _ := r.Read()
 	return len(names) > 1 && len(cells) == len(names) &&
-		!slices.ContainsFunc(names, func(name string) bool { return !columnName.MatchString(name) }) &&
+		!slices.ContainsFunc(names, func(name string) bool { return !isColumnName(name) }) &&
 		slices.ContainsFunc(cells, func(cell string) bool { _, is := number(cell, '.'); return is })
 }
