@@ -466,6 +466,28 @@ func TestAPromotionMovesNoGroupOfARegionOnTheWay(t *testing.T) {
 	}
 }
 
+func TestAGroupThatWasDeletedOnTheWayStopsAPlannedPromotion(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]string{"clusters": "A,B,C"})
+		a, b := w.sites["A"], w.sites["B"]
+		for _, s := range w.sites {
+			s.CreateTopic("t", 1)
+		}
+		a.write("t", 10)
+		w.run("provenance.header.enable=true", "A->B.enabled=true", "B->C.enabled=true", "C->A.enabled=true")
+		w.stop()
+		b.commit("g", "t", 2)
+		a.commit("g", "t", 9)
+		w.failOver("C")
+		_, err := b.admin.DeleteGroup(t.Context(), "g")
+		w.must(err)
+		if v, mismatches := w.failOver("C"); v.Refusal == "" || !strings.Contains(mismatches, "reset or deleted in B") {
+			t.Errorf("got the refusal %q with %s", v.Refusal, mismatches)
+		}
+	})
+}
+
 func TestAPromotionHandsOverAlongARing(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []bool{false, true} {

@@ -114,7 +114,11 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 		case c.transit.owns(p):
 			level = unchecked
 			why = fmt.Sprintf("it has run in %s, which is not promoted, so it is not moved there, and its offset from %s is not handed over; "+
-				"add it to groups.exclude if each region has its own group of that name, or else delete it in %[1]s", c.Target, c.Source)
+				"add it to groups.exclude if each region has its own group of that name, or else promote %[1]s first", c.Target, c.Source)
+		case c.transit != nil && move == reconcile.Ignore:
+			level = unchecked
+			why = fmt.Sprintf("it was reset or deleted in %s, so its offset from %s is not handed over; add it to groups.exclude, or "+
+				"accept the difference, and reset the group in the promoted region before you start it", c.Target, c.Source)
 		case p.runsBehind() && (c.promoting || !p.from.members):
 			level = c.blockerIfFailoverExpected()
 			why = "it has members there, so it is not moved, and repeats finished records; " +
