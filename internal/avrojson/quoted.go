@@ -9,7 +9,7 @@ import (
 )
 
 // Avro's JSON takes a string for a decimal as the raw bytes of its unscaled value, so that "12.50" is 2112952865.76. Raw bytes can look like
-// a number: the unscaled value 49 is "1". Nothing in such a string says which is meant, so it is refused.
+// a number: the unscaled value 49 is "1". So only the strings that are hardly ever raw bytes are refused.
 
 // QuotedNumberError is the error of such a string.
 type QuotedNumberError struct {
@@ -21,22 +21,20 @@ type QuotedNumberError struct {
 var errRawNumber = errors.New("is in quotes, so Avro's JSON would take its characters for the raw bytes of the decimal, " +
 	"and store another number; write the number without quotes")
 
-// resemblesNumber reports whether a string is a number as programs print them, such as "7", "-.5", "1.250,00" or "1E+3".
+// resemblesNumber reports whether a string is a number of at least four characters with a point, or of at least five without one.
+// About one in a million strings of four random bytes passes, and fewer of the longer ones.
 func resemblesNumber[T string | []byte](text T) bool {
-	digits := 0
+	points := 0
 	for i := range len(text) {
 		switch c := text[i]; {
-		case '0' <= c && c <= '9':
-			digits++
-		case i == len(text)-1:
-			return false
-		case c == '.', digits > 0 && (c == ',' || c == 'e' || c == 'E'):
-		case (c == '-' || c == '+') && (i == 0 || text[i-1] == 'e' || text[i-1] == 'E'):
+		case c == '.':
+			points++
+		case c >= '0' && c <= '9', c == '-' && i == 0:
 		default:
 			return false
 		}
 	}
-	return digits > 0
+	return points <= 1 && len(text)+points >= 5
 }
 
 // hasQuotedNumber reports whether a JSON text has such a string anywhere. It saves most texts from being parsed once more.
