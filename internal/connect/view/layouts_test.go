@@ -47,6 +47,14 @@ func TestAChangedLayoutGivesAllRowsOrNone(t *testing.T) {
 			`{"type":"record","name":"Item","fields":[{"name":"`+field+`","type":"string","default":""}]}}}]}`)
 		s.produce(&kgo.Record{Topic: "listed", Key: []byte(field), Value: append(prefix, "\x02\x08paid\x00"...)})
 	}
+	for topic, prefix := range map[string][]byte{
+		"avromap":  s.register("avromap", "AVRO", `{"type":"record","name":"M","fields":[{"name":"o","type":["null",{"type":"map","values":"int"}]}]}`),
+		"protomap": append(s.register("protomap", "PROTOBUF", `syntax = "proto3"; message M { map<string, int32> o = 1; }`), 0),
+	} {
+		onlyA := map[string]string{"avromap": "\x02\x02\x02a\x02\x00", "protomap": "\x0a\x05\x0a\x01a\x10\x01"}[topic]
+		s.cluster.CreateTopic(topic, 1)
+		s.produce(&kgo.Record{Topic: topic, Key: []byte("1"), Value: append(prefix, onlyA...)})
+	}
 	for _, topic := range []string{"cdc", "cdcdropped", "cdcdeleted"} {
 		s.cluster.CreateTopic(topic, 1)
 		s.change(topic, `1 {"id":1,"st":"paid","doc":{"a":1}}`, `2 {"id":2,"st":"paid","doc":{}}`)
@@ -82,6 +90,8 @@ func TestAChangedLayoutGivesAllRowsOrNone(t *testing.T) {
 		"table(listed), unnest(o) as item where item.st = 'paid'":                                newest,
 		"table(listed) where o->0->'st' = 'paid'":                                                newest,
 		"table(listed), unnest(o) as item where coalesce(item.st, item.state) = 'paid'":          "2 rows",
+		"table(avromap) where o.a = 1 and o->'b' is null":                                        "1 rows",
+		"table(protomap) where o.a = 1 and o->'b' is null":                                       "1 rows",
 		"table(added) where st is null":                                                          "2 rows",
 		"table(dropped) where st = 'paid'":                                                       "with the later schema",
 		"table(cdc) where after.st = 'paid'":                                                     `has no column "after.st"`,

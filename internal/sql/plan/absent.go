@@ -117,18 +117,23 @@ func (f *namedField) walk(text string, payload bool, depth int, visit func(Field
 	for _, m := range f.members {
 		m.found = false
 	}
+	report := func(field Field) {
+		if !f.isMap { // its keys are data, but its values may have fields
+			visit(field)
+		}
+	}
 	if strings.HasPrefix(text, "{") {
 		skipObject(text, 0, 0, func(member string, from, to int) {
 			named := false
 			for _, m := range f.members {
 				if m.name.fits(member) != fitsNot {
 					m.found, named = true, true
-					visit(Field{Parent: f.prefix, Name: m.name.text, Named: true})
+					report(Field{Parent: f.prefix, Name: m.name.text, Named: true})
 					m.enter(text[from:to], depth-1, visit)
 				}
 			}
 			if !named {
-				visit(Field{Parent: f.prefix, Name: member})
+				report(Field{Parent: f.prefix, Name: member})
 			}
 		})
 	}
@@ -138,14 +143,14 @@ func (f *namedField) walk(text string, payload bool, depth int, visit func(Field
 		case payload && m.name.isPayload():
 			m.enter(text, depth, visit)
 		default:
-			visit(Field{Parent: f.prefix, Name: m.name.text, Named: true, Absent: true})
+			report(Field{Parent: f.prefix, Name: m.name.text, Named: true, Absent: true})
 		}
 	}
 }
 
-// enter walks the value of a field. A null neither has nor lacks fields.
+// enter walks the value of a field. A null neither has nor lacks fields, and a json may leave out any.
 func (f *namedField) enter(text string, depth int, visit func(Field)) {
-	if depth > 0 && len(f.members) > 0 && strings.HasPrefix(text, "{") {
+	if depth > 0 && len(f.members) > 0 && f.origin != fromJSONColumn && strings.HasPrefix(text, "{") {
 		f.walk(text, false, depth, visit)
 	}
 	if f.element != nil && f.origin == fromArrayColumn && strings.HasPrefix(text, "[") {

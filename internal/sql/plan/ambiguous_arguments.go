@@ -13,15 +13,16 @@ const (
 	ambiguousTimeText ambiguity = "PostgreSQL writes a timestamp with a space before its time of day, and `millrace sql` as ISO 8601. " +
 		"Write to_char(COLUMN, 'YYYY-MM-DD HH24:MI:SS'), or COLUMN::string for the text that `millrace sql` prints"
 	ambiguousDurationAsText ambiguity = "PostgreSQL writes this time of day or interval otherwise than the record has it. " +
-		"Write COLUMN::time or COLUMN::interval before it becomes a text, or COLUMN::string for the text that `millrace sql` prints"
+		"Write COLUMN::time::text or COLUMN::interval::string, or COLUMN::string for the text that `millrace sql` prints"
 	ambiguousText ambiguity = "PostgreSQL writes this value otherwise as a text. Write COLUMN::string for the text that `millrace sql` prints"
 	ambiguousBits ambiguity = `a bit string is a string of bytes such as \x05 here. Write COLUMN::string to work with that string`
 
 	ambiguousAbbreviation ambiguity = "CET, EET, MET and WET have summer time here, but not in PostgreSQL. Name a zone such as Europe/Berlin"
 	ambiguousDirection    ambiguity = "at time zone takes a timestamp without a zone as a time in UTC, while PostgreSQL takes it as a " +
 		"local time in that zone. If the column has times in UTC, write COLUMN::timestamptz at time zone 'Europe/Berlin'"
-	ambiguousLocalTime ambiguity = "a local time was compared with a time in UTC. Write at time zone on both sides, or on neither"
-	ambiguousCarry     ambiguity = "24 hours of an interval count as a day here, while PostgreSQL keeps days and hours apart. " +
+	ambiguousLocalTime ambiguity = "a local time was compared with a time in UTC. Write ::timestamptz at time zone on both sides, " +
+		"or COLUMN::timestamp if the column has local times"
+	ambiguousCarry ambiguity = "24 hours of an interval count as a day here, while PostgreSQL keeps days and hours apart. " +
 		"extract(epoch from …) / 3600 gives all its hours"
 	ambiguousClock ambiguity = "a date counts as its midnight in UTC, while PostgreSQL drops the time of day of the constant. " +
 		"Write the constant as a date, or with timestamptz before it"
@@ -104,10 +105,18 @@ func ambiguityOfExtract(v []Value) ambiguity {
 	switch {
 	case v[1].lacksOffset():
 		return ambiguousTimeOffset
+	case keepsMinutes(v[0].s, &v[1]):
 	case !strings.EqualFold(v[0].s, "epoch") && v[1].duration().origin == fromCarry:
 		return ambiguousCarry
 	}
 	return ""
+}
+
+// keepsMinutes reports whether extract takes the minutes or the seconds of a MicroDuration, which do not depend on its days. A longer one
+// may include months, which are no whole hours there. A computed interval may have days and minutes with different signs.
+func keepsMinutes(part string, v *Value) bool {
+	us, _ := unitOf(part)
+	return (us == minute || us == second) && v.origin == fromIntervalColumn && v.Kind == Decimal && max(v.n, -v.n) < month
 }
 
 // ambiguityOfZone finds a name that is both a zone with summer time and the abbreviation of its winter time.

@@ -86,7 +86,7 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		return compareNumbers(*a, *b), nil
 	case a.Kind == Text && b.Kind == Text:
 		return c.compareTexts(a, b)
-	case a.origin == fromZone && zoned(b), b.origin == fromZone && zoned(a):
+	case onOtherClocks(a, b), onOtherClocks(b, a):
 		if err := c.ambiguous(ambiguousLocalTime); err != nil {
 			return 0, err
 		}
@@ -114,6 +114,12 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		c.seen |= sawJSONAndText
 	}
 	return Compare(*a, *b)
+}
+
+// onOtherClocks reports whether a local time meets an instant. The local time of UTC is that instant, but beside it PostgreSQL ignores
+// the offset of a constant.
+func onOtherClocks(local, other *Value) bool {
+	return local.origin == fromZone && zoned(other) || local.origin == fromZoneUTC && quotedWithOffset(other)
 }
 
 // zoned reports whether a value names an instant, as now() and a string with an offset do. A date or a time without a zone may be

@@ -160,7 +160,7 @@ func caster(name string) func(Value) (Value, error) {
 	case "timestamp", "timestamptz":
 		return func(v Value) (Value, error) {
 			v, err := asTime(loosened(v))
-			if name == "timestamp" && v.origin == fromZone { // a local time stays one
+			if name == "timestamp" && v.isLocalTime() { // a local time stays one
 				return v, err
 			}
 			if v = instant(v.n); name == "timestamp" {

@@ -27,6 +27,7 @@ const (
 	StoredFloat
 	StoredBytes
 	StoredArray
+	StoredMap
 )
 
 // declaration is what the schemas have said about a field.
@@ -34,6 +35,7 @@ type declaration struct {
 	origin origin // of its values, by the last schema. A field that any schema has declared as an enumeration stays one.
 	width  width  // the widest so far, because PostgreSQL converts the old rows when a column is widened
 	local  bool   // it is a timestamp without a time zone
+	isMap  bool
 }
 
 // Declare takes the type of a record's value before Fill, or nil.
@@ -75,6 +77,7 @@ func (f *namedField) forget() {
 func (f *namedField) declare(t Type) {
 	meaning, storage := t.Meaning()
 	f.local = meaning.Kind == logical.Timestamp && !meaning.Zoned
+	f.isMap = storage == StoredMap
 	if f.origin != fromEnum {
 		f.origin = originOf(meaning, storage)
 	}

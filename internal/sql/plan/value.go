@@ -61,6 +61,7 @@ const (
 	fromRecord       origin = iota + 1 // a key, a value or a header of plain text: it is ordered as a number if it is one
 	fromCast                           // the result of ::text: it is ordered by its bytes
 	fromZone                           // the result of AT TIME ZONE: a local time in that zone, printed without Z
+	fromZoneUTC                        // the same for the zone UTC, whose local time can be compared with an instant
 	fromDate                           // a date plus or minus an interval: AT TIME ZONE treats it as a local time in that zone
 	fromTimestamp                      // the result of ::timestamp: AT TIME ZONE refuses it
 	fromClock                          // the result of ::time: with an interval added, it starts again at midnight
@@ -139,7 +140,7 @@ func (v Value) String() string {
 	case Float:
 		return floatText(v.float())
 	case Time:
-		if v.origin == fromZone {
+		if v.isLocalTime() {
 			return v.time().Format("2006-01-02T15:04:05.999999")
 		}
 		return v.time().Format(time.RFC3339Nano)

@@ -32,6 +32,9 @@ func zoneOf(name string) (*time.Location, error) {
 
 var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")
 
+// isLocalTime reports whether a value is a time on the clock of some zone, and not an instant.
+func (v *Value) isLocalTime() bool { return v.origin == fromZone || v.origin == fromZoneUTC }
+
 // atTimeZone implements AT TIME ZONE. As in PostgreSQL, it converts an instant to the local time of a zone, and a local time to an instant.
 func atTimeZone(v []Value) (Value, error) {
 	zone, err := zoneOf(v[0].s)
@@ -46,9 +49,11 @@ func atTimeZone(v []Value) (Value, error) {
 	if v[1].origin == fromTimestamp {
 		return Value{}, errZoneOperand
 	}
-	if v[1].origin != fromZone && v[1].origin != fromDate {
+	if !v[1].isLocalTime() && v[1].origin != fromDate {
 		reading, err := checkedTime(float64(at+offset(at)), at+offset(at))
-		reading.origin = fromZone
+		if reading.origin = fromZone; zone == time.UTC {
+			reading.origin = fromZoneUTC
+		}
 		return reading, err
 	}
 	// A local time that occurs twice gets the offset after the transition. One that is skipped gets the offset before it.

@@ -10,38 +10,45 @@ func TestAStrictQueryRefusesWhatPostgreSQLPrintsOrConvertsOtherwise(t *testing.T
 	m := start(t)
 	m.writeTypedTable()
 	m.write("b", `1={"schema":{"type":"struct","fields":[{"field":"bits","type":"bytes","name":"io.debezium.data.Bits"}]},"payload":{"bits":"BQ=="}}`)
+	m.write("d", `1={"schema":{"type":"struct","fields":[{"field":"us","type":"int64","name":"io.debezium.time.MicroDuration"},`+
+		`{"field":"month","type":"int64","name":"io.debezium.time.MicroDuration"}]},"payload":{"us":90123000000,"month":2629800000000}}`)
 	of := func(expr string) string { return "select " + expr + " from table(t) where id = 2" }
-	const stamp, duration, other, offset = "to_char(COLUMN", "COLUMN::time or COLUMN::interval", "COLUMN::string", "lacks the offset"
+	const stamp, duration, other, offset = "to_char(COLUMN", "COLUMN::interval::string", "COLUMN::string", "lacks the offset"
 	for statement, reason := range map[string]string{
-		of("until::text"):                                stamp,
-		of("rowtime || ''"):                              stamp,
-		of("until like '2026-01-31 %'"):                  stamp,
-		of("left(until, 13)"):                            stamp,
-		of("regexp_replace(until, ' ', '')"):             stamp,
-		of("string_agg(until, ',')"):                     stamp,
-		of("length(tm)"):                                 duration,
-		of("concat(iv)"):                                 duration,
-		of("us::varchar"):                                duration,
-		of("tags::text"):                                 other,
-		of("doc like '%3%'"):                             other,
-		of("concat(id = 2)"):                             other,
-		of("(interval '36 hours')::text"):                other,
-		"select due::text from table(t) where id = 1":    other,
-		"select bits = '101' from table(b)":              "a bit string",
-		"select bits::text from table(b)":                "a bit string",
-		of("tz > '9:00'"):                                offset,
-		of("extract(hour from tz)"):                      offset,
-		of("tz + interval '1 hour'"):                     offset,
-		of("count(distinct tz)"):                         offset,
-		of("timestamp '2026-01-31 10:00+02'"):            "ignores its offset",
-		of("extract(hour from interval '36 hours')"):     "24 hours of an interval",
-		of("extract(day from iv + interval '36 hours')"): "24 hours of an interval",
-		of("extract(day from us)"):                       "24 hours of an interval",
-		of("rowtime at time zone 'CET'"):                 "summer time",
-		of("date_trunc('day', rowtime, 'WET')"):          "summer time",
-		of("rowtime at time zone 'Asia/Tokyo' < now()"):  "a local time was compared",
-		of("due::date - '2026-01-01 10:00'"):             "drops the time of day",
-		of("until at time zone 'Asia/Tokyo'"):            "COLUMN::timestamptz at time zone",
+		of("until::text"):                                          stamp,
+		of("rowtime || ''"):                                        stamp,
+		of("until like '2026-01-31 %'"):                            stamp,
+		of("left(until, 13)"):                                      stamp,
+		of("regexp_replace(until, ' ', '')"):                       stamp,
+		of("string_agg(until, ',')"):                               stamp,
+		of("length(tm)"):                                           duration,
+		of("concat(iv)"):                                           duration,
+		of("us::varchar"):                                          duration,
+		of("tags::text"):                                           other,
+		of("doc like '%3%'"):                                       other,
+		of("concat(id = 2)"):                                       other,
+		of("(interval '36 hours')::text"):                          other,
+		"select due::text from table(t) where id = 1":              other,
+		"select bits = '101' from table(b)":                        "a bit string",
+		"select bits::text from table(b)":                          "a bit string",
+		of("tz > '9:00'"):                                          offset,
+		of("extract(hour from tz)"):                                offset,
+		of("tz + interval '1 hour'"):                               offset,
+		of("count(distinct tz)"):                                   offset,
+		of("timestamp '2026-01-31 10:00+02'"):                      "ignores its offset",
+		of("extract(hour from interval '36 hours')"):               "24 hours of an interval",
+		of("extract(day from iv + interval '36 hours')"):           "24 hours of an interval",
+		of("extract(day from us)"):                                 "24 hours of an interval",
+		of("extract(minute from iv - interval '1 minute')"):        "24 hours of an interval",
+		of("until > now() at time zone 'Asia/Tokyo'"):              "COLUMN::timestamp if",
+		of("now() at time zone 'UTC' > '2026-01-01 01:00+01'"):     "a local time was compared",
+		of("(until at time zone 'UTC') at time zone 'Asia/Tokyo'"): "COLUMN::timestamptz at time zone",
+		"select extract(minute from month) from table(d)":          "24 hours of an interval",
+		of("rowtime at time zone 'CET'"):                           "summer time",
+		of("date_trunc('day', rowtime, 'WET')"):                    "summer time",
+		of("rowtime at time zone 'Asia/Tokyo' < now()"):            "a local time was compared",
+		of("due::date - '2026-01-01 10:00'"):                       "drops the time of day",
+		of("until at time zone 'Asia/Tokyo'"):                      "COLUMN::timestamptz at time zone",
 	} {
 		m.Strict = false
 		if result, err := m.try(t.Context(), statement); err != nil || !strings.Contains(strings.Join(result.Notes, " "), reason) {
@@ -53,13 +60,20 @@ func TestAStrictQueryRefusesWhatPostgreSQLPrintsOrConvertsOtherwise(t *testing.T
 		}
 	}
 	for statement, want := range map[string]string{
-		of("until::string, tags::string"):                           `[[2026-01-31T00:00:00.000000Z ["a","b"]]]`,
-		of("to_char(until, 'YYYY-MM-DD HH24:MI:SS'), due::text"):    "[[2026-01-31 00:00:00 2026-01-31]]",
-		of("tm::time::text, iv::interval || '', tz::time > '9:00'"): "[[10:30:00 10 days true]]",
-		of("until::timestamptz at time zone 'Asia/Tokyo'"):          "[[2026-01-31T09:00:00]]",
-		of("extract(epoch from us), extract(day from iv)"):          "[[864000 10]]",
-		`select bits = '\x05', bits::string from table(b)`:          `[[true \x05]]`,
-		"select tm::text from table(bare) where value like '%7.5%'": "[[09:00:00.000000]]",
+		of("until::string, tags::string"):                                                             `[[2026-01-31T00:00:00.000000Z ["a","b"]]]`,
+		of("to_char(until, 'YYYY-MM-DD HH24:MI:SS'), due::text"):                                      "[[2026-01-31 00:00:00 2026-01-31]]",
+		of("tm::time::text, iv::interval || '', tz::time > '9:00'"):                                   "[[10:30:00 10 days true]]",
+		of("until::timestamptz at time zone 'Asia/Tokyo'"):                                            "[[2026-01-31T09:00:00]]",
+		of("extract(epoch from us), extract(day from iv)"):                                            "[[864000 10]]",
+		of("until > now() at time zone 'UTC' - interval '7 days'"):                                    "[[false]]",
+		of("date_trunc('day', now() at time zone 'utc') > until"):                                     "[[true]]",
+		of("(until::timestamptz at time zone 'UTC')::timestamp"):                                      "[[2026-01-31T00:00:00]]",
+		of("until::timestamptz at time zone 'UTC' at time zone 'Asia/Tokyo'"):                         "[[2026-01-30T15:00:00Z]]",
+		of("until::timestamp < now() at time zone 'Asia/Tokyo'"):                                      "[[true]]",
+		of("until::timestamptz at time zone 'Asia/Tokyo' < now() at time zone 'Asia/Tokyo'"):          "[[true]]",
+		"select extract(minute from us), extract(second from us), us::interval::string from table(d)": "[[2 3 1 day 01:02:03]]",
+		`select bits = '\x05', bits::string from table(b)`:                                            `[[true \x05]]`,
+		"select tm::text from table(bare) where value like '%7.5%'":                                   "[[09:00:00.000000]]",
 	} {
 		if got := m.outcome(statement); got != want {
 			t.Errorf("%s, strict: got %s, want %s", statement, got, want)
@@ -111,6 +125,31 @@ func TestKeysElementsAndInnerColumnsHaveTheirDeclaredTypes(t *testing.T) {
 	} {
 		if got := m.outcome(statement); got != "[[true]]" {
 			t.Errorf("%s: got %s", statement, got)
+		}
+	}
+}
+
+func TestARowMayLackTheKeysOfAJsonOrAMap(t *testing.T) {
+	m := start(t)
+	const mapOf = `"type":"map","keys":{"type":"string"},"values":`
+	row := func(key, field string) string {
+		return strings.NewReplacer("KEY", key, "FIELD", field).Replace(`KEY={"schema":{"type":"struct","fields":[` +
+			`{"field":"doc","type":"string","name":"io.debezium.data.Json"},{"field":"m",` + mapOf + `{"type":"int32"}},` +
+			`{"field":"ms","type":"array","items":{` + mapOf + `{"type":"int32"}}},` +
+			`{"field":"byName",` + mapOf + `{"type":"struct","fields":[{"field":"FIELD","type":"int32"}]}}]},` +
+			`"payload":{"doc":"{\"KEY\":{\"z\":1}}","m":{"KEY":1},"ms":[{"KEY":1}],"byName":{"a":{"FIELD":1}}}}`)
+	}
+	m.write("t", row("k1", "st"), row("k2", "state"))
+	m.Strict = true
+	for statement, want := range map[string]string{
+		"select count(doc->'k1'), count(doc->'k1'->>'z') from table(t)":                 "[[1 1]]",
+		"select count(coalesce(doc, '{}'::jsonb)->'k1') from table(t)":                  "[[1]]",
+		"select count(s.doc->'k1'), count(s.m.k1) from (select doc, m from table(t)) s": "[[1 1]]",
+		"select count(m->'k1'), count(ms->0->'k1') from table(t)":                       "[[1 1]]",
+		"select count(byName.a.st) from table(t)":                                       "has no column",
+	} {
+		if got := m.outcome(statement); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", statement, got, want)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 var storages = map[string]plan.Storage{
 	"int64": plan.StoredBigint, "long": plan.StoredBigint, "sint64": plan.StoredBigint, "sfixed64": plan.StoredBigint,
 	"float": plan.StoredFloat, "double": plan.StoredFloat, "bytes": plan.StoredBytes, "fixed": plan.StoredBytes, "array": plan.StoredArray,
+	"map": plan.StoredMap,
 }
 
 // Meaning implements plan.Type.
@@ -122,7 +123,7 @@ func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
 
 func (t protobufType) field(f protoreflect.FieldDescriptor) protobufType {
 	if f.IsMap() {
-		return protobufType{}
+		return protobufType{storage: plan.StoredMap}
 	}
 	return protobufType{f.Message(), storages[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList()}
 }
