@@ -46,7 +46,13 @@ func Load(file string) (map[string]string, error) {
 
 // Options translates the properties that all clients share: bootstrap.servers, client.id, timeouts, TLS and SASL. An admin client needs only
 // these, and streams.Config.Client takes these options. For worker.Config.Client and mirror.Runner.Client this is the default.
+//
+// Without bootstrap.servers, the options name no broker, so that streams.Config.Brokers or an earlier kgo.SeedBrokers stays in effect.
+// A client without any connects to 127.0.0.1:9092.
 func Options(properties map[string]string) ([]kgo.Opt, error) {
+	if properties["bootstrap.servers"] == "" {
+		return client.Properties(properties).OptionsWithoutServers()
+	}
 	return client.Properties(properties).Options()
 }
 

@@ -90,3 +90,18 @@ group.id=${env:MILLRACE_TEST_GROUP}`
 		t.Error("a mistyped key is accepted")
 	}
 }
+
+func TestOptionsWithoutBootstrapServersKeepTheCallersBrokers(t *testing.T) {
+	options, err := client.Options(map[string]string{"client.id": "app"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}, options...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if seeds := c.OptValue(kgo.SeedBrokers).([]string); len(seeds) != 1 || seeds[0] != "127.0.0.1:1" {
+		t.Errorf("the client starts at %v", seeds)
+	}
+}

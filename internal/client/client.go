@@ -80,10 +80,18 @@ func (p Properties) Options() ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
+	options, err := p.OptionsWithoutServers()
+	if err != nil {
+		return nil, err
+	}
+	return append(options, kgo.SeedBrokers(servers...)), nil
+}
+
+// OptionsWithoutServers is Options without bootstrap.servers.
+func (p Properties) OptionsWithoutServers() ([]kgo.Opt, error) {
 	v := values{Properties: p}
 	backoff, longest := v.duration("retry.backoff.ms", 100*time.Millisecond), v.duration("retry.backoff.max.ms", time.Second)
 	options := []kgo.Opt{
-		kgo.SeedBrokers(servers...),
 		kgo.ClientID(p.or("client.id", "millrace")),
 		kgo.SoftwareNameAndVersion("millrace", "1"),
 		// A topic that was created a moment ago is looked for again soon.
