@@ -74,7 +74,7 @@ func testMySQLUnknownZone(t *testing.T, db *mysqlDatabase) {
 		SET GLOBAL time_zone = '-05:00'`)
 	defer db.exec("SET GLOBAL time_zone = DEFAULT")
 	const byTime = "mode=timestamp; timestamp.column.name="
-	mentions(t, db.source(byTime+"wall").Err().Error(), "-5h", "Set db.timezone")
+	mentions(t, db.source(byTime+"wall").Err().Error(), "-5h", "set db.timezone=UTC")
 	for _, settings := range []string{"at", "wall; db.timezone=UTC", "wall; db.timezone=GMT-05:00"} {
 		db.source(byTime + settings).expect("1")
 	}

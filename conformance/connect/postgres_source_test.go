@@ -110,10 +110,19 @@ func testNullPositions(t *testing.T, db *database) {
 	}
 	db.exec("INSERT INTO t (v) VALUES ('b')")
 	for _, settings := range all {
-		mentions(t, db.source(settings).Err().Error(), "a row has null in", "validate.non.null=false")
-		db.source(settings + "; validate.non.null=false").expect("a")
-		db.source(settings + "; missed.rows.handling.mode=warn").expect("a")
+		s, intended := db.source(settings), db.source(settings+"; validate.non.null=false")
+		s.expect("a")
+		mentions(t, s.log.String(), "a row has null in")
+		if intended.expect("a"); intended.logged("a row has null in") {
+			t.Errorf("%s: the source warns in spite of validate.non.null=false", settings)
+		}
 	}
+}
+
+func testSourceBesideASink(_ *testing.T, db *database) {
+	db.exec(`CREATE TABLE t (id int NOT NULL, v text); INSERT INTO t VALUES (1, 'a');
+		CREATE TABLE millrace_sink_progress (v text); INSERT INTO millrace_sink_progress VALUES ('position')`)
+	db.source("mode=incrementing; incrementing.column.name=id").expect("a")
 }
 
 // London has UTC for half of the year.
@@ -121,7 +130,7 @@ func testServerZone(t *testing.T, db *database) {
 	db.exec("CREATE TABLE t (zoned timestamptz NOT NULL, local timestamp NOT NULL, v text); INSERT INTO t VALUES ('2020-01-01', '2020-01-01', 'a')")
 	const byTime = "mode=timestamp; timestamp.column.name="
 	db.exec("ALTER DATABASE " + db.name() + " SET timezone TO 'Europe/London'")
-	mentions(t, db.source(byTime+"local").Err().Error(), "Europe/London", "Set db.timezone")
+	mentions(t, db.source(byTime+"local").Err().Error(), "Europe/London", "set db.timezone=UTC")
 	for _, column := range []string{"zoned", "local; db.timezone=UTC", "local; db.timezone=Europe/London"} {
 		db.source(byTime + column).expect("a")
 	}

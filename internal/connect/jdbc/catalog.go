@@ -66,6 +66,9 @@ func selectTables(c connect.Config, database string, catalog []catalogEntry) (ou
 		if !e.visible || !hasType(types, e.kind) || len(white) > 0 && !named(white, e.relation) || named(black, e.relation) {
 			continue
 		}
+		if e.Name == progressTable && len(white) == 0 {
+			continue
+		}
 		included, err := include.matching(database, e.relation)
 		if err != nil {
 			return nil, err

@@ -36,14 +36,15 @@ func (s *source) hidesTransactions(t *table, cause, remedy string) error {
 // unknownZone is the error for a timestamp column without a time zone, if the server does not use UTC and db.timezone is not set.
 func unknownZone(serverZone, columnType string) error {
 	return errorf(fatal, "the server's time zone %s, so a %s may have local time or UTC, and the wrong choice shifts times and can miss "+
-		"rows. Set db.timezone to the zone of the values. A connector that has run without it has read them as UTC", serverZone, columnType)
+		"rows. If this connector has already read rows, set db.timezone=UTC, as which it has stored its position; with another zone it "+
+		"would skip rows, unless you reset its offsets. Otherwise set db.timezone to the zone of the values", serverZone, columnType)
 }
 
 // nullCheckInterval limits the cost of checkNullRows, which may scan a table. A late check loses nothing, because the rows stay.
 const nullCheckInterval = time.Minute
 
-// checkNullRows looks for a row that the source would never read, because it has no position. Most columns that allow null never have
-// one, so the column's definition is no reason to stop.
+// checkNullRows reports a row that the source does not read, because it has no position. A stop would save nothing, because the row is
+// read once it gets one, and would hold up the task's other tables.
 func (s *source) checkNullRows(t *table, l *layout) error {
 	if t.from == nil || nonNull.IsSet(s.c) || time.Since(t.nullsChecked) < nullCheckInterval {
 		return nil
@@ -56,13 +57,17 @@ func (s *source) checkNullRows(t *table, l *layout) error {
 		return nil
 	}
 	q := &selection{layout: l}
-	for _, name := range columns {
-		q.where(l.db.quote(name) + " IS NULL")
+	if len(l.times) > 0 {
+		q.where(l.changed() + " IS NULL")
+	} else {
+		q.where(l.db.quote(l.id) + " IS NULL")
 	}
 	p, found, err := s.newest(t, q)
 	if err == nil && found && p.time == "" && (len(l.times) > 0 || p.idBound == atNullID) { // in MySQL, IS NULL also finds zero dates
-		err = s.mayMissRows(t, "a row has null in "+strings.Join(columns, " and "),
-			"Give such rows a new id or the current time, or set validate.non.null=false to leave them out")
+		cause := "a row has null in " + strings.Join(columns, " and ")
+		s.warnOnce(t, "rows are left out", "cause", cause)
+		s.t.ReportLoss(connect.Loss{Subject: t.topic, Cause: "null position", Text: "The topic " + t.topic + " lacks rows, because " + cause +
+			". If that is intended, set validate.non.null=false. Otherwise give such rows a new id or the current time."})
 	}
 	if err == nil {
 		t.nullsChecked = time.Now()

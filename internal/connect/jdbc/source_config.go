@@ -60,7 +60,7 @@ var (
 			"Rows of a transaction that takes longer can be missed.", connect.AtLeast(-1), connect.Lenient())
 	nonNull = connect.Optional("validate.non.null", false,
 		"Whether the task fails if a table's incrementing column, or all its timestamp columns, allow null. Not set: it logs a warning, "+
-			"and fails if a row has null there.",
+			"and raises a finding if a row has null there.",
 		connect.NullDefault(), connect.Lenient())
 
 	whitelist   = connect.Optional("table.whitelist", []string(nil), "The tables, as TABLE or SCHEMA.TABLE. Empty: all.")
