@@ -63,8 +63,9 @@ func (a *api) CheckRemoteConfig(props map[string]string) error {
 	if what == "" {
 		return nil
 	}
-	const text = "%s opens files of the worker, and the caller is on another machine and has not authenticated. Name the directories that " +
-		"connectors may use in the worker's %s (--connect-files of millrace up), or require authentication."
+	const text = "%s opens files of the worker, and the caller is on another machine and has not authenticated. A request through a " +
+		"proxy, or in HTTP/1.0, counts as such. Name the directories that connectors may use in the worker's %s " +
+		"(--connect-files of millrace up), or require authentication."
 	return &rest.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(text, what, file.Directories.Info().Name)}
 }
 

@@ -129,9 +129,10 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 	v, err = m.fit("the value", s.schema, m.shaped(s.guide, v, &found), c.json.replaceNull)
 	if err == nil && found.loses {
 		if !c.dropsUnknown {
-			return connect.Datum{}, connect.Fatal(fmt.Errorf("a record of %s has the property %.100q, which its JSON Schema does not declare, "+
-				"so the sink would not get it. To keep it, declare it in the producer's schema, and produce such records again. To drop it, set "+
-				"value.converter.json.fail.unknown.properties=false (or key.converter.json.fail.unknown.properties)", topic, found.lost))
+			return connect.Datum{}, connect.Fatal(fmt.Errorf("a record of %s has the property %.100q, which its JSON Schema does not declare "+
+				"by name, so the sink would not get it. To drop it, set value.converter.json.fail.unknown.properties=false (or the same "+
+				"for key.converter) where that converter is set: in the connector, or else in the worker's file. To keep it, declare it in "+
+				"the producer's schema, produce such records again, and move the sink's offsets past the old ones", topic, found.lost))
 		}
 		c.Lose(topic, undeclared, "have properties that their JSON Schema does not declare, which the converter has dropped. "+
 			"Add them to the schema.")

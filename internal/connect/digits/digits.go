@@ -123,7 +123,7 @@ func (f Format) visit(d connect.Datum, found func(*probe)) {
 func (f Format) CheckKey(r *connect.SinkRecord) (err error) {
 	f.visit(r.Key, func(p *probe) {
 		err = fmt.Errorf("%s of the record %s has more than %s, which is all that the sink keeps, so different keys could become equal. "+
-			"Make it a string with the Cast transform", strings.TrimPrefix(p.path+" in the key", " in "), r.Mark, p.kept)
+			"Make it a string with the Cast transform and its time.precision.mode=exact", strings.TrimPrefix(p.path+" in the key", " in "), r.Mark, p.kept)
 	})
 	return err
 }
