@@ -1,6 +1,7 @@
 -- set snapshot.mode=no_data
 -- set transforms=u
 -- set transforms.u.type=io.debezium.transforms.ExtractNewRecordState
+-- set transforms.u.replace.null.with.default=true
 -- set transforms.u.delete.tombstone.handling.mode=rewrite
 -- set transforms.u.add.fields=op,table,file,source.ts_ms:at
 -- set transforms.u.add.headers=db,op
