@@ -482,7 +482,7 @@ func TestAGroupThatWasDeletedOnTheWayStopsAPlannedPromotion(t *testing.T) {
 		w.failOver("C")
 		_, err := b.admin.DeleteGroup(t.Context(), "g")
 		w.must(err)
-		if v, mismatches := w.failOver("C"); v.Refusal == "" || !strings.Contains(mismatches, "reset or deleted in B") {
+		if v, mismatches := w.failOver("C"); v.Refusal == "" || !strings.Contains(mismatches, "it was deleted in B") {
 			t.Errorf("got the refusal %q with %s", v.Refusal, mismatches)
 		}
 	})

@@ -110,14 +110,14 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			kind = copyrules.KindShareGroups
 		}
 		switch move := p.move(); {
-		case c.transit.ends(p):
-		case c.transit.owns(p):
+		case p.endsIn(c.transit):
+		case p.belongsTo(c.transit):
 			level = unchecked
 			why = fmt.Sprintf("it has run in %s, which is not promoted, so it is not moved there, and its offset from %s is not handed over; "+
 				"add it to groups.exclude if each region has its own group of that name, or else promote %[1]s first", c.Target, c.Source)
-		case c.transit != nil && move == reconcile.Ignore:
+		case c.transit != nil && move == reconcile.Ignore && p.to.At == reconcile.NoOffset:
 			level = unchecked
-			why = fmt.Sprintf("it was reset or deleted in %s, so its offset from %s is not handed over; add it to groups.exclude, or "+
+			why = fmt.Sprintf("it was deleted in %s, so its offset from %s is not handed over; add it to groups.exclude, or "+
 				"accept the difference, and reset the group in the promoted region before you start it", c.Target, c.Source)
 		case p.runsBehind() && (c.promoting || !p.from.members):
 			level = c.blockerIfFailoverExpected()

@@ -196,9 +196,7 @@ func (f *promotedFlow) direct() bool { return len(f.onward) == 0 }
 func (f *promotedFlow) skipped() bool { return !f.direct() && f.status.Err != nil && !f.behind }
 
 // missesPromotedRegion reports whether the copies of a topic do not travel on to the promoted region.
-func (f *promotedFlow) missesPromotedRegion(topic string) bool {
-	return slices.ContainsFunc(f.onward, func(next Flow) bool { return !next.selectsTopic(topic, false) })
-}
+func (f *promotedFlow) missesPromotedRegion(topic string) bool { return !allSelect(f.onward, topic) }
 
 // routesTo returns the flows by which the records of each region reach a region, the shortest routes first. Routes of several flows
 // exist only in provenance mode, where a topic keeps its name.
@@ -246,7 +244,7 @@ func (r *Runner) newPromotion(ctx context.Context, region string, options Promot
 		}
 		f.cutoff.ignores = f.missesPromotedRegion
 		p.flows = append(p.flows, f)
-		if f.transit, err = newTransit(f); err != nil {
+		if f.transit, err = newTransit(route); err != nil {
 			p.Close()
 			return nil, err
 		}

@@ -53,7 +53,7 @@ func (g *groupSync) commit(ctx context.Context, positions []*groupPosition) (mov
 	byGroup := map[string][]offsetMove{}
 	for _, p := range positions {
 		switch move := p.move(); {
-		case move < reconcile.Forward, claim.By != promoter && p.heldBack(), g.transit.ends(p), g.transit.owns(p):
+		case move < reconcile.Forward, claim.By != promoter && p.heldBack(), p.endsIn(g.transit), p.belongsTo(g.transit):
 		case claim.By != promoter && p.to.entry.Intent.Excludes(claim.By, time.Now().UnixMilli()): // a promotion does not wait for a lost flow
 		default:
 			due = append(due, p)

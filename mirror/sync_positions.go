@@ -63,6 +63,14 @@ func (p *groupPosition) move() reconcile.Move {
 // region and only be stopped for a while. Its members would never get the records that the move skips.
 func (p *groupPosition) heldBack() bool { return p.share && p.movesLocalOffset() }
 
+// endsIn reports whether the offset would not travel beyond a region on the way to the promoted one. t is nil for any other target.
+func (p *groupPosition) endsIn(t *transit) bool { return t != nil && !t.passesOn(p.group, p.to.Topic) }
+
+// belongsTo reports whether a move would replace an offset of what may be the own group of a region on the way.
+func (p *groupPosition) belongsTo(t *transit) bool {
+	return t != nil && (p.share || !t.syncsOffsets) && p.movesLocalOffset()
+}
+
 // movesLocalOffset reports whether the move would change an offset that the target's own clients have committed.
 func (p *groupPosition) movesLocalOffset() bool {
 	return p.move() >= reconcile.Forward && p.to.entry.Local() && p.to.At != reconcile.NoOffset && p.to.At != p.offer.Resume
