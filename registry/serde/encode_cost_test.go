@@ -69,9 +69,7 @@ func BenchmarkEncode(b *testing.B) {
 }
 
 func TestAllocationsPerEncodedRecord(t *testing.T) {
-	if testrun.Race {
-		t.Skip("the race detector empties the pools")
-	}
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector empties the pools
 	for _, e := range encodings(t) {
 		var err error
 		if got := samples.Allocations(func() { err = e.run() }); got > e.allocations || err != nil {

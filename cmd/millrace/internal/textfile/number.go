@@ -18,7 +18,7 @@ func number(text string, decimal byte) (plain string, is bool) {
 	if !negative {
 		unsigned = strings.TrimPrefix(text, "−")
 	}
-	first, rest := cutDigits(unsigned)
+	first, rest := splitDigits(unsigned)
 	if first == "" || first[0] == '0' && first != "0" {
 		return "", false
 	}
@@ -27,7 +27,7 @@ func number(text string, decimal byte) (plain string, is bool) {
 	}
 	whole, fraction := text[:len(text)-len(rest)], ""
 	if rest != "" && rest[0] == decimal {
-		if fraction, rest = cutDigits(rest[1:]); fraction == "" {
+		if fraction, rest = splitDigits(rest[1:]); fraction == "" {
 			return "", false
 		}
 	}
@@ -42,8 +42,8 @@ func number(text string, decimal byte) (plain string, is bool) {
 	return plainWhole.Replace(whole) + "." + fraction + rest, true
 }
 
-// cutDigits splits a text after its leading digits.
-func cutDigits(text string) (digits, rest string) {
+// splitDigits splits a text after its leading digits.
+func splitDigits(text string) (digits, rest string) {
 	n := 0
 	for n < len(text) && '0' <= text[n] && text[n] <= '9' {
 		n++
@@ -55,7 +55,7 @@ func cutDigits(text string) (digits, rest string) {
 func skipThousands(text string, decimal byte) string {
 	for text != "" && text[0] != decimal {
 		mark, size := utf8.DecodeRuneInString(text)
-		group, rest := cutDigits(text[size:])
+		group, rest := splitDigits(text[size:])
 		if len(group) != 3 || !strings.ContainsRune(thousandsMarks, mark) {
 			break
 		}
@@ -68,6 +68,6 @@ func isExponent(text string) bool {
 	if len(text) < len("e+0") || text[0] != 'e' && text[0] != 'E' || text[1] != '+' && text[1] != '-' {
 		return false
 	}
-	_, rest := cutDigits(text[2:])
+	_, rest := splitDigits(text[2:])
 	return rest == ""
 }
