@@ -59,7 +59,9 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if !again {
 		l.warnOfGuessedStart(v, local)
 		p.trimmed.firstLeader.Store(len(found.segments) == 0 && len(found.marks) == 0 && !l.knewEarlierEpochs)
-		if len(found.segments) == 0 && !found.hasMark(startSuffix) {
+		// A start above this leader's is one that it drops. It then uploads records that the former leader has deleted, as the first does.
+		keptStart := func(m mark) bool { return m.suffix == startSuffix && m.offset <= max(local.Start, v.floor.offset) }
+		if len(found.segments) == 0 && !slices.ContainsFunc(found.marks, keptStart) {
 			p.trimmed.bound.Store(local.InitialEnd)
 		}
 	}

@@ -40,6 +40,13 @@ func TestSeedsOfRivalsOutsideTheModel(t *testing.T) {
 	runSeeds(t, Options{Mode: OutsideModel, Rivals: true})
 }
 
+// In this run, a leader drops the start of a predecessor whose retention had run ahead, and that one leads again during the first uploads.
+func TestALeaderThatDropsAStartMarksItsBound(t *testing.T) {
+	if _, err := run(t, 3155798907, Options{}); err != nil {
+		t.Error(err)
+	}
+}
+
 // runSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
 func runSeeds(t *testing.T, o Options) {
 	const enough, maxFailures = 200, 10
