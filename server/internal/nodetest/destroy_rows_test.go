@@ -198,7 +198,7 @@ var destructions = map[string]destruction{
 	"quorum.Store.Retain":                {anotherCopy, "the next snapshot was read whole just before"},
 	"quorum.Store.StoreReceivedSnapshot": {noRecords, "a partial file"},
 	"quorum.AdoptFirstSnapshot":          {noRecords, "a partial file"},
-	"quorum.fetchSnapshot":               {noRecords, "a partial file"},
+	"quorum.downloadSnapshot":            {noRecords, "a partial file"},
 	"quorum.finalizeSnapshot":            {raftQuorum, "a snapshot of the same offset and epoch has the same content, and this one was read whole"},
 	"quorum.writeSnapshot":               {raftQuorum, "a snapshot of the same offset and epoch has the same content"},
 	"quorum.Join":                        {noRecords, "a marker"},
