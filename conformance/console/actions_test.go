@@ -115,7 +115,7 @@ func TestABadRecordIsShownAndSkipped(t *testing.T) {
 func (p *tab) hold(ending string) (release func()) {
 	until[bool](p, "hold requests", `(() => {
   const fetch = window.fetch, gate = new Promise(resolve => { window.release = resolve })
-  window.fetch = (url, options) => url.endsWith(`+quote(ending)+`) ? gate.then(() => fetch(url, options)) : fetch(url, options)
+  window.fetch = (url, options) => url.split('?')[0].endsWith(`+quote(ending)+`) ? gate.then(() => fetch(url, options)) : fetch(url, options)
   return true
 })()`)
 	return func() { until[bool](p, "release requests", "window.release() ?? true") }

@@ -84,7 +84,7 @@ func TestTheGroupOfAStoppedSink(t *testing.T) {
 	run("1\n2\n3\n", "produce orders -p 1")
 	p := open(t, web)
 	p.visit("/")
-	p.see("3 records in partitions without a commit", "Resume or restart the connector")
+	p.see("3 records in partitions without a commit", "shows the connector, resume or restart it")
 	p.gone("group delete")
 	p.visit("/groups")
 	p.see("no consumers")

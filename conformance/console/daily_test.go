@@ -165,12 +165,12 @@ func TestPartitionsWithoutACommitStandBesideTheLag(t *testing.T) {
 
 	p.click("Reset offsets")
 	p.click("Preview")
-	p.see("New offsets for 3 partitions of 3")
+	p.see("The offsets change in 3 partitions of 3")
 	p.click("Cancel")
 	p.tick("Include the partitions without a commit")
 	p.pictures("reset-choice")
 	p.click("Preview")
-	p.see("New offsets for 1 partition of 1", "This reset leaves out partitions 1, 2 of events")
+	p.see("The offsets change in 1 partition of 1", "This reset leaves out partitions 1, 2 of events")
 	p.click("Reset offsets")
 	p.see("Its lag is 10 records, and 20 records in partitions without a commit.")
 }

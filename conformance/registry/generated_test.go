@@ -21,7 +21,11 @@ func TestGeneratedSchemasKeepIndexesAndBranches(t *testing.T) {
 	}
 	converters := map[string]connect.Converter{}
 	for format, class := range map[string]connect.ConverterClass{"protobuf": convert.Protobuf, "json": convert.JSONSchema} {
-		if converters[format], err = class.New(connect.Config{}.With("schema.registry.url", url), connect.ForValue); err != nil {
+		c := connect.Config{}.With("schema.registry.url", url)
+		if format == "protobuf" {
+			c = c.With("protobuf.index.counts.maps", "true") // as the serializer for Python does
+		}
+		if converters[format], err = class.New(c, connect.ForValue); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -55,6 +55,10 @@ func tame(random *definitions.Random, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.PartitionRecord:
 		m.Link, m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered = 0, 0, 0, 0, false, false
+	case *wire.RegisterBrokerRecord:
+		m.Distrusted = false
+	case *wire.BrokerRegistrationChangeRecord:
+		m.Trusted = false
 	case *wire.OffsetCommitValue:
 		m.Linked = false
 	case *wire.StreamsGroupMetadataValue:
