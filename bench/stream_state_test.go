@@ -120,7 +120,9 @@ func copyRecords(b *testing.B, addr string, records int) {
 		fetches := client.PollFetches(b.Context())
 		check(b, fetches.Err())
 		records -= fetches.NumRecords()
-		fetches.EachRecord(func(r *kgo.Record) { client.Produce(b.Context(), &kgo.Record{Topic: "out", Key: r.Key, Value: r.Value}, written) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			client.Produce(b.Context(), &kgo.Record{Topic: "out", Key: r.Key, Value: r.Value}, written)
+		})
 	}
 	check(b, client.Flush(b.Context()))
 }

@@ -35,7 +35,7 @@ func poster(t testing.TB, records int) func() {
 
 func TestAllocationsPerRecord(t *testing.T) {
 	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector empties the pools
-	const records, want = 1000, 9 // they include those of the broker
+	const records, want = 1000, 9                          // they include those of the broker
 	if got := samples.Allocations(poster(t, records)) / records; got > want {
 		t.Errorf("%v allocations for each record, want at most %v", got, want)
 	}
