@@ -259,7 +259,11 @@ func (j *job) scan(now time.Time, opensLeft *int) *State {
 		}
 		*opensLeft--
 	}
+	outdated := log.Config().MinCompactionLagMs != config.MinCompactionLagMs // a log gets new settings a moment after its topic
 	s := j.measure(config, now)
+	if outdated {
+		j.rescanAt = 0
+	}
 	j.config, j.endOffset, j.highWatermark = config, end, high
 	j.state.Store(s)
 	if closed && !s.due {

@@ -73,6 +73,21 @@ func TestRetryAfterTheClockWasSetBack(t *testing.T) {
 	}
 }
 
+// A topic gets new settings a moment before its logs do.
+func TestAScanDuringAChangeOfTheLagIsRepeated(t *testing.T) {
+	j, cold := &job{cleaner: New(Options{Now: func() time.Duration { return 0 }}), log: dirtyLog(t)}, maxClosedLogsPerScan
+	log := j.log.Records()
+	changed := log.Config()
+	former := changed
+	former.MinCompactionLagMs = time.Hour.Milliseconds()
+	log.SetConfig(former)
+	j.scan(time.Now(), &cold)
+	log.SetConfig(changed)
+	if !j.scan(time.Now(), &cold).due {
+		t.Error("the log waits for its next write")
+	}
+}
+
 func TestADirectoryGetsTheThreadThatAnotherHasFinishedWith(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := dirtyLog(t), dirtyLog(t)
