@@ -31,7 +31,8 @@ func avroFormat(t *testing.T, registryURL string) format {
 	client, err := sr.NewClient(sr.URLs(registryURL))
 	check(t, err)
 	check(t, client.SetCompatibility(t.Context(), sr.SetCompatibility{Level: sr.CompatNone})[0].Err)
-	settings := []string{"converter=io.confluent.connect.avro.AvroConverter", "converter.schema.registry.url=" + registryURL}
+	settings := []string{"converter=io.confluent.connect.avro.AvroConverter", "converter.schema.registry.url=" + registryURL,
+		"converter.ignore.default.for.nullables=false"} // Confluent's default
 	return format{"avro", settings, func(b []byte) string {
 		registered, err := client.SchemaByID(t.Context(), int(binary.BigEndian.Uint32(b[1:])))
 		check(t, err)
