@@ -282,11 +282,7 @@ func fillStreams(b *testing.B, client *kgo.Client, topology, from string, record
 			}
 			r.Value = r.Value[:len(r.Value)-1]
 		}
-		client.Produce(b.Context(), r, func(_ *kgo.Record, err error) {
-			if err != nil {
-				b.Error(err)
-			}
-		})
+		client.Produce(b.Context(), r, failOnError(b))
 	}
 	if err := client.Flush(b.Context()); err != nil {
 		b.Fatal(err)
