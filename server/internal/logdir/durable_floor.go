@@ -86,7 +86,7 @@ type durableFloor struct {
 	hasPendingEndMarkers atomic.Bool
 	// rewrittenSize is the size of the file after the last rewrite.
 	rewrittenSize int64
-	// torn is how many entries at the end of the file a crash left incomplete.
+	// torn is how many entries a power loss left incomplete or unwritten.
 	torn int
 	// savesStarts is true if the process that wrote the file saved log start offsets before it deleted segments.
 	savesStarts bool
@@ -105,7 +105,7 @@ type durableFloor struct {
 }
 
 // readDurableFloorFile reads the durable floors of a directory. It does not open the file for writing; the method rewrite does that. The
-// result bad counts the entries with a wrong checksum, except those at the end of the file, which a crash may have torn.
+// result bad counts the entries with a wrong checksum, except those that a power loss may have torn.
 func readDurableFloorFile(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
 	f = &durableFloor{fs: fsys, path: path.Join(dir, durableFloorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
@@ -177,14 +177,20 @@ func parseCacheMarks(data []byte) map[kafka.TopicIDPartition]struct{} {
 	return cached
 }
 
-// eachFloor calls do for every entry with a correct checksum. The result bad counts the invalid entries before the last valid one,
-// and the result torn counts the invalid entries after it.
+// eachFloor calls do for every entry with a correct checksum. The result torn counts the invalid entries that a power loss can leave:
+// those after the last valid one, and those of zeros, because a later page of the file may reach the disk before an earlier one. The
+// result bad counts the other invalid entries.
 func eachFloor(data []byte, do func(log kafka.TopicIDPartition, flushed int64)) (bad, torn int) {
 	if len(data) < floorHeaderSize {
 		return 0, 0
 	}
+	zeros := 0
 	for rest := data[floorHeaderSize:]; len(rest) >= floorEntrySize; rest = rest[floorEntrySize:] {
 		e := rest[:floorEntrySize]
+		if [floorEntrySize]byte(e) == [floorEntrySize]byte{} {
+			zeros++
+			continue
+		}
 		if crc32.Checksum(e[:28], castagnoli) != binary.BigEndian.Uint32(e[28:]) {
 			torn++
 			continue
@@ -193,7 +199,7 @@ func eachFloor(data []byte, do func(log kafka.TopicIDPartition, flushed int64)) 
 		key := kafka.TopicIDPartition{TopicID: kafka.TopicID(e[:16]), Partition: int32(binary.BigEndian.Uint32(e[16:]))}
 		do(key, int64(binary.BigEndian.Uint64(e[20:])))
 	}
-	return bad, torn
+	return bad, torn + zeros
 }
 
 func appendFloorHeader(b []byte) []byte {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math/rand/v2"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -339,5 +340,27 @@ func TestQueuedFloorOfAChangedLog(t *testing.T) {
 			floors, _ := ReadDurableFloors(mem, "d1")
 			check(t, name, floors[l.key()], c.want)
 		})
+	}
+}
+
+// TestAPowerLossCorruptsNoFloor: the entries since the last fsync can reach the disk in any order of their pages, which is no damage.
+func TestAPowerLossCorruptsNoFloor(t *testing.T) {
+	const synced, unsynced = 100, 400 // together they fill four pages
+	mem := vfs.NewMem()
+	f := &durableFloor{fs: mem, path: durableFloorFile}
+	check(t, "rewrite", f.rewrite(func(b []byte) []byte { return b }), nil)
+	defer f.close()
+	for flushed := range int64(synced + unsynced) {
+		check(t, "append", f.append(func(b []byte) []byte { return appendDurableFloor(b, idT, 0, flushed) }), nil)
+		if flushed == synced {
+			check(t, "sync", f.sync(), nil)
+		}
+	}
+	for seed := range uint64(100) {
+		disk := mem.CrashClone(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(seed, 0))})
+		_, floors, bad, err := readDurableFloorFile(disk, ".")
+		if floor := floors[kafka.TopicIDPartition{TopicID: idT}]; floor < synced || bad != 0 || err != nil {
+			t.Errorf("seed %d: the durable floor is %d, %d entries are corrupt, and the error is %v", seed, floor, bad, err)
+		}
 	}
 }

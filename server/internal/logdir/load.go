@@ -74,7 +74,7 @@ func (d *Dir) readLoadState() (*loadState, error) {
 			"an incomplete write; check the disk, and run `millrace cluster verify`", "dir", d.Path, "entries", bad)
 	}
 	if floor.torn > 0 {
-		d.log.Info("ignoring incomplete entries at the end of the flushed-offset checkpoint, which are expected after a power loss",
+		d.log.Info("ignoring incomplete entries of the flushed-offset checkpoint, which are expected after a power loss",
 			"dir", d.Path, "entries", floor.torn)
 	}
 	floor.retryOnFDLimit = d.RetryOnFDLimit

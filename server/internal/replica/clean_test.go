@@ -239,7 +239,9 @@ func TestPowerCutsWhileCompacting(t *testing.T) {
 					}
 				}
 			}
-			check(t, "damage", n.m.Dirs()[0].Damage, 0)
+			if damage := n.m.Dirs()[0].Damage; damage != 0 {
+				t.Errorf("seed %d, cut %d at the sync of %s: damage was found %d times:\n%s", seed, i, c.what, damage, n.logs.String())
+			}
 			n.close()
 		}
 	}
