@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,14 +30,15 @@ func (s *ticker) Poll(context.Context) ([]connect.SourceRecord, error) {
 	return []connect.SourceRecord{{From: s.from, At: connect.Fields{"n": s.n}}}, nil
 }
 
-// severed is a connection to a cluster that goes away when a position is written: the worker cannot know whether it has arrived.
+// severed is a connection to a cluster that goes away when a certain record is written: the worker cannot know whether it has arrived.
 type severed struct {
 	net.Conn
+	key  string // a part of the record's key
 	away *atomic.Bool
 }
 
 func (c severed) Write(b []byte) (int, error) {
-	if bytes.Contains(b, []byte(`["ticks",`)) {
+	if bytes.Contains(b, []byte(c.key)) {
 		c.away.Store(true)
 	}
 	if c.away.Load() {
@@ -46,6 +49,11 @@ func (c severed) Write(b []byte) (int, error) {
 
 func TestAWorkerStopsWhileItsClusterIsAway(t *testing.T) {
 	t.Parallel()
+	t.Run("after a position", func(t *testing.T) { stopWhileAway(t, `["ticks",`, "disabled") })
+	t.Run("after the leader's transactional write", func(t *testing.T) { stopWhileAway(t, "connector-ticks", "enabled") })
+}
+
+func stopWhileAway(t *testing.T, key, exactlyOnce string) {
 	c := kafkatest.Start(t)
 	var away atomic.Bool
 	source := connect.Source{Class: "com.example.Ticker", Version: "1", Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
@@ -53,17 +61,19 @@ func TestAWorkerStopsWhileItsClusterIsAway(t *testing.T) {
 	}}
 	n := start(t, c, map[string]string{"group.id": "g", "config.storage.topic": "configs", "offset.storage.topic": "offsets", "status.storage.topic": "statuses",
 		"config.storage.replication.factor": "1", "offset.storage.replication.factor": "1", "status.storage.replication.factor": "1",
-		"task.shutdown.graceful.timeout.ms": "100", "offset.flush.timeout.ms": "100"}, source, func(w *worker.Config) {
+		"task.shutdown.graceful.timeout.ms": "100", "offset.flush.timeout.ms": "100", "exactly.once.source.support": exactlyOnce}, source, func(w *worker.Config) {
 		w.Kafka = []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			if away.Load() {
 				return nil, errors.New("the cluster is away")
 			}
 			conn, err := c.Dialer()(ctx, network, address)
-			return severed{conn, &away}, err
+			return severed{conn, key, &away}, err
 		})}
 	})
-	n.put("ticks", map[string]string{"connector.class": "Ticker"})
-	await(t, "a position", away.Load)
+	put := httptest.NewRequestWithContext(t.Context(), "PUT", n.url+"/connectors/ticks/config", strings.NewReader(`{"connector.class": "Ticker"}`))
+	put.Header.Set("Content-Type", "application/json")
+	go n.Handler().ServeHTTP(httptest.NewRecorder(), put) // it may get no response
+	await(t, "the record", away.Load)
 	ended := make(chan struct{})
 	go func() { n.Close(); close(ended) }()
 	select {

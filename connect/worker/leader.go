@@ -102,8 +102,10 @@ func (l *leaderLog) write(ctx context.Context, records []herder.Record) (last in
 	if err := l.claim(ctx); err != nil {
 		return 0, err
 	}
+	// The client never gives up a record that may have reached a broker, so only closing it ends the wait for a cluster that is away.
+	keepOpen := context.AfterFunc(ctx, l.client.Close)
 	defer func() {
-		if err != nil { // the next claim ends what is open
+		if !keepOpen() || err != nil { // the next claim ends what is open
 			l.drop()
 		}
 	}()
