@@ -193,6 +193,7 @@ func TestWhatPeopleWrite(t *testing.T) {
 		{date, `"12/24/2026"`, `is no date; write it as "2026-12-24"`},
 		{`["long", ` + date + `]`, `"2022-01-08"`, `{"int":"2022-01-08"}`},
 		{twins, `{"B": {"at": "2026-12-24T09:30:00Z"}}`, `{"B":{"at":"2026-12-24T09:30:00.000000Z"}}`},
+		{`["null", {"type": "map", "values": ` + date + `}]`, `{"": "2022-01-08"}`, `{"f":{"":"2022-01-08"}}`},
 	} {
 		s := schemaOf(t, record(c.schema))
 		got, err := s.Encode(nil, []byte(`{"f":`+c.text+`}`), new(work.Account))

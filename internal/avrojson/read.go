@@ -225,7 +225,7 @@ func (r *reader) memberTypes(n *avro.SchemaNode, v map[string]any) (func(name st
 			return slices.ContainsFunc(tagsOf(n), func(name string) bool {
 				member, has := v[name]
 				_, nested := member.(map[string]any)
-				return has && (nested || !isObject(n))
+				return has && name != "" && (nested || !isObject(n)) // most types have no name, and a map may have an empty key
 			})
 		})
 		if tagged != &none {
