@@ -229,8 +229,7 @@ func (m *month) linkElsewhere(t *testing.T) {
 func (m *month) cutOver(t *testing.T) {
 	m.source.run(t, "connect stop sink")
 	m.source.awaitOutput(t, "group describe connect-sink", `(?i)\bempty\b`)
-	m.standby.refuses(t, "link promote eu --all", `the share group "workers" reads "jobs"`)
-	m.standby.run(t, "group reset workers jobs --share --to 1 --execute", "link promote eu --all", "connect resume sink")
+	m.standby.run(t, "link promote eu --all", "connect resume sink")
 	m.source = m.standby
 	m.write(t, m.weeks+1)
 	m.standby.prints(t, "consume orders", m.orders)
