@@ -138,13 +138,9 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 		}
 		r.lostFrames = r.lostFrames || s.missing.corrupt+s.missing.torn > 0
 	}
-	bad = newest.missing.corrupt
-	// If the newest run has nearly filled its half, the journal may have switched to the older half just before the crash. A torn
-	// write can then have overwritten any frames there, so they do not count as corrupt.
-	if older := scans[0]; older != newest && newest.end+journalWriteMax < journalHalfBytes {
-		bad += older.missing.corrupt + older.missing.torn
-	}
-	return bad, nil
+	// The journal may have switched to the older half just before the crash, even if the newest run is short. A torn write can then have
+	// overwritten frames there, so they do not count as corrupt. A log that lacks their records ends below its durable floor.
+	return newest.missing.corrupt, nil
 }
 
 // readEndMarkers adds the end markers in one journal file to those from the file of durable floors. An end marker cancels the entries of a

@@ -118,7 +118,7 @@ func TestWhichMissingFramesAreCorrupt(t *testing.T) {
 		"before a later round":               {nil, []int{short, -full, short, short}, 1},
 		"before a later, torn round":         {nil, []int{-full, short, -full, short}, 1},
 		"further back than a round reaches":  {nil, append([]int{-full}, fullHalf[:10]...), 1},
-		"in the older half":                  {[]int{short, -full, short}, []int{short}, 1},
+		"overwritten after an early switch":  {[]int{short, -short, short}, []int{short}, 0},
 		"overwritten by the next run":        {[]int{short, -short, short}, fullHalf, 0},
 	} {
 		mem := vfs.NewMem()
