@@ -133,6 +133,11 @@ func (e *exporter) run() (*Moved, error) {
 			return nil, err
 		}
 	}
+	for _, l := range landings {
+		if err := n.wholeAfterReplay(e.transfer.ctx, fsys, l); err != nil {
+			return nil, err
+		}
+	}
 	ids := n.directoryIDs(landings, e.o.To, metadataTo)
 	records, leftOut := n.kafkaRecords(n.changes(landings, ids))
 	moved.LeftOut = append(moved.LeftOut, leftOut...)

@@ -42,7 +42,8 @@ type stoppedDir struct {
 	epoch int64 // of the broker that stopped cleanly
 	// holds is true for a log directory, and false for a directory that has only the metadata log. A log directory has logs, or had them before
 	// an interrupted import moved them.
-	holds bool
+	holds  bool
+	floors floors // set by whole
 }
 
 const startsCheckpoint = "log-start-offset-checkpoint"
@@ -286,7 +287,7 @@ func (s *stopped) hasLeft(d *stoppedDir, tp kafka.TopicPartition) bool {
 // checkpoint returns the entries of a checkpoint of d, whose logs have arrived in the directory to.
 func (d *stoppedDir) checkpoint(fsys vfs.FS, name, to string) (entries []commitlog.CheckpointEntry, err error) {
 	if name != startsCheckpoint {
-		return commitlog.ReadCheckpoint(fsys, path.Join(d.path, name))
+		return logdir.ReadCheckpoint(fsys, path.Join(d.path, name))
 	}
 	starts, _, err := logdir.ReadLogStartOffsets(fsys, d.path)
 	for tp := range starts {

@@ -29,6 +29,7 @@ func (s *stopped) whole(ctx context.Context, fsys vfs.FS) error {
 		if err := c.readFloors(d.path, journal); err != nil {
 			return err
 		}
+		d.floors = c.floors[d.path]
 		for _, name := range d.logs {
 			dirs[name] = path.Join(d.path, name)
 		}
@@ -42,6 +43,24 @@ func (s *stopped) whole(ctx context.Context, fsys vfs.FS) error {
 			if err := cmp.Or(ctx.Err(), s.wholeReplica(c, t, tp, dirs[tp.String()])); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// wholeAfterReplay repeats whole for the copies of the logs that the journal has completed. In the originals, whole cannot tell whether
+// the journal has every record between the first and the last one that it replays.
+func (s *stopped) wholeAfterReplay(ctx context.Context, fsys vfs.FS, l landing) error {
+	replayed := l.from.floors
+	replayed.completes = nil
+	c := &checking{ctx: ctx, o: CheckOptions{FS: fsys}, image: s.image, floors: map[string]floors{path.Clean(l.to): replayed}}
+	for tp := range l.from.floors.completes {
+		t := s.image.Topic(tp.Topic)
+		if p := t.Partition(tp.Partition); p == nil || !p.HasReplica(s.nodeID) {
+			continue
+		}
+		if err := s.wholeReplica(c, t, tp, path.Join(l.to, tp.String())); err != nil {
+			return fmt.Errorf("the journal of %s does not complete its logs: %w", l.from.path, err)
 		}
 	}
 	return nil

@@ -28,6 +28,15 @@ func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64
 	return readOffsets(fsys, path.Join(dir, recoveryPointFile))
 }
 
+// ReadCheckpoint returns the entries of an offset checkpoint, for a copy of the directory. Like a start, it ignores a file that does not
+// match its checksum, because the copy would have no checksum that reveals the corruption.
+func ReadCheckpoint(fsys vfs.FS, name string) ([]commitlog.CheckpointEntry, error) {
+	if _, err := readCheckedFile(fsys, name); errors.Is(err, errChecksum) {
+		return nil, nil
+	}
+	return commitlog.ReadCheckpoint(fsys, name)
+}
+
 // ReadLogStartOffsets returns the log start offsets in log-start-offset-checkpoint. The result complete is true if the broker has always
 // saved a new start offset before it deleted the segments below that offset. Only then does a log that begins above its saved start
 // offset prove that segments were lost.
