@@ -70,6 +70,11 @@ func queryAbout(ctx context.Context, k *mywire.Conn, tables []relation, query st
 			requested[tables[0]] = true
 			names = append(names, mywire.String(tables[0].Name))
 		}
+		if len(names) > 1 {
+			// If all names differ only in letter case or accents, MariaDB reduces the list to the first and looks up only that table's file.
+			// The empty name, which no table has, prevents that.
+			names = append(names, "''")
+		}
 		rows, err := k.All(ctx, fmt.Sprintf("%s AND table_schema = %s AND table_name IN (%s) ORDER BY 2",
 			query, mywire.String(database), strings.Join(names, ", ")))
 		if err != nil {
