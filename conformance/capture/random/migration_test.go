@@ -354,10 +354,17 @@ func (p *pipeline) columnDifference(t *migrated, c *migratedColumn) string {
 
 var advisedCommand = regexp.MustCompile("`millrace (capture [^`]+)`")
 
-// followAdvice runs the first command of the first finding about a table, and reports whether there was one.
+// followAdvice runs the first whole command of the first finding about a table, and reports whether there was one.
+// It skips a template, in which the user has to replace COLUMN with a name.
 func (p *pipeline) followAdvice(table string) bool {
 	for _, finding := range p.worker.explain(p.name).Findings {
-		if m := advisedCommand.FindStringSubmatch(finding); m != nil && strings.Contains(m[1], "."+table+" ") {
+		for _, m := range advisedCommand.FindAllStringSubmatch(finding, -1) {
+			if strings.Contains(m[1], "COLUMN") {
+				continue
+			}
+			if !strings.Contains(m[1], "."+table+" ") {
+				break
+			}
 			p.must(strings.Fields(m[1])...)
 			return true
 		}
