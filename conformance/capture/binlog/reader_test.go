@@ -38,12 +38,12 @@ type event struct {
 		File   string
 		Offset int64
 	}
-	Time, End, Committed      int64
-	SQL                       []byte
-	SQLMode, Collation        uint64
-	Cut, OnePhase, Standalone bool
-	Table                     *table
-	Before, After             [][]byte
+	Time, End, Committed            int64
+	SQL                             []byte
+	SQLMode, Collation              uint64
+	Truncated, OnePhase, Standalone bool
+	Table                           *table
+	Before, After                   [][]byte
 }
 
 type table struct {
@@ -181,10 +181,10 @@ func (r rig) testLargeEvents() {
 		}
 		r.server.ResetLog()
 		r.exec("TRUNCATE large; SET binlog_format = STATEMENT; INSERT INTO large VALUES ('" + strings.Repeat("x", 3<<20) + "')")
-		cut := func(e event) bool {
-			return e.Cut && len(e.SQL) < 2<<20 && strings.HasPrefix(string(e.SQL), "INSERT INTO large")
+		truncated := func(e event) bool {
+			return e.Truncated && len(e.SQL) < 2<<20 && strings.HasPrefix(string(e.SQL), "INSERT INTO large")
 		}
-		if !slices.ContainsFunc(r.read().of("Query"), cut) {
+		if !slices.ContainsFunc(r.read().of("Query"), truncated) {
 			r.Error("the start of a long statement is missing")
 		}
 	}
