@@ -95,8 +95,9 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	floors, _, _ := parseFloors(floor) // a start reports an unknown version
 	return &replay{
-		fs: fsys, dir: into, cancelledJournalRuns: parseEndMarkers(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
+		savedFloors: floors, fs: fsys, dir: into, cancelledJournalRuns: parseEndMarkers(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
 		byteRanges: map[replayFile][]byteRange{}, logEndOffsets: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
 		segmentEndOffsets: map[replayFile]int64{}, filesOf: map[kafka.TopicPartition][]int{},
 	}, nil
@@ -137,10 +138,22 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 			return 0, err
 		}
 		r.lostFrames = r.lostFrames || s.missing.corrupt+s.missing.torn > 0
+		// Once the older half is drained, the journal may switch to it at any time, and a torn write can then overwrite frames there.
+		if s != newest && !r.isDrained() {
+			bad += s.missing.corrupt + s.missing.torn
+		}
 	}
-	// The journal may have switched to the older half just before the crash, even if the newest run is short. A torn write can then have
-	// overwritten frames there, so they do not count as corrupt. A log that lacks their records ends below its durable floor.
-	return newest.missing.corrupt, nil
+	return bad + newest.missing.corrupt, nil
+}
+
+// isDrained reports whether the saved durable floors cover all entries that were added so far, as they do after a drain.
+func (r *replay) isDrained() bool {
+	for log, end := range r.logEndOffsets {
+		if end > r.savedFloors[log] {
+			return false
+		}
+	}
+	return true
 }
 
 // readEndMarkers adds the end markers in one journal file to those from the file of durable floors. An end marker cancels the entries of a
@@ -314,6 +327,8 @@ type replay struct {
 	// lostFrames is true if frames are missing before an intact frame. The entries may then leave holes in a segment.
 	lostFrames bool
 	log        *slog.Logger
+	// savedFloors has the durable floors as their file has them, without the entries of the journal.
+	savedFloors map[kafka.TopicIDPartition]int64
 }
 
 // byteRange locates the bytes of one journal entry: they belong at position in their segment, and are stored at the position at of

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -96,7 +98,7 @@ func halfOf(run uint64, sizes ...int) (data []byte) {
 	for sequence, size := range sizes {
 		frame := make([]byte, max(size, -size))
 		if size > 0 {
-			entry := journalEntry{}
+			entry := journalEntry{end: 1}
 			entry.appendHeader(frame[:journalFrameHeader], size-journalFrameHeader-journalEntryHeader)
 			sealFrame(frame, run, uint32(sequence), 1)
 		}
@@ -118,8 +120,8 @@ func TestWhichMissingFramesAreCorrupt(t *testing.T) {
 		"before a later round":               {nil, []int{short, -full, short, short}, 1},
 		"before a later, torn round":         {nil, []int{-full, short, -full, short}, 1},
 		"further back than a round reaches":  {nil, append([]int{-full}, fullHalf[:10]...), 1},
-		"overwritten after an early switch":  {[]int{short, -short, short}, []int{short}, 0},
-		"overwritten by the next run":        {[]int{short, -short, short}, fullHalf, 0},
+		"in the older half":                  {[]int{short, -full, short}, []int{short}, 1},
+		"in the older half, late in a run":   {[]int{short, -short, short}, fullHalf, 1},
 	} {
 		mem := vfs.NewMem()
 		check(t, name, mem.MkdirAll("d", 0o755), nil)
@@ -132,5 +134,12 @@ func TestWhichMissingFramesAreCorrupt(t *testing.T) {
 		check(t, name, corrupt, c.corrupt)
 		check(t, name+": entries may leave holes", r.lostFrames, true)
 		r.close()
+		if c.older == nil {
+			continue
+		}
+		drained := appendDurableFloor(appendFloorHeader(nil), kafka.TopicID{}, 0, 1)
+		check(t, name, vfs.WriteFileAtomic(mem, "d/"+durableFloorFile, drained), nil)
+		state, err := InspectJournal(mem, "d")
+		check(t, name+", which the next run may overwrite after the drain", fmt.Sprint(state.BadFrames, err), "0 <nil>")
 	}
 }
