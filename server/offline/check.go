@@ -105,6 +105,8 @@ type checking struct {
 
 // floors say how far the logs of a directory were on the disk.
 type floors struct {
+	logDir string // whose files say so; the directory of a copy has the floors of its original
+
 	byID      map[kafka.TopicIDPartition]int64
 	byName    map[kafka.TopicPartition]int64
 	sizes     map[kafka.TopicPartition]int64
@@ -124,7 +126,7 @@ func (f floors) of(log kafka.TopicIDPartition) int64 { return max(f.byID[log], f
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node. Unreadable log starts are an error.
 func (c *checking) readFloors(logDir string, journal logdir.JournalState) (err error) {
-	f := floors{journaled: journal.RequiredEndOffsets, completes: journal.OffsetsToReplay, contradicted: journal.Contradicted}
+	f := floors{logDir: logDir, journaled: journal.RequiredEndOffsets, completes: journal.OffsetsToReplay, contradicted: journal.Contradicted}
 	f.byID, _ = logdir.ReadDurableFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
 	f.starts, f.startsComplete, err = logdir.ReadLogStartOffsets(c.o.FS, logDir)
@@ -286,11 +288,12 @@ func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckO
 			o.TopicID = t.ID
 		}
 	}
-	if compacted, err := logdir.ReadCompacted(c.o.FS, path.Dir(dir)); err == nil {
+	logDir := cmp.Or(c.floors[path.Dir(dir)].logDir, path.Dir(dir))
+	if compacted, err := logdir.ReadCompacted(c.o.FS, logDir); err == nil {
 		o.CompactedTo = compacted[tp]
 	}
 	if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); err == nil {
-		o.CopiedGaps = logdir.ReadCompactionBasis(c.o.FS, path.Dir(dir), kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}).Offset
+		o.CopiedGaps = logdir.ReadCompactionBasis(c.o.FS, logDir, kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}).Offset
 	}
 	return o
 }
