@@ -204,7 +204,10 @@ func TestLogThatBeginsAnew(t *testing.T) {
 			end  bool // the new record is acknowledged
 		}
 		var cuts []cut
+		var mu sync.Mutex // the durable floors are fsynced in the background
 		clone := func(what string, end bool) {
+			mu.Lock()
+			defer mu.Unlock()
 			cuts = append(cuts, cut{mem.CrashClone(vfs.CrashOptions{}), what, end}, cut{killed(mem), what + ", killed", end})
 		}
 		mem.SetSyncHook(func(name string) { clone("sync of "+name, false) })
