@@ -28,10 +28,17 @@ func (w *world) restoreMajority() {
 	maps.DeleteFunc(w.disconnected, func(link [2]int32, _ bool) bool {
 		return slices.Contains(restored, link[0]) && slices.Contains(restored, link[1])
 	})
+	// A voter whose disk hangs still responds to heartbeats. Among more than the three voters of the fault model, it can keep a leader
+	// in office that reaches too few working disks (docs/reference/known-issues.md).
+	hangsLast := len(w.nodes) <= 3 || !slices.Contains(slices.Collect(maps.Values(w.disconnected)), true)
 	for _, n := range others {
 		n.away = n.step == nil
-		if w.hangs(n) {
+		switch {
+		case !w.hangs(n):
+		case hangsLast:
 			n.hung = math.MaxInt64
+		default:
+			n.hung = 0
 		}
 	}
 
