@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/typepb"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/samples"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -48,6 +49,7 @@ func BenchmarkDecode(b *testing.B) {
 }
 
 func TestAllocationsPerRecord(t *testing.T) {
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector changes what is allocated
 	for _, d := range decodings(t) {
 		var err error
 		if got := samples.Allocations(func() { err = d.run() }); got > d.allocations || err != nil {

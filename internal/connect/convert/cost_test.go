@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/samples"
 )
 
@@ -24,7 +25,8 @@ func BenchmarkDecode(b *testing.B) {
 }
 
 func TestAllocationsPerRecord(t *testing.T) {
-	const limit = 10 // seven strings, the struct with its fields, and Protobuf's index
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector changes what is allocated
+	const limit = 10                                       // seven strings, the struct with its fields, and Protobuf's index
 	for _, order := range samples.Orders() {
 		c := withSchema(t, classOfLanguage[order.Language], order.Schema, nil)
 		var err error

@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // wideRecord has a key and further columns of the common types.
@@ -27,6 +28,7 @@ func wideRecord(width int) (*connect.SinkRecord, *target) {
 }
 
 func TestARowIsAllocatedOnceAndNotForEachValue(t *testing.T) {
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector changes what is allocated
 	const width, runs = 200, 100
 	s, err := newSink(parsed(t, Sink.Config, "insert.mode=upsert; pk.mode=record_value; pk.fields=c0"), nil)
 	if err != nil {

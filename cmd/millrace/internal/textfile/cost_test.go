@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // usualTable has 12 columns of words, numbers and booleans.
@@ -36,6 +38,7 @@ func BenchmarkThousandRows(b *testing.B) {
 }
 
 func TestAllocationsPerRow(t *testing.T) {
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector changes what is allocated
 	allocations := func(rows int) float64 {
 		text := usualTable(rows)
 		return testing.AllocsPerRun(1, func() { readAll(t, text) })

@@ -6,6 +6,7 @@ import (
 	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
 	"github.com/millrace-io/millrace/internal/registry/protobuf"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/samples"
 )
 
@@ -42,7 +43,8 @@ func BenchmarkRead(b *testing.B) {
 }
 
 func TestAllocationsPerRecord(t *testing.T) {
-	const limit = 3 // the JSON, the account of package serde, and Protobuf's index
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector changes what is allocated
+	const limit = 3                                        // the JSON, the account of package serde, and Protobuf's index
 	readers(t, func(name string, read func() Opened) {
 		var got Opened
 		if count := samples.Allocations(func() { got = read() }); count > limit || got.Form != plan.Schema {
