@@ -60,7 +60,7 @@ func (s *stopped) wholeAfterReplay(ctx context.Context, fsys vfs.FS, l landing) 
 			continue
 		}
 		if err := s.wholeReplica(c, t, tp, path.Join(l.to, tp.String())); err != nil {
-			return fmt.Errorf("the journal of %s does not complete the copy, so empty %s before you export again: %w", l.from.path, l.to, err)
+			return fmt.Errorf("the journal of %s does not complete the copy, so empty the target before you export again: %w", l.from.path, err)
 		}
 	}
 	return nil

@@ -342,6 +342,35 @@ func TestFlippedBitInSnapshotOfCleanStop(t *testing.T) {
 	})
 }
 
+// TestATruncationNoticesAFlippedBaseOffset: no checksum covers a base offset. A truncation must neither cut the log at a wrong batch, nor
+// forget a transaction when it replays the producers.
+func TestATruncationNoticesAFlippedBaseOffset(t *testing.T) {
+	const batches, transactional, kept = 6, 2, 5
+	for _, indexInterval := range []int{1, 4096} {
+		for bit := range kept * 64 {
+			disk := vfs.NewMem()
+			l := newTestLog(t, disk, testConfig(func(c *Config) { c.IndexIntervalBytes = indexInterval }))
+			var positions []int64
+			for offset := range batches {
+				positions = append(positions, l.Size())
+				b := plain(t0.UnixMilli(), "a")
+				if offset == transactional {
+					b = idem(7, 0, 0, "open")
+					b.txn = true
+				}
+				mustAppend(t, l, b, 1, t0)
+			}
+			mustFlush(t, l)
+			flip(t, disk, l.hot.segs[0].Log.Path(), 8*int(positions[bit/64])+bit%64)
+			err := l.TruncateTo(kept)
+			if right := err == nil && l.Size() == positions[kept] && l.firstOpenTxn.Load() == transactional; !right && !errors.Is(err, ErrDamaged) {
+				t.Errorf("index interval %d, batch %d, bit %d: %d bytes, a transaction at offset %d, and the error %v",
+					indexInterval, bit/64, bit%64, l.Size(), l.firstOpenTxn.Load(), err)
+			}
+		}
+	}
+}
+
 // TestFlippedBitInTheFirstBatch: the age of a segment counts from its first batch. Where that cannot be read any more, the log
 // is written to all the same.
 func TestFlippedBitInTheFirstBatch(t *testing.T) {

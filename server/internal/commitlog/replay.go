@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
@@ -158,6 +159,36 @@ func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch
 	}
 }
 
+// eachAscendingHeaderIn is eachHeaderIn for a scan that must miss no batch. No checksum covers a base offset, and a corrupt one could
+// pass for a batch outside [from, to). So it returns a bad batch unless the offsets ascend and stay below segmentEnd, up to the second
+// batch beyond that range.
+func eachAscendingHeaderIn(seg *segment.Segment, from, to, segmentEnd int64, fn func(b *segment.Batch, bytes func() ([]byte, error)) error) error {
+	const unknown = -1
+	size, lastOffset, nextPosition, ascends := seg.Size(), int64(unknown), int64(unknown), true
+	if from <= seg.Base {
+		nextPosition = 0
+	}
+	err := eachHeaderIn(seg, from, math.MaxInt64, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+		follows := b.LastOffset() > lastOffset && (b.Magic < 2 || b.BaseOffset > lastOffset)
+		ascends = follows && b.LastOffset() < segmentEnd && (nextPosition == unknown || b.Position == nextPosition)
+		if !ascends || lastOffset >= to {
+			return io.EOF
+		}
+		if lastOffset, nextPosition = b.LastOffset(), b.End(); lastOffset >= to {
+			return nil
+		}
+		return fn(b, bytes)
+	})
+	switch skippedLast := err == nil && nextPosition != unknown && nextPosition < size; {
+	case !ascends || skippedLast:
+		bad := &record.CorruptError{Offset: max(from, seg.Base), Reason: "the offsets of the batches do not ascend"}
+		return fmt.Errorf("%s: near position %d: %w", seg.Log.Path(), max(nextPosition, 0), bad)
+	case lastOffset >= to && (err == io.EOF || segment.IsBadBatch(err)):
+		return nil
+	}
+	return err
+}
+
 // loadProducers loads the newest producer snapshot that can be trusted, and replays the batches after it. If a segment on the way has
 // no snapshot at its base offset, it writes one, as a roll would have.
 func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now time.Time) error {
@@ -281,7 +312,7 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	}
 	for _, s := range h.segs[find(h.segs, from) : find(h.segs, segs[len(segs)-1].Base)+1] {
 		var all []AbortedTxn
-		err := eachHeaderIn(s, from, below, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+		err := eachAscendingHeaderIn(s, from, below, h.nextBase(find(h.segs, s.Base), math.MaxInt64), func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			raw, err := controlBytes(b, bytes)
 			if err != nil {
 				return err
@@ -329,7 +360,7 @@ func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
 				return l.fail("write a producer snapshot", err)
 			}
 		}
-		err := eachHeaderIn(seg, from, to, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+		err := eachAscendingHeaderIn(seg, from, to, h.nextBase(i, to), func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			raw, err := controlBytes(b, bytes)
 			if err != nil || !affectsProducers(&b.Header) {
 				return err

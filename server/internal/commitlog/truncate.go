@@ -149,6 +149,9 @@ func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int6
 		}
 	}
 	first := offset
+	if err == nil && ok { // an earlier batch with a corrupt base offset could pass for b
+		err = eachAscendingHeaderIn(seg, offset, offset, h.nextBase(find(h.segs, offset), l.end.Load()), nil)
+	}
 	if err == nil && ok {
 		first, err = firstOffset(seg, &b)
 	}

@@ -363,6 +363,10 @@ func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 				l.markFilesLostAndNotify(err)
 				continue
 			}
+			if errors.Is(err, commitlog.ErrDamaged) { // its producer state cannot be replayed after a truncation
+				l.ReportDamage(err)
+				continue
+			}
 			return again, err
 		}
 		l.sizeAtRecoveryPoint.Store(size)

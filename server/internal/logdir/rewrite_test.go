@@ -235,6 +235,37 @@ func TestLogThatBeginsAnew(t *testing.T) {
 	}
 }
 
+// TestATruncationThatFindsDamageSparesTheDirectory: every checkpoint repeats the replay of the producers that has failed.
+func TestATruncationThatFindsDamageSparesTheDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		defer n.close()
+		n.host("t", idT, 2, "index.interval.bytes", "1")
+		for producer := range int64(5) {
+			o := record.NewBuilderOptions()
+			o.ProducerID, o.ProducerEpoch, o.BaseSequence = producer, 0, 0
+			b := record.NewBuilder(o)
+			b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("a")})
+			n.topics["t"][0].writeBatch(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12})
+		}
+		check(t, "append", n.append("t", 0, "last"), nil)
+		release, err := n.log(0).PrepareRewrite(5)
+		check(t, "prepare", err, nil)
+		const name = "d1/t-0/00000000000000000000.log"
+		data, err := vfs.ReadFile(mem, name)
+		check(t, "read", err, nil)
+		data[len(batchOf("a"))+3] ^= 1 // the base offset of the second batch
+		rot(t, mem, name, string(data))
+		check(t, "the truncation finds damage", errors.Is(n.log(0).log.TruncateTo(5), commitlog.ErrDamaged), true)
+		release()
+		n.d.Checkpoint()
+		n.d.Checkpoint()
+		check(t, "the damaged log is usable", n.log(0).Usable(), false)
+		check(t, "append to the other log", n.append("t", 1, "b"), nil)
+	})
+}
+
 // TestSettlingFails: a log whose floor cannot be written stays as it is, and one whose files are being changed waits.
 func TestSettlingFails(t *testing.T) {
 	fail := vfs.NewFail(vfs.NewMem())
