@@ -130,11 +130,11 @@ func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch
 			return err
 		}
 	}
-	f, err := seg.Log.Acquire()
+	f, err := seg.Log.View()
 	if err != nil {
 		return err
 	}
-	defer seg.Log.Release()
+	defer f.Release()
 	sc := seg.Scan(f, at, seg.Size(), segment.HeaderWindow)
 	defer func() { sc.Close() }()
 	for {
