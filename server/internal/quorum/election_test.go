@@ -258,6 +258,15 @@ func TestASuccessorWaitsForItsVotes(t *testing.T) {
 	expect(t, "requests of a new campaign", len(r.sent[pb.MsgPreVote]), preVotes)
 }
 
+// A leader that was paused may hand over to a voter whose disk has been replaced since.
+func TestAnEmptyVoterAcceptsNoHandover(t *testing.T) {
+	r := newRig(t, logOf(0))
+	r.receive(message(pb.MsgHeartbeat, 2, 2))
+	r.receive(message(pb.MsgTimeoutNow, 2, 2))
+	r.pass(heartbeatInterval)
+	expect(t, "requests for votes", len(r.sent[pb.MsgVote]), 0)
+}
+
 func TestTheOnlyVoterIsElectedWhenItsDiskResumes(t *testing.T) {
 	for name, hangsBefore := range map[string]time.Duration{"during its campaign": 0, "before its campaign": 2 * hungDiskTimeout} {
 		t.Run(name, func(t *testing.T) {

@@ -484,7 +484,9 @@ func (s *Step) Receive(sender Sender, m Message) {
 	case pb.MsgHeartbeat:
 		m = s.clampCommit(m)
 	case pb.MsgTimeoutNow: // the leader is transferring its leadership to this node
-		if s.diskHangs() || !s.mayCampaign() {
+		// With an empty log, this node has lost the disk that the leader means. A transfer skips the pre-vote, in which such a node
+		// waits for all voters.
+		if s.diskHangs() || !s.mayCampaign() || s.logEmpty() {
 			return
 		}
 		// An overdue campaign would abort this election at the next Tick. s.now may be one heartbeat interval old.
