@@ -100,11 +100,10 @@ func (p *pipeline) migrate() {
 		}
 	}
 	p.awaitEqual(tables...)
-	if p.manual {
-		// A change of a type can leave equal values in a sink's column of the old type, which verify may be unable to compare.
-		for _, t := range tables {
-			p.await("no finding advises a command", func() bool { return !p.followAdvice(t.name) && p.worker.explain(p.name).copied() })
-		}
+	// Until a table is copied again, a change of a type can leave equal values in a sink's column of the old type, which verify may be
+	// unable to compare.
+	for _, t := range tables {
+		p.await("nothing is left to copy", func() bool { return !(p.manual && p.followAdvice(t.name)) && p.worker.explain(p.name).copied() })
 	}
 	p.must("capture", "verify", "--name", p.name)
 }
