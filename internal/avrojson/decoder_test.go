@@ -71,8 +71,8 @@ func sameJSON(schema string, a, b []byte) bool {
 }
 
 // libraryLimit matches the errors of records that only the library refuses: a time beyond time.Duration, thousands of nulls, an int that
-// is padded to more than five bytes, and a decimal with too many digits.
-var libraryLimit = regexp.MustCompile(`overflows time.Duration|zero-byte items|overflows 32 bits|exceeds schema precision|byte limit`)
+// is padded to more than five bytes, and a decimal with too many digits or too large a scale.
+var libraryLimit = regexp.MustCompile(`overflows time.Duration|zero-byte items|overflows 32 bits|exceeds schema precision|byte limit|big-decimal scale`)
 
 func costly(err error) bool {
 	_, exhausted := errors.AsType[*work.Exhausted](err)
