@@ -167,18 +167,18 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return nil // Fail has logged the cause
 	}
 	for i, err := range errs {
-		e, advice := &entries[i], ""
-		if err != nil && d.affectsOneLog(err) {
-			advice = lostAdvice
-		} else if errors.Is(err, commitlog.ErrDamaged) {
-			advice = damageAdvice
+		e := &entries[i]
+		switch {
+		case err != nil && d.affectsOneLog(err):
+			d.log.Error(lostAdvice, logged.HasOwnFinding, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
+		case errors.Is(err, commitlog.ErrDamaged):
+			d.log.Error(damageAdvice, logged.HasOwnFinding, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
+		default:
+			continue
 		}
-		if advice != "" {
-			d.log.Error(advice, logged.HasOwnFinding, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
-			lost = appendDurableFloor(lost, e.id, e.partition.Partition, logs[i].Flushed())
-			d.noteUnopened(kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}, logs[i].Flushed())
-			errs[i] = nil
-		}
+		lost = appendDurableFloor(lost, e.id, e.partition.Partition, logs[i].Flushed())
+		d.noteUnopened(kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}, logs[i].Flushed())
+		errs[i] = nil
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
