@@ -320,6 +320,24 @@ func TestWhatAFollowerHadDeletedIsNoHole(t *testing.T) {
 	}
 }
 
+// Retention had left the logs of three replicas with different starts, and each leads before the first upload is complete.
+func TestAFormerLeadersStartExplainsTheGapBeforeIt(t *testing.T) {
+	l, store := (&local{start: 10, began: 10}).grow(1, 41), NewMemory()
+	first := load(t, open(t, store), l)
+	upload(t, first, l.segment(10, 30, 1))
+	lateIndex := store.take(10, indexSuffix)
+	must(t, first.writeMark(t.Context(), undecidedMark(startSuffix, 0))) // as the second leader does, whose log is the longest
+
+	l.start, l.began, l.leader = 20, 20, 3
+	third := load(t, open(t, store), l)
+	wantRow(t, third, "10 20 [{10 20}]")
+	must(t, third.Refresh(t.Context(), l.view()))
+	wantRow(t, third, "10 20 [{10 20}]")
+	maps.Copy(store.objects, lateIndex)
+	must(t, third.Refresh(t.Context(), l.view()))
+	wantRow(t, third, "10 30 []")
+}
+
 // The node has started on a copy that ends at 10, and leads again in an epoch that had copied up to 30.
 func TestAReusedEpochIsFound(t *testing.T) {
 	store := tiered(t, (&local{}).grow(2, 41), 30)

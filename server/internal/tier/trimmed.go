@@ -122,19 +122,18 @@ func (l *loader) trimmedHere() bool {
 	return marked && !l.knewEarlierEpochs && !copied
 }
 
-// trimmedGapEnd returns the end of the last hole of a view that a replica's own retention explains, or 0.
+// trimmedGapEnd returns the offset up to which a replica's own retention explains the holes of a view, or 0. That may be inside a hole.
 func (l *loader) trimmedGapEnd(v *view) (end int64) {
 	start := l.local.Start
 	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.base <= start && start <= s.end })
 	for _, h := range v.holes() {
-		if l.before != nil && l.before.start >= 0 && h.To > l.before.start { // readers have had these records
-			break
-		}
-		explains := func(m mark) bool {
-			return m.offset >= h.To && (m.isUndecidedStart() || m.isBound() && h.To == start && !copied)
-		}
-		if slices.ContainsFunc(l.found.marks, explains) {
-			end = h.To
+		for _, m := range l.found.marks {
+			to := min(m.offset, h.To)
+			explains := m.isUndecidedStart() || m.isBound() && to == start && !copied
+			wasReadable := l.before != nil && l.before.start >= 0 && to > l.before.start
+			if explains && to > h.From && !wasReadable {
+				end = max(end, to)
+			}
 		}
 	}
 	return end
