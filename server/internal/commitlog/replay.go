@@ -218,7 +218,7 @@ func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now
 		h.interimSnapshot = h.snapshots[n-1]
 	}
 	switch err := l.replay(h, from, end, validUpTo); {
-	case s.clean && !known && segment.IsBadBatch(err): // the rest of the log is served, and a reader or the scrubber reports the batch
+	case s.clean && !known && isUnreadable(err): // the rest of the log is served, and a reader or the scrubber reports the batch
 		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
 			"retried batches may be duplicated; check the log with `millrace log check`",
 			logged.ProducerSnapshotMissing, "partition", l.tp, "err", err)
@@ -271,7 +271,7 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	})
 	h.lostIndexes = nil
 	if len(lost) > 0 {
-		if err := l.rebuildTxns(h, lost, below); err != nil && !segment.IsBadBatch(err) { // a reader or the scrubber reports a bad batch
+		if err := l.rebuildTxns(h, lost, below); err != nil && !isUnreadable(err) { // a reader or the scrubber reports a bad batch
 			return ioError(fmt.Errorf("%s: transaction index: %w", l.tp, err))
 		}
 	}
@@ -313,7 +313,7 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	for _, s := range h.segs[find(h.segs, from) : find(h.segs, segs[len(segs)-1].Base)+1] {
 		var all []AbortedTxn
 		err := eachAscendingHeaderIn(s, from, below, h.nextBase(find(h.segs, s.Base), math.MaxInt64), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := controlBytes(b, bytes)
+			raw, err := checkedTxnBytes(b, bytes)
 			if err != nil {
 				return err
 			}
@@ -333,14 +333,25 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	return nil
 }
 
-// controlBytes reads the bytes of a control batch, which may end a transaction or clear the producer state. It returns nil for a data
-// batch, whose header suffices.
-func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
-	if !b.Control() {
+// checkedTxnBytes reads a transactional or control batch, and verifies its checksum, because a corrupt one can change the outcome of other
+// batches. A marker has both attributes, so it is verified also if one has flipped. For any other batch, the result is nil.
+func checkedTxnBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
+	if !b.Transactional() && !b.Control() {
 		return nil, nil
 	}
-	return bytes()
+	raw, err := bytes()
+	if err != nil {
+		return nil, err
+	}
+	if err := segment.CheckCRC(raw); err != nil {
+		return nil, fmt.Errorf("the batch at offset %d: %w", b.BaseOffset, err)
+	}
+	return raw, nil
 }
+
+// isUnreadable reports whether a scan has ended at a header that cannot be followed. A wrong checksum does not count: it shows that the log
+// has transactions, whose outcomes an incomplete scan would change.
+func isUnreadable(err error) bool { return segment.IsBadBatch(err) && !errors.Is(err, record.ErrCRC) }
 
 // replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above firstUnindexed
 // are added to the transaction indexes.
@@ -361,7 +372,7 @@ func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
 			}
 		}
 		err := eachAscendingHeaderIn(seg, from, to, h.nextBase(i, to), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := controlBytes(b, bytes)
+			raw, err := checkedTxnBytes(b, bytes)
 			if err != nil || !affectsProducers(&b.Header) {
 				return err
 			}
