@@ -254,7 +254,8 @@ func (s *stopped) twice() error {
 	for _, d := range s.dirs {
 		for _, name := range d.logs {
 			if other, ok := in[name]; ok {
-				return fmt.Errorf("%s lies in %s and in %s; delete or move away the one that is not wanted", name, other, d.path)
+				return fmt.Errorf("%s lies in %s and in %s; if the node was moving it between them, start the node and stop it cleanly, "+
+					"and otherwise move away the one that is not wanted", name, other, d.path)
 			}
 			in[name] = d.path
 		}

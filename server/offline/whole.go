@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -86,7 +88,7 @@ func (s *stopped) wholeReplica(c *checking, t *metadata.Topic, tp kafka.TopicPar
 	return s.checkDirectory(tp, t.Partition(tp.Partition))
 }
 
-// has returns an error if a log lacks some of these offsets, and the journal does not complete it.
+// has returns an error if a log lacks some of these offsets, and the journal does not complete it, or if its aborted transactions are wrong.
 func (c *checking) has(dir string, tp kafka.TopicPartition, durable commitlog.Offsets) error {
 	o := c.options(dir, tp)
 	r := commitlog.Check(c.o.FS, dir, o)
@@ -97,7 +99,22 @@ func (c *checking) has(dir string, tp kafka.TopicPartition, durable commitlog.Of
 		return fmt.Errorf("%s lacks records from offset %d on, and was on the disk up to offset %d; start the node, and stop it "+
 			"cleanly; if they stay missing, restore the log from a copy, or delete them or the topic", dir, from, durable.To-1)
 	}
-	return nil
+	return c.floors[path.Dir(dir)].checkTxnIndexes(dir, r.SuspectTxnIndexes)
+}
+
+// checkTxnIndexes refuses a wrong transaction index, because a copy lacks the checksum that makes a broker rebuild it.
+func (f floors) checkTxnIndexes(dir string, suspects []commitlog.SuspectTxnIndex) error {
+	var files []string
+	for _, s := range suspects {
+		if f.clean || s.Differs && s.FailsChecksum {
+			files = append(files, segment.FileName(s.Base, segment.TxnIndexSuffix), segment.FileName(s.Base, segment.IndexSuffix))
+		}
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has an invalid transaction index, so its copy could serve aborted records; delete %s there and try again. "+
+		"The broker that starts on the copy rebuilds those files", dir, strings.Join(files, " and "))
 }
 
 // firstLost returns the first of the durable offsets that a start would not get from a log's files and the journal.

@@ -73,6 +73,16 @@ type Report struct {
 	Findings    []Finding
 	Lost        []Offsets // the offsets that are missing between segments, or lie in bad batches
 	Err         error     // why the check is incomplete; nil if it is complete
+
+	SuspectTxnIndexes []SuspectTxnIndex
+}
+
+// SuspectTxnIndex is a transaction index that may be wrong, and that a log without TxnChecksumFile would not rebuild. After a crash, either
+// sign alone is normal: the index may lack its last entries, and the checksum may be outdated.
+type SuspectTxnIndex struct {
+	Base          int64 // of its segment
+	Differs       bool  // from what the batches show
+	FailsChecksum bool
 }
 
 // OK reports whether the check was complete and found nothing.
@@ -417,15 +427,23 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	if err := c.checkTxnIndex(seg, base, aborted, indexFiles); err != nil {
 		return err
 	}
-	c.noteUndetectedTxnIndex(seg, c.r.Findings[before:], indexFiles)
+	c.noteSuspectTxnIndex(seg, c.r.Findings[before:], indexFiles)
 	return nil
 }
 
-// noteUndetectedTxnIndex adds the remedy to the findings of a wrong transaction index that the log would accept when it is loaded.
-func (c *checker) noteUndetectedTxnIndex(seg *segment.Segment, findings []Finding, indexFiles map[string]bool) {
+// noteSuspectTxnIndex adds a transaction index that may be wrong to the report. If the log would accept it when it is loaded, its findings
+// get the remedy.
+func (c *checker) noteSuspectTxnIndex(seg *segment.Segment, findings []Finding, indexFiles map[string]bool) {
 	index, txnIndex := segment.FileName(seg.Base, segment.IndexSuffix), segment.FileName(seg.Base, segment.TxnIndexSuffix)
+	if !indexFiles[index] && !indexFiles[txnIndex] {
+		return
+	}
 	seg.Txns.SetChecksum(c.txnChecksums.of(seg.Base))
-	if len(findings) == 0 || !indexFiles[index] && !indexFiles[txnIndex] || seg.Txns.Verify() != nil {
+	suspect := SuspectTxnIndex{Base: seg.Base, Differs: len(findings) > 0, FailsChecksum: seg.Txns.Verify() != nil}
+	if suspect.Differs || suspect.FailsChecksum {
+		c.r.SuspectTxnIndexes = append(c.r.SuspectTxnIndexes, suspect)
+	}
+	if suspect.FailsChecksum {
 		return
 	}
 	for i := range findings {

@@ -109,8 +109,8 @@
 //     that does not read the batches trusts the file.
 //   - Derived files. A start trusts the producer snapshots below the recovery point. If one is replaced by another intact snapshot, the
 //     log has wrong producers or wrong aborted transactions, and nothing is reported. The same can result from a segment that is put
-//     back after a start has run without it, and from a wrong transaction index whose checksum is not known, as after an export
-//     or an import (commitlog/txn_checksums.go). The scrubber and compaction rebuild such an index. A lost snapshot is rebuilt from the
+//     back after a start has run without it, and from a wrong transaction index whose checksum is not known, as in a log of
+//     Kafka (commitlog/txn_checksums.go). The scrubber and compaction rebuild such an index. A lost snapshot is rebuilt from the
 //     batches that the log still has.
 //   - Unread files. A start from the manifest reads few files, so a corrupt file may be refused only by a later recovery.
 //

@@ -63,8 +63,7 @@ var exceptions = map[string]func(violation) bool{
 	},
 	"Derived files": func(v violation) bool {
 		ofProducers := v.got == otherProducers || v.got == otherAborts
-		withoutChecksums := v.consumer == "export" || v.consumer == "import"
-		return ofProducers && (v.in("*/*.snapshot") || v.in("*/*.txnindex") && withoutChecksums || v.in("*/*.log") && v.consumer == afterUndo)
+		return ofProducers && (v.in("*/*.snapshot") || v.in("*/*.log") && v.consumer == afterUndo)
 	},
 	"Unread files": func(v violation) bool {
 		return v.stop == byClose && v.consumer == secondStart && v.got == refused
