@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -313,7 +314,7 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	for _, s := range h.segs[find(h.segs, from) : find(h.segs, segs[len(segs)-1].Base)+1] {
 		var all []AbortedTxn
 		err := eachAscendingHeaderIn(s, from, below, h.nextBase(find(h.segs, s.Base), math.MaxInt64), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := checkedTxnBytes(b, bytes)
+			raw, err := controlBytes(b, bytes)
 			if err != nil {
 				return err
 			}
@@ -333,20 +334,39 @@ func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) err
 	return nil
 }
 
-// checkedTxnBytes reads a transactional or control batch, and verifies its checksum, because a corrupt one can change the outcome of other
-// batches. A marker has both attributes, so it is verified also if one has flipped. For any other batch, the result is nil.
-func checkedTxnBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
-	if !b.Transactional() && !b.Control() {
-		return nil, nil
+// controlBytes reads and verifies a control batch, which may end a transaction or clear the producer state. It returns nil for a data batch,
+// whose header suffices. A transactional batch without a sequence number is verified too, because it may be a marker that has lost its flag.
+func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
+	if b.Control() || b.Transactional() && b.BaseSequence == record.NoSequence {
+		return verifiedBytes(bytes)
 	}
+	return nil, nil
+}
+
+func verifiedBytes(bytes func() ([]byte, error)) ([]byte, error) {
 	raw, err := bytes()
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = segment.CheckCRC(raw)
 	}
-	if err := segment.CheckCRC(raw); err != nil {
-		return nil, fmt.Errorf("the batch at offset %d: %w", b.BaseOffset, err)
+	return raw, err
+}
+
+// verifyOpenTxns verifies the first batch of each open transaction that begins in a segment, from an offset on. A corrupt header can open a
+// transaction that no marker ends, and read_committed consumers would wait before that batch forever.
+func verifyOpenTxns(h *hotState, seg *segment.Segment, from int64) error {
+	for _, open := range h.producers.ongoing {
+		if open.first < max(from, seg.Base) {
+			continue
+		}
+		err := eachHeaderIn(seg, open.first, math.MaxInt64, func(_ *segment.Batch, bytes func() ([]byte, error)) error {
+			_, err := verifiedBytes(bytes)
+			return cmp.Or(err, io.EOF)
+		})
+		if err != io.EOF && err != nil {
+			return err
+		}
 	}
-	return raw, nil
+	return nil
 }
 
 // isUnreadable reports whether a scan has ended at a header that cannot be followed. A wrong checksum does not count: it shows that the log
@@ -372,12 +392,15 @@ func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
 			}
 		}
 		err := eachAscendingHeaderIn(seg, from, to, h.nextBase(i, to), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := checkedTxnBytes(b, bytes)
+			raw, err := controlBytes(b, bytes)
 			if err != nil || !affectsProducers(&b.Header) {
 				return err
 			}
 			return l.applyProducerBatch(h, seg, &b.Header, raw, firstUnindexed)
 		})
+		if err == nil {
+			err = verifyOpenTxns(h, seg, from)
+		}
 		if err == nil {
 			err = seg.Txns.Store()
 		}

@@ -83,7 +83,7 @@ func TestAFlippedBitChangesTheOutcomeOfNoOtherBatch(t *testing.T) {
 						t.Fatal(err)
 					}
 					for i, b := range batches {
-						if got := outcomeAt(l, aborted, int64(i)); i != corrupt && b.outcome != "" && got != b.outcome {
+						if got := outcomeAt(l, aborted, int64(i), b.bytes); i != corrupt && b.outcome != "" && got != b.outcome {
 							t.Errorf("bit %d of batch %d: offset %d is %s, want %s", bit-8*positions[corrupt], corrupt, i, got, b.outcome)
 						}
 					}
@@ -93,12 +93,15 @@ func TestAFlippedBitChangesTheOutcomeOfNoOtherBatch(t *testing.T) {
 	}
 }
 
-// outcomeAt returns how a read_committed consumer treats an offset of a log whose transactions do not overlap.
-func outcomeAt(l *Log, aborted []AbortedTxn, offset int64) string {
+// outcomeAt returns how a read_committed consumer treats the transactional batch at an offset.
+func outcomeAt(l *Log, aborted []AbortedTxn, offset int64, batch record.Batch) string {
+	covers := func(a AbortedTxn) bool {
+		return a.ProducerID == batch.ProducerID() && a.FirstOffset <= offset && offset <= a.LastOffset
+	}
 	switch {
 	case offset >= l.LastStable(l.EndOffset()):
 		return "open"
-	case slices.ContainsFunc(aborted, func(a AbortedTxn) bool { return a.FirstOffset <= offset && offset <= a.LastOffset }):
+	case slices.ContainsFunc(aborted, covers):
 		return "aborted"
 	}
 	return "committed"
