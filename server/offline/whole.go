@@ -99,19 +99,17 @@ func (c *checking) has(dir string, tp kafka.TopicPartition, durable commitlog.Of
 		return fmt.Errorf("%s lacks records from offset %d on, and was on the disk up to offset %d; start the node, and stop it "+
 			"cleanly; if they stay missing, restore the log from a copy, or delete them or the topic", dir, from, durable.To-1)
 	}
-	return c.floors[path.Dir(dir)].checkTxnIndexes(dir, r.SuspectTxnIndexes)
+	return refuseTxnIndexes(dir, r.WrongTxnIndexes)
 }
 
-// checkTxnIndexes refuses a wrong transaction index, because a copy lacks the checksum that makes a broker rebuild it.
-func (f floors) checkTxnIndexes(dir string, suspects []commitlog.SuspectTxnIndex) error {
-	var files []string
-	for _, s := range suspects {
-		if f.clean || s.Differs && s.FailsChecksum {
-			files = append(files, segment.FileName(s.Base, segment.TxnIndexSuffix), segment.FileName(s.Base, segment.IndexSuffix))
-		}
-	}
-	if len(files) == 0 {
+// refuseTxnIndexes refuses the wrong transaction indexes of some segments, because a copy lacks the checksums that make a broker rebuild them.
+func refuseTxnIndexes(dir string, bases []int64) error {
+	if len(bases) == 0 {
 		return nil
+	}
+	var files []string
+	for _, base := range bases {
+		files = append(files, segment.FileName(base, segment.TxnIndexSuffix), segment.FileName(base, segment.IndexSuffix))
 	}
 	return fmt.Errorf("%s has an invalid transaction index, so its copy could serve aborted records; delete %s there and try again. "+
 		"The broker that starts on the copy rebuilds those files", dir, strings.Join(files, " and "))

@@ -74,15 +74,9 @@ type Report struct {
 	Lost        []Offsets // the offsets that are missing between segments, or lie in bad batches
 	Err         error     // why the check is incomplete; nil if it is complete
 
-	SuspectTxnIndexes []SuspectTxnIndex
-}
-
-// SuspectTxnIndex is a transaction index that may be wrong, and that a log without TxnChecksumFile would not rebuild. After a crash, either
-// sign alone is normal: the index may lack its last entries, and the checksum may be outdated.
-type SuspectTxnIndex struct {
-	Base          int64 // of its segment
-	Differs       bool  // from what the batches show
-	FailsChecksum bool
+	// WrongTxnIndexes has the base offsets of the segments whose transaction index both fails its checksum and differs from intact batches.
+	// Either sign alone is normal: a checksum may be outdated, and an index may lack entries after a crash.
+	WrongTxnIndexes []int64
 }
 
 // OK reports whether the check was complete and found nothing.
@@ -112,7 +106,7 @@ type CheckOptions struct {
 // entry against the batch that it points at, the aborted transactions, the producer snapshots and the small files. It changes nothing,
 // and the log must not be written meanwhile. Every finding is reported with its file and position.
 func Check(fsys vfs.FS, dir string, o CheckOptions) Report {
-	c := &checker{fs: fsys, dir: dir, o: o, txns: openTxns{}, epochsInBatch: map[int64]struct{}{}}
+	c := &checker{fs: fsys, dir: dir, o: o, txns: openTxns{}, markerEnds: map[int64]int64{}, epochsInBatch: map[int64]struct{}{}}
 	if tp, ok := ParseDirName(path.Base(dir)); ok {
 		c.r.Partition = tp
 	}
@@ -132,6 +126,7 @@ type checker struct {
 	chain         batchChain
 	txns          openTxns
 	txnsComplete  bool               // txns includes the transactions that began before the first segment
+	markerEnds    map[int64]int64    // by producer id, the offset after its last marker so far
 	epochsInBatch map[int64]struct{} // the start offsets in the epoch file that lie inside a batch
 	txnChecksums  txnChecksums
 	total         int64
@@ -345,7 +340,7 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	if err != nil {
 		return err
 	}
-	var aborted []AbortedTxn
+	var aborted []seenAbort
 	sc := segment.NewScanner(f, 0, size, segment.BatchWindow)
 	defer sc.Close()
 	greatest, indexed := int64(-1), int64(-1)
@@ -392,7 +387,10 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 		if valid {
 			c.checkRecords(name, &b, bytes)
 			if t, ok := c.txns.step(&b, bytes); ok {
-				aborted = append(aborted, t)
+				aborted = append(aborted, seenAbort{t, c.markerEnds[t.ProducerID]})
+			}
+			if b.Control() {
+				c.markerEnds[b.ProducerID] = b.NextOffset()
 			}
 		}
 		for len(offsets) > 0 && offsets[0].Position <= b.Position {
@@ -427,23 +425,20 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	if err := c.checkTxnIndex(seg, base, aborted, indexFiles); err != nil {
 		return err
 	}
-	c.noteSuspectTxnIndex(seg, c.r.Findings[before:], indexFiles)
+	c.noteWrongTxnIndex(seg, c.r.Findings[before:], indexFiles)
 	return nil
 }
 
-// noteSuspectTxnIndex adds a transaction index that may be wrong to the report. If the log would accept it when it is loaded, its findings
-// get the remedy.
-func (c *checker) noteSuspectTxnIndex(seg *segment.Segment, findings []Finding, indexFiles map[string]bool) {
+// noteWrongTxnIndex follows up the findings of a transaction index. If the log would accept the index when it is loaded, they get the remedy.
+// Beside a bad batch the index may be right, and must stay: to rebuild it, Kafka would truncate the segment at that batch.
+func (c *checker) noteWrongTxnIndex(seg *segment.Segment, findings []Finding, indexFiles map[string]bool) {
 	index, txnIndex := segment.FileName(seg.Base, segment.IndexSuffix), segment.FileName(seg.Base, segment.TxnIndexSuffix)
-	if !indexFiles[index] && !indexFiles[txnIndex] {
+	if len(findings) == 0 || len(c.r.Lost) > 0 || !indexFiles[index] && !indexFiles[txnIndex] {
 		return
 	}
 	seg.Txns.SetChecksum(c.txnChecksums.of(seg.Base))
-	suspect := SuspectTxnIndex{Base: seg.Base, Differs: len(findings) > 0, FailsChecksum: seg.Txns.Verify() != nil}
-	if suspect.Differs || suspect.FailsChecksum {
-		c.r.SuspectTxnIndexes = append(c.r.SuspectTxnIndexes, suspect)
-	}
-	if suspect.FailsChecksum {
+	if seg.Txns.Verify() != nil {
+		c.r.WrongTxnIndexes = append(c.r.WrongTxnIndexes, seg.Base)
 		return
 	}
 	for i := range findings {
@@ -559,8 +554,14 @@ func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	}
 }
 
+// seenAbort is an aborted transaction as the batches show it.
+type seenAbort struct {
+	AbortedTxn
+	earliestStart int64 // the offset after the producer's previous marker, or 0
+}
+
 // checkTxnIndex compares the transaction index of a segment with want, the aborted transactions that its batches show.
-func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []AbortedTxn, indexFiles map[string]bool) error {
+func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []seenAbort, indexFiles map[string]bool) error {
 	name := segment.FileName(base, segment.TxnIndexSuffix)
 	var have []AbortedTxn
 	if indexFiles[name] {
@@ -587,14 +588,14 @@ func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []Aborted
 		}
 		h := have[0]
 		have = have[1:]
-		wrong := h.ProducerID != w.ProducerID || h.LastStableOffset > w.LastStableOffset
+		wrong := h.ProducerID != w.ProducerID || h.FirstOffset < w.earliestStart || h.LastStableOffset > w.LastStableOffset
 		if c.o.Compacted || w.LastOffset < c.o.CompactedTo { // compaction may have removed the first batches of a transaction
 			wrong = wrong || w.FirstOffset >= 0 && h.FirstOffset > w.FirstOffset
 		} else {
 			wrong = wrong || c.txnsComplete && h.LastStableOffset != w.LastStableOffset || w.FirstOffset >= 0 && h.FirstOffset != w.FirstOffset
 		}
 		if wrong {
-			c.report(SeverityRebuildable, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w)
+			c.report(SeverityRebuildable, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w.AbortedTxn)
 		}
 	}
 	for _, h := range have {
