@@ -402,7 +402,8 @@ func (w *world) logStart(p int32) (int64, error) {
 	return n.offsetAt(p, kafka.TimestampEarliest, consumer)
 }
 
-// complete resumes the link, and reports a partition whose copy has stopped or does not end where its source does.
+// complete resumes the link, and reports a partition whose copy has stopped or does not end where its source does. Like `link promote`, it
+// also reports a waiting copy with records, because logs that have diverged can have the same length.
 func (k *moving) complete() error {
 	k.away.pause(false)
 	for p := range int32(partitions) {
@@ -411,7 +412,7 @@ func (k *moving) complete() error {
 			return err
 		}
 		s := k.away.linkStatus(p)
-		if s == nil || s.State != metadata.LinkCopying || s.Cause == linklead.Paused || s.Cause > linklead.Waiting || s.High != end {
+		if s == nil || s.State != metadata.LinkCopying || s.High != end || s.Cause != linklead.Running && (s.Cause != linklead.Waiting || end > 0) {
 			return fmt.Errorf("%spartition %d is %+v, and ends at %d at the source", k.away.name, p, s, end)
 		}
 	}

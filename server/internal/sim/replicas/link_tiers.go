@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,7 +54,7 @@ func (k *moving) tieredStory() {
 	k.redirect(w)
 	k.pass(time.Second, 4*time.Second)
 	k.rest()
-	k.await(w.open)
+	k.await(func() error { return cmp.Or(w.open(), w.settled()) }) // a new leader must also know its start
 	for p := int32(0); p < partitions && w.failure == nil && !k.expires; p++ {
 		now, _ := w.current(p).history(p)
 		for _, offset := range slices.Sorted(maps.Keys(copied[p])) {
