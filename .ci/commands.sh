@@ -7,7 +7,7 @@ GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 MDBOOK=mdbook=0.5.2
 UNPREPARED=75 # the exit code of a job that lacks a prerequisite, and may therefore run again on the same tree
 
-# The packages that users may import. internal/lint checks that the module has no other library outside internal.
+# The packages that users may import. internal/dev/lint checks that the module has no other library outside internal.
 PUBLIC_PACKAGES='client config connect connect/connecttest connect/worker kafkatest mirror mirror/handler registry/format registry/serde
   server server/offline streams streams/cdc streams/codec streams/registrycodec streams/streamstest'
 
@@ -22,7 +22,7 @@ unprepared() {
   exit "$UNPREPARED"
 }
 
-# tested is go test. In the gate, a test that ran out of real time names itself in $TIMED_OUT (internal/testrun), and runs once
+# tested is go test. In the gate, a test that ran out of real time names itself in $TIMED_OUT (internal/dev/testrun), and runs once
 # more with the same seed, because a machine that pauses breaks the leases of nodes. The other tiers repeat nothing.
 tested() {
   local argument flags=() dir name timed_out=$scratch/timed-out

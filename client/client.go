@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // New is kgo.NewClient with the timeouts of Millrace's own services.

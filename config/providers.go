@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/javaregex"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // A value, such as a password, may come from outside the properties (KIP-297, KIP-421):

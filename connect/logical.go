@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // Kafka Connect has fewer types than the formats that it reads: it has no microseconds, and no number with more digits than a float64. A

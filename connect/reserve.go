@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // ErrTooLarge is the class of the error for a reservation beyond [Reservation.Max]. A retry does not help.

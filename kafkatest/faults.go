@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/millrace-io/millrace/internal/testhooks"
+	"github.com/millrace-io/millrace/internal/system/testhooks"
 	"github.com/millrace-io/millrace/server"
 )
 

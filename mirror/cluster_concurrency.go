@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/parallel"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // The clusters of a mirror are often far apart, so requests in sequence are slow. This file has small helpers that run requests

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
 	"github.com/millrace-io/millrace/mirror/internal/offsetmap"
 	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )

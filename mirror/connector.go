@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/system/metrics"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 

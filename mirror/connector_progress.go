@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 	"github.com/millrace-io/millrace/mirror/internal/offsetmap"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/parallel"
+	"github.com/millrace-io/millrace/internal/system/retry"
 	"github.com/millrace-io/millrace/mirror/internal/offsetmap"
 )
 

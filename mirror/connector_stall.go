@@ -8,12 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace-io/millrace/internal/admin/txns"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/starvation"
-	"github.com/millrace-io/millrace/internal/client/txns"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // A Connect worker cannot tell a stuck source task from an idle one, because Poll blocks in both cases. This file periodically compares the

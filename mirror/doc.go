@@ -43,7 +43,7 @@
 // # Layers
 //
 // The first word of a file's name is its layer. A file refers only to its own layer and to those above it in this list, which a test in
-// internal/lint checks. The two copiers do not refer to each other.
+// internal/dev/lint checks. The two copiers do not refer to each other.
 //
 //	internal/provenance  the header that names a record's origin
 //	internal/offsetmap   the stored mappings between the offsets of two clusters

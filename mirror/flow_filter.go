@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/internal/javaregex"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // This file selects topics and groups by settings such as topics and topics.exclude. Their entries are names or regular expressions, which

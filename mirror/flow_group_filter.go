@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // This file selects the groups whose offsets a flow replicates, by the settings groups and groups.exclude. The groups of Connect sink

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect"
 	kafka "github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 

@@ -3,7 +3,7 @@ package mirror
 import (
 	"fmt"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/readiness"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 // This file measures the replication lag of a flow for `millrace mirror status`. It compares the positions that the flow has stored in the

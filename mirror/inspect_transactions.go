@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/txns"
+	"github.com/millrace-io/millrace/internal/admin/txns"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // A flow that reads only committed records cannot pass an open transaction, so it may look caught up while records wait. This file finds

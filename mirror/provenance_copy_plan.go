@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 	"github.com/millrace-io/millrace/mirror/internal/offsetmap"
 	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )

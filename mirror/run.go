@@ -23,8 +23,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
 	kafka "github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/httpserver"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // This file implements `millrace mirror run`, which runs all flows of a properties file in one process. By default it starts a Connect

@@ -17,12 +17,12 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/admin/reporter"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
-	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/starvation"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // A mirror can stop copying or drift from its source without any error. This file runs a watchdog for each flow, which polls the lag and

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // A streams application deletes the records of its repartition topics as soon as it has processed them, often before the mirror has copied

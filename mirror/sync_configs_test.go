@@ -3,7 +3,7 @@ package mirror
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 func TestACopyAcceptsTheTimestampsOfAnOldKafka(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Beside copying records, a flow has periodic jobs, such as replicating topic configurations and ACLs. This file runs each in a goroutine

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/observe/endpoint"
 	"github.com/millrace-io/millrace/server/internal/observe/metrics"

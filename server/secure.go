@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 	"github.com/millrace-io/millrace/server/internal/audit"
 	"github.com/millrace-io/millrace/server/internal/logged"
 	"github.com/millrace-io/millrace/server/internal/login"

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testhooks"
+	"github.com/millrace-io/millrace/internal/system/testhooks"
 	"github.com/millrace-io/millrace/server/internal/memnet"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/peer"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/streamscommit"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // checkpoint is a committed offset with its metadata. The package streamscommit has the format. The first byte of an entry's name is its type:

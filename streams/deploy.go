@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // ErrStateLoss is the error of a topology that would lose state which the application has built. Run has changed nothing then, and the

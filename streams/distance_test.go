@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/testrun/slownet"
+	"github.com/millrace-io/millrace/internal/dev/testrun/slownet"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/streams"
 )

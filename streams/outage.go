@@ -19,7 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // ErrRetry marks an error that is not the fault of the record, such as the outage of a database. If the error of a codec or function

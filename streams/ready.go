@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Ready reports whether the instance has loaded its global tables, has joined the group, and has restored the stores of all its tasks.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/system/metrics"
 )
 
 // The defaults of Config.MaxUpstreamWait. Ending a wait can make records late, so the short limit applies only to a producer with a skewed clock,

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // worker is one thread of an instance: a member of the group, a producer, and the tasks that the group gave it.

@@ -37,7 +37,7 @@ jobs:
         run: |
           . .ci/commands.sh
           need_conda mdbook "$MDBOOK"
-          go run ./internal/site
+          go run ./internal/dev/site
       - uses: actions/upload-pages-artifact@v4
         with:
           path: dist/site

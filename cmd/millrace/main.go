@@ -10,7 +10,7 @@ import (
 	"os"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/cgroup"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 func main() {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // bulk describes topics of 100 partitions, with random records of 4 KiB in batches of up to 64 KiB.

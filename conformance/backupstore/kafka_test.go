@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
-	"github.com/millrace-io/millrace/internal/backup"
-	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/services/backup"
+	"github.com/millrace-io/millrace/internal/services/backup/format"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
 )
 
 func TestReleasesOfApacheKafka(t *testing.T) {

@@ -19,13 +19,13 @@ import (
 	"github.com/millrace-io/millrace/conformance/moto"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/backup"
-	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/internal/backup/store/storetest"
-	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/internal/s3client"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/network/s3client"
+	"github.com/millrace-io/millrace/internal/services/backup"
+	"github.com/millrace-io/millrace/internal/services/backup/format"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
+	"github.com/millrace-io/millrace/internal/services/backup/store/storetest"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 const day, prefix = 24 * time.Hour, "prod+eu/a=b/"
@@ -153,7 +153,7 @@ func TestSeaweedFS(t *testing.T) {
 	newBucket(t, endpoint, "bad", false)
 	t.Setenv("BACKUP_BUCKET", "s3://bad?endpoint="+endpoint)
 	out, errs, err := process.Run(20*time.Minute, "go", "test", "-C", "../..", "-count=1", "-vet=off", "-v", "-run=OnARealOne",
-		"-timeout=19m", "./internal/backup")
+		"-timeout=19m", "./internal/services/backup")
 	if err != nil || !strings.Contains(out, "--- PASS") {
 		t.Errorf("the seeded test with a bad store: %v\n%s%s", err, out, errs)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/admin/moves"
 )
 
 // TestThreeToFiveToThree: two brokers are filled and drained under load with acks=all, while the active controller is killed. Nothing is lost,

@@ -9,9 +9,9 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // played is a controller whose brokers the test plays: so many partitions cost no logs.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/connect"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The rows of a COPY share their places in the log. A bad row makes our task stop among them.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // clusterForKills returns a cluster that soon notices a dead worker, and a function that starts a worker with more settings.

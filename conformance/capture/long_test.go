@@ -18,7 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // longSize returns the number in a variable of the environment, or long with LONG=1. Without either it skips the test.

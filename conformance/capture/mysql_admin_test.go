@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // An administrator changes rights, options and addresses under a connector.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // While a commit waits for a replica, a new file and its checkpoint event move MariaDB's binlog_snapshot_position past that commit.

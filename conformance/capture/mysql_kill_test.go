@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The worker is killed under four writers, first in the snapshot and then in the log. Small batches cut transactions.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // move runs `millrace connect move`, whose output must have a text. It reports whether the connector has moved.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // mysqlScript is a file of testdata/mysql/scripts, written like a [script]. Both connectors read its database.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // BenchmarkMySQL is [BenchmarkChanges] for MySQL 8.4 over TLS.

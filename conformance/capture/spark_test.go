@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/connectors/s3"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 // The scripts have each type in each mode. The S3 sink writes their records, and Spark reads the files.

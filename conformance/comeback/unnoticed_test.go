@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The mirror is frozen while east returns from older disks, and its state topics there grow beyond their former ends. So it never

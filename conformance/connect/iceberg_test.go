@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The recipe of docs/connect/iceberg.md: PyIceberg reads each record once, also after a restart of `up`.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/jdbc"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 

@@ -22,10 +22,10 @@ import (
 	"github.com/millrace-io/millrace/conformance/files"
 	"github.com/millrace-io/millrace/conformance/moto"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/s3client"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 )
 
 // TestAMonthOfS3 archives orders as Parquet files by the hour of a field, and has DuckDB read them. A long run has moto instead of

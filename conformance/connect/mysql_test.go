@@ -13,7 +13,7 @@ import (
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/internal/connectors/postgres"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestMySQL runs the JDBC connectors against a real MariaDB, and in a long run against a real MySQL. The cases run one by one,

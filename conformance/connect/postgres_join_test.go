@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connectors/postgres"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // statementsQuery counts the statements that have written the rows of t, by the ids of their transactions and commands.

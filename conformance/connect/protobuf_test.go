@@ -24,7 +24,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 )
 
 var (

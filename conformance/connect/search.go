@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	opensearch "github.com/millrace-io/millrace/conformance/search"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // search is an OpenSearch node, and a proxy in front of it that sees the bulk requests.

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/backup"
-	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/services/backup"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
 )
 
 func TestTheBackupSaysWhatCanBeUndeleted(t *testing.T) {

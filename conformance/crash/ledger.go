@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/socket"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // entry is a record by its origin: which of its writer's records it is, counted from 0. The zero entry is none.

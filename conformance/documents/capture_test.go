@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/files"
 	"github.com/millrace-io/millrace/conformance/search"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 const capturePage = "../../docs/connect/capture-start.md"

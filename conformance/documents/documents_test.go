@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // binary is built outside of the namespaces, where modules can be had; the test inside finds it by this variable.

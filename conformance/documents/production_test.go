@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
 const productionPage = "../../docs/operate/production-example.md"

@@ -22,7 +22,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestClientsDoNotNoticeTheControllers starts a consumer every 70 ms, in turn of librdkafka, Java, franz-go and kafka-go under

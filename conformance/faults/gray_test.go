@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // grayFailure is a state in which a node neither works nor is plainly down, or one that could be mistaken for that.

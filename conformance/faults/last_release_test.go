@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // A fix can pass its own tests, and still leave the broker worse than it was. So each row below runs on the last release and on this

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // storm is a broker, groups of both protocols that read one topic through it, and what goes wrong with all of them.

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/clients"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // patience bounds how long anything may take to happen.

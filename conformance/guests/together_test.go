@@ -23,8 +23,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // The costliest inputs of the broker, the sources, the sinks and SQL arrive together for a minute. The kernel limits the data of the

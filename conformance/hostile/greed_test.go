@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/socket"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // attack runs one attacker per connection, each until its connection ends or the time is over, and then has all of them

@@ -25,7 +25,7 @@ import (
 	core "k8s.io/api/core/v1"
 
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 const domain = ".svc.cluster.local"

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // TestCopyOfApacheKafka copies transactional load while nodes of both sides are killed. Then the source is lost, and a Java consumer

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun/certs"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // TestAMonthOfPackages does an operator's routine work on three nodes whose controllers use mutual TLS, while a client writes.

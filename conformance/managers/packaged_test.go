@@ -3,7 +3,7 @@ package managers
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // packaged is three hosts on which a tool installs the .deb, and systemd runs the node.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/backup"
-	"github.com/millrace-io/millrace/internal/finding"
-	exposition "github.com/millrace-io/millrace/internal/metrics"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/services/backup"
+	exposition "github.com/millrace-io/millrace/internal/system/metrics"
 )
 
 // TestNamesAreInMetrics checks that a node with a producer, a group and a share group serves each metric that an alert or a panel names,

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/cache"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // Product is a server program in one version.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // LogEnd returns the end of the binary log.

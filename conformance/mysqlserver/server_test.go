@@ -3,7 +3,7 @@ package mysqlserver
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestAReplicaFollowsThroughACrash(t *testing.T) {

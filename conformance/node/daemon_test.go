@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // Kafka's scripts start a node in the background and stop it. The binary is a copy, as kafka-server-stop stops every node of its binary.

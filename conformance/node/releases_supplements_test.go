@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // A supplement is a further archive of a release, VERSION-NAME.tar.gz, for state that needs another program than millrace. It has the

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // An installer installs a version of a library once, and returns the command of its driver.

@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/cgroup"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 // Process is one started server. Its output is kept, and shown when the test fails.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/client"
 	"github.com/millrace-io/millrace/conformance/connect"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 	"github.com/millrace-io/millrace/streams"
 	"github.com/millrace-io/millrace/streams/codec"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // visitsTopic is tiered, and written in both regions.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/internal/testrun/certs"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 )
 
 const year = 365 * 24 * time.Hour

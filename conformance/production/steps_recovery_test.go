@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/apart"
-	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/services/backup/format"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
 )
 
 // whileDown waits until the cluster has noticed that a node is down, and works without it.

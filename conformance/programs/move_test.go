@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestMoveFromKafka follows docs/move/applications.md. The stop is clean, so even a program with at-least-once output repeats nothing.

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/maven"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 type guarantee int

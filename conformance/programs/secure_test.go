@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun/certs"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // TestTLSAndACLs gives each program only the ACLs that docs/start/works-with.md lists.

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // Python applications evolve the schema of a topic. After every step, the old consumers, a new consumer and `millrace consume` must

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/millrace-io/millrace/internal/registry/jsonschema"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/jsonschema"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 )
 
 func pick(r *rand.Rand, of ...string) string { return of[r.IntN(len(of))] }

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Conn is one connection. Sends may be ahead of receives; each of the two belongs to one goroutine.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/internal/connect/view"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 func avroText(b []byte, text string) []byte {

@@ -3,7 +3,7 @@ package streams
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestRegressionSeeds(t *testing.T) {

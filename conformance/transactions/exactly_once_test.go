@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/clients"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestMirrorMaker lets Apache Kafka's MirrorMaker 2 copy a topic from one node to another, exactly once, while transactions are

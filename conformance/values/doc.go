@@ -1,6 +1,6 @@
 // Package values checks that every value arrives exactly, from every writer to every reader.
 //
-// TestMatrix makes samples of each row of internal/logical, writes each to a topic of its own in every format that can hold it, and reads
+// TestMatrix makes samples of each row of internal/schema/logical, writes each to a topic of its own in every format that can hold it, and reads
 // it with the commands, the REST proxy and every sink, also as a key, as a header and through transforms. The other side of each path is
 // not ours: Confluent's Python client, pyarrow, fastavro, PostgreSQL or MariaDB. S3, Elasticsearch and the HTTP sink's server are mocks.
 //

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // Every record has the fields id, which is the name of its sample, and v. Each format below returns the schema and the JSON of a record,

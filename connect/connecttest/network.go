@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // FreeAddress returns an address of loopback that was free a moment ago, for a source that listens. network is tcp or udp.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // guard wraps the REST API in the middleware that the worker's settings enable: authentication, response headers and CORS.

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/connect/store"
-	"github.com/millrace-io/millrace/internal/connect/view"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/connectors/view"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // api implements rest.Worker, the interface through which the REST API uses a worker.

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/admin/reporter"
 	"github.com/millrace-io/millrace/internal/connect/confine"
 	"github.com/millrace-io/millrace/internal/connectors/file"
-	"github.com/millrace-io/millrace/internal/expiry"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/expiry"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // startChecks evaluates the production checklist for the worker's settings, and watches those of its connectors.

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/connect/expression"
 	"github.com/millrace-io/millrace/internal/connect/task"
+	"github.com/millrace-io/millrace/internal/values/expression"
 )
 
 // clientKind is the purpose of a Kafka client. Its value is the prefix of the client's properties.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/atomicfile"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 func init() { reloadEvery = 20 * time.Millisecond }

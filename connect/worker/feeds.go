@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/connect/herder"
-	"github.com/millrace-io/millrace/internal/connect/jdbc"
 	"github.com/millrace-io/millrace/internal/connect/routing"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // storedProps returns the configuration of each connector, with its variables unresolved.

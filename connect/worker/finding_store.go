@@ -9,10 +9,10 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/shellword"
-	"github.com/millrace-io/millrace/internal/connect/capture"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connect/task"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // findingStore has the persistent findings of a connector. Like topic ids, they are stored in the topic of source offsets:

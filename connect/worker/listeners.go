@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/httpserver"
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 )
 
 // restServers are the HTTP servers of a worker's REST API. If admin.listeners is set, those listeners serve only /admin, and the others serve the

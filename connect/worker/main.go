@@ -12,10 +12,10 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/connectors/file"
-	"github.com/millrace-io/millrace/internal/hangup"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/system/hangup"
 )
 
 // Main is the main function of a worker with additional plugins. Its arguments are a worker file and the files of connectors, as for

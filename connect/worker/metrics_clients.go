@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/system/metrics"
 )
 
 // clientTraffic counts the traffic of the connectors' Kafka clients. Tasks share clients, so it counts by kind and not by client id.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/store"
-	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/system/metrics"
 )
 
 // countedStates are the states for which Kafka counts the tasks of a connector. A destroyed task has no status here, so that count is 0.

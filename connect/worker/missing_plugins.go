@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/connect/capture/mysql"
-	"github.com/millrace-io/millrace/internal/connect/capture/postgres"
 	"github.com/millrace-io/millrace/internal/connect/group"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/connect/store"
+	"github.com/millrace-io/millrace/internal/connectors/cdc/mysql"
+	"github.com/millrace-io/millrace/internal/connectors/cdc/postgres"
 )
 
 // pluginCheck caches the result of plugin.Set.Missing for one configuration, because each heartbeat needs it and parsing may be slow.

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 // profileHandler serves Go's profiles. A password file has no roles: every user can create connectors, and so administers it.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/admin/reporter"
 )
 
 func TestProfilesAreOnTheAdminListenerBehindTheLogin(t *testing.T) {

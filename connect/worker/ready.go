@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 // afterStart holds requests back until the worker has read its topics and joined its group. Start scripts poll any route and then

@@ -13,10 +13,10 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/herder"
-	"github.com/millrace-io/millrace/internal/connect/pipeline"
 	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/connectors/file"
-	"github.com/millrace-io/millrace/internal/connectors/logfile"
+	"github.com/millrace-io/millrace/internal/connectors/logs/logfile"
+	"github.com/millrace-io/millrace/internal/connectors/logs/pipeline"
 )
 
 // A worker holds files and passwords, so it limits the callers on other machines that have not authenticated. The worker that a caller

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/rest"
-	"github.com/millrace-io/millrace/internal/metrics"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/metrics"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // inspectInterval is the longest pause between two calls of a source's Inspect, and the time that one call may take.

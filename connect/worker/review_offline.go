@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // Review validates the configuration of a connector without a worker, for the built-in classes and more. It leaves out the connector's

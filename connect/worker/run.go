@@ -17,7 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connect/task"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // run is a task or a connector instance, from the herder's Start to its Stop. In between, it may fail and restart.

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/rest"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // secrets are the values that a configuration refers to, such as that of ${file:/run/secrets/db.properties:password}. Responses of the REST API and

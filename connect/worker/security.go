@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/connect/rest"
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/acl"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // kafkaExtension in rest.extension.classes applies Kafka's users and ACLs to the REST API. Earlier releases refuse an unknown class,

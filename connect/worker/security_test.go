@@ -13,11 +13,11 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/connect/rest"
-	"github.com/millrace-io/millrace/internal/tenancytest"
+	"github.com/millrace-io/millrace/internal/dev/tenancytest"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/group"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/store"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // sharedLog is the config topic of a distributed worker.

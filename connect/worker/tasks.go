@@ -15,13 +15,13 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/connect/expression"
 	"github.com/millrace-io/millrace/internal/connect/group"
-	"github.com/millrace-io/millrace/internal/connect/jdbc"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connect/task"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
+	"github.com/millrace-io/millrace/internal/values/expression"
 )
 
 // task runs a task of a connector until it fails or has to stop.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/connect/jdbc"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/task"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // Reading the history of a topic stops at either limit, because the task's other topics wait meanwhile.

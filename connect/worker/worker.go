@@ -21,18 +21,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/admin/reporter"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/client/reporter"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/rest"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connect/task"
-	"github.com/millrace-io/millrace/internal/connect/verify"
+	"github.com/millrace-io/millrace/internal/connectors/cdc/verify"
 	"github.com/millrace-io/millrace/internal/connectors/file"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // Config has the settings and dependencies of a worker.

@@ -1,5 +1,5 @@
 # Alerts for Prometheus: name this file under rule_files. docs/reference/findings.md explains them.
-# A cluster is the nodes of one job and namespace. `go generate ./internal/finding` writes this file.
+# A cluster is the nodes of one job and namespace. `go generate ./internal/rules/finding` writes this file.
 groups:
   - name: millrace
     rules:

@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/gssapi"
-	"github.com/millrace-io/millrace/internal/oauth"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/network/gssapi"
+	"github.com/millrace-io/millrace/internal/network/oauth"
 )
 
 // NoCredentials is the error of a client that cannot obtain credentials, for example from the identity provider or the Kerberos KDC. No broker

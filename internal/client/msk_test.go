@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	twin "github.com/twmb/franz-go/pkg/sasl/aws"
 
-	"github.com/millrace-io/millrace/internal/aws"
+	"github.com/millrace-io/millrace/internal/network/aws"
 )
 
 const mskBroker = "b-1.orders.ab12cd.c2.kafka.eu-west-1.amazonaws.com:9098"

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/avro"
 
-	"github.com/millrace-io/millrace/internal/avrojson"
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/work"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/avrojson"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

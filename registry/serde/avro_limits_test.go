@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/work"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

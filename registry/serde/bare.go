@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/registry/jsonschema"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/schema/jsonschema"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

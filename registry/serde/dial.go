@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/service"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 )
 
 // Dial creates a schema registry client from the properties of Confluent's clients. It does not connect yet.

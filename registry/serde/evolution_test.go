@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/millrace-io/millrace/internal/registry/jsonschema"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/schema/jsonschema"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // protobufRanges has the least and the greatest value of each type.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // NameOf returns the full name of the record that a schema describes, which some subject name strategies use.

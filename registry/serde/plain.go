@@ -3,7 +3,7 @@ package serde
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

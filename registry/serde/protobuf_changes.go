@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/millrace-io/millrace/internal/protoread"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

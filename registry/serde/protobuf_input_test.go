@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/samples"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/samples"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // javaOnly are schemas that protoc refuses.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/memo"
 	"github.com/millrace-io/millrace/internal/client/subjects"
-	"github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/registry/jsonschema"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/jsonschema"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

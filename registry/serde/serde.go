@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/internal/client/memo"
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

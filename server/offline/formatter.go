@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // A Formatter shows a record that Kafka stores for itself on one line, as Kafka's console consumer prints it; it returns "" for a record that it

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )

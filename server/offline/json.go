@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/internal/wire/definitions"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire/definitions"
 )
 
 // jsonWriter renders messages of the protocol as Kafka's own converters do: the fields that a version has, in the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // linked refuses a node that has copies. Kafka would take writes to them while their logs still know the producers and open transactions

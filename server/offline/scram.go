@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Credential is a SCRAM credential that a cluster begins with (KIP-900).

@@ -19,7 +19,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/registry/serde"
 	"github.com/millrace-io/millrace/streams"
 	"github.com/millrace-io/millrace/streams/codec"

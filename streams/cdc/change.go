@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 	"github.com/millrace-io/millrace/streams"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 const (
-	testdata  = "../../../internal/connect/capture/binlog/testdata"
+	testdata  = "../../../internal/connectors/cdc/binlog/testdata"
 	firstFile = "binlog.000001"
 )
 

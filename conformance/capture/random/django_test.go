@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/files"
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 //go:embed testdata/requirements.txt

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // These stand among the products of mysqlserver.

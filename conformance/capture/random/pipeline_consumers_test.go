@@ -13,10 +13,10 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/s3client"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 )
 
 // consumer is a copy of some tables of a fanOut.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // TestRandomPipelines gives two tables a random set of consumers and foreign writers, and then migrates them. After each step:

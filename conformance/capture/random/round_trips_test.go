@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The snapshot reads each definition twice, to notice DDL. The validation describes no table singly, and quiet tables share a fence.

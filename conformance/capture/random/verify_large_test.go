@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestVerifyLargeTables plants ten differences in a million rows and in ten million, and compares the memory that finding them takes.

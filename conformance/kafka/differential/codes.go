@@ -2,7 +2,7 @@ package differential
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // possible lists the error codes that Kafka's protocol describes for each API; the run prints them beside those that it provoked.

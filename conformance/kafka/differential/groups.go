@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	rec "github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/internal/wire/definitions"
+	rec "github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire/definitions"
 )
 
 // groupLog is where the coordinators store their groups: the topic has one partition and, in a run, one segment.

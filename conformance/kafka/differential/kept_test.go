@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // TestNoTopicIsDeleted is the comparison of what both say where delete.topic.enable is false: to everything the same,

@@ -1,7 +1,7 @@
 package differential
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Neither side has an authorizer, so there are no entries. The plans compare which requests get an error for that, and which error.

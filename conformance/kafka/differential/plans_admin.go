@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func (w *world) metadata(change func(s *Side, m *wire.MetadataRequest)) {

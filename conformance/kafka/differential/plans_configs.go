@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func (w *world) describeConfigs(change func(r *wire.DescribeConfigsRequest), resources ...wire.DescribeConfigsRequestResources) {

@@ -2,7 +2,7 @@ package differential
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // consumerOf is a member of the consumer protocol. Its id is the same on both sides, and short: Apache Kafka's uniform

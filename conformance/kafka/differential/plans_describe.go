@@ -1,7 +1,7 @@
 package differential
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func (w *world) describeLogDirs(topics ...wire.DescribeLogDirsRequestTopics) {

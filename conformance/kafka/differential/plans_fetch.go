@@ -2,7 +2,7 @@ package differential
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func fetchRequest() *wire.FetchRequest {

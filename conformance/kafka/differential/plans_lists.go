@@ -1,7 +1,7 @@
 package differential
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // What tools ask of every cluster and a single fresh node has none of: reassignments, quotas, credentials, transactions, tokens.

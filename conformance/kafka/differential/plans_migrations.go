@@ -2,7 +2,7 @@ package differential
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Groups that change from one protocol to the other while they have members (KIP-848). The moves are the same for every

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func (w *world) listOffsets(t *topic, p int32, timestamp int64, epoch int32) {

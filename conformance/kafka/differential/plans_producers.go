@@ -1,7 +1,7 @@
 package differential
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func (w *world) initProducer(change func(s *Side, r *wire.InitProducerIdRequest), After func(s *Side, m wire.Message)) {

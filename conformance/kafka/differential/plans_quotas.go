@@ -3,7 +3,7 @@ package differential
 import (
 	"math"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // quotas are the changes of one entity. Its parts are listed as TYPE, NAME; the default has no name.

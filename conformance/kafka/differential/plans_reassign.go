@@ -1,7 +1,7 @@
 package differential
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // reassign asks for other replicas; null goes back to the old ones. On one node a reassignment is over as soon as it begins.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // words is the topology of an application that counts words: it reads t, and writes and reads a repartition topic, whose counts have a

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	rec "github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/internal/wire/definitions"
+	rec "github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire/definitions"
 )
 
 // Leaf is one field of an answer, as text. Path names the field without array positions; Where has what tells

@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"slices"
 
-	rec "github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/internal/wire/definitions"
+	rec "github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire/definitions"
 )
 
 // transactionRecords reads what the coordinator has stored of some transactional ids: the topic has one partition and, in a

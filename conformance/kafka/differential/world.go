@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Step is one request of a sequence.

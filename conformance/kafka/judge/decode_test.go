@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/internal/wire/definitions"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire/definitions"
 )
 
 // stored makes one record of every type and version of a family, with random fields.

@@ -2,7 +2,7 @@ package oracle
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // IdleIntervalKey and IdleInterval make Kafka's controller write an empty record every 20 ms, which shortens the wait of

@@ -1,4 +1,4 @@
-# The rules of deploy/monitoring/alerts.yml. `go generate ./internal/finding` writes this file.
+# The rules of deploy/monitoring/alerts.yml. `go generate ./internal/rules/finding` writes this file.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -1,6 +1,6 @@
 package cursor
 
-import "github.com/millrace-io/millrace/internal/planted"
+import "github.com/millrace-io/millrace/internal/system/planted"
 
 // fault is a bug that a release has had. The simulator plants it to show that its invariants find it.
 type fault uint8

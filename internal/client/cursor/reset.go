@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // AwaitTopic is [Await] for a step that opens a service's own topic. It also waits while access to the topic is denied: ACLs need a

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	positions "github.com/millrace-io/millrace/internal/client/cursor"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Tail reads the partitions of a topic up to their ends. One goroutine uses it at a time.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Some owners follow a topic with a consumer of kgo, and know only the offset after their last record. A tail tells them whether that is

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 // countedTopics is how many topics Find reads at once. Each holds a response of every broker.

@@ -31,8 +31,8 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/network/keystore"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 // Service is an HTTP API.

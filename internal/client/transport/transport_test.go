@@ -20,7 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/testrun/slownet"
+	"github.com/millrace-io/millrace/internal/dev/testrun/slownet"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

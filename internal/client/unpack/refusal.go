@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // refusalsAreSafe reports whether a decompressor may refuse a batch with a retriable error. Up to franz-go 1.22.5, kgo then returns the

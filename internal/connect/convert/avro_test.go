@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/schema/avro"
 )
 
 // fakeRegistry keeps schemas as a registry does, without a look into them. The real one is tested in conformance.

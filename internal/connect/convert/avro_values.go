@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/weight"
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
 // avroReader decodes the values of one record. Errors are reported to its cursor.

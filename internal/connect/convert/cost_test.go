@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/samples"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/samples"
 )
 
 var classOfLanguage = map[string]connect.ConverterClass{"AVRO": Avro, "PROTOBUF": Protobuf}

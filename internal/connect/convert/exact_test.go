@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
-	"github.com/millrace-io/millrace/internal/registry/avro"
+	"github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // fieldAfter decodes a record, and returns its first field.

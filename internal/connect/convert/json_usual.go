@@ -6,7 +6,7 @@ import (
 	"weak"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
 // Nearly every envelope has the schema of the one before it, and a payload whose members are the schema's fields in their order, because

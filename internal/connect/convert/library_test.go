@@ -13,11 +13,11 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/protoread"
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/samples"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/samples"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
 )
 
 // These tests print the converter's values and the libraries' with package fmt, which sorts maps.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // valueSteps is the work for one value, in addition to the bytes that it copies.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/invalidtext"
+	"github.com/millrace-io/millrace/internal/values/invalidtext"
 )
 
 // The findings of these causes are only notes, because the schema or the settings ask for the loss.

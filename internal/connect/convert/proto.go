@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/weight"
-	"github.com/millrace-io/millrace/internal/protoread"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
+	"github.com/millrace-io/millrace/internal/values/weight"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/supplement"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
 func converterWith(t testing.TB, class connect.ConverterClass, use connect.Use, settings ...string) (connect.Converter, *[]string) {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/supplement"
+	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
 // supplementOf returns the header of package supplement, or nil.

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/weight"
-	"github.com/millrace-io/millrace/internal/protoread"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
+	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
 // protoValues decodes the values of one record. Errors are reported to its reader.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/memo"
-	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/values/weight"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )

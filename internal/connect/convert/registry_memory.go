@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 

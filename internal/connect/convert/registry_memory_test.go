@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 func TestAResponseOfARegistryIsBounded(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/values/weight"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/registry/jsonschema"
+	"github.com/millrace-io/millrace/internal/schema/jsonschema"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
 )
 
 // Simple is the default converter of headers. It writes text, and reads text as what it looks like: a number, a boolean, a time, an

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/digits"
+	"github.com/millrace-io/millrace/internal/values/digits"
 )
 
 // String writes any value as the text that Java prints for it, and reads strings.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/jsoncount"
+	"github.com/millrace-io/millrace/internal/system/jsoncount"
 )
 
 // State is the target state of a connector, which the user sets.

@@ -8,8 +8,8 @@ import (
 	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/expression"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/expression"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // The keys that every connector has. Names, types, defaults and groups are Kafka's; consoles show them in this order.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/expression"
+	"github.com/millrace-io/millrace/internal/values/expression"
 )
 
 // Infos is the outcome of a validation, in the JSON of Kafka's REST API.

@@ -3,10 +3,10 @@ package rest
 import (
 	"net/http"
 
-	"github.com/millrace-io/millrace/internal/acl"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 )
 
 // class is the kind of permission that a route needs when the worker enforces Kafka's ACLs. A connector has the ACLs of the group connect-NAME.

@@ -3,7 +3,7 @@ package rest
 import (
 	"net/http"
 
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 )
 
 func (s *server) compareRows(r *request) error {

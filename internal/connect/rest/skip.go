@@ -3,7 +3,7 @@ package rest
 import (
 	"net/http"
 
-	"github.com/millrace-io/millrace/internal/client/connectors"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/network/keystore"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // Keys returns the keys for a prefix such as "https.". The options apply to the keys that name a file.

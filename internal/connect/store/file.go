@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/atomicfile"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
 )
 
 // The offsets file of a standalone worker (offset.storage.file.filename) has Apache Kafka's format: a HashMap of byte arrays in Java's

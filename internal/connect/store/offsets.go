@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/jsoncount"
+	"github.com/millrace-io/millrace/internal/system/jsoncount"
 )
 
 // Record is a key with its value; nil is a tombstone.

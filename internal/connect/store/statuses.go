@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/jsoncount"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/system/jsoncount"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // State is the state of a connector or task, such as RUNNING.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/jsoncount"
+	"github.com/millrace-io/millrace/internal/system/jsoncount"
 )
 
 func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
 	"github.com/millrace-io/millrace/internal/connect/transform"
-	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
 // transform applies the chain of transforms to a record. keep is false if a transform has filtered the record out.

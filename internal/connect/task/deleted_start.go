@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // checkStart examines the first record of an assigned partition, before its transforms. It reports a loss if the sink starts in a CDC topic whose

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/redact"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/redact"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Errors is the policy for a record that cannot be handled (KIP-298).

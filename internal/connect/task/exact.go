@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Exact is what a source needs for exactly-once delivery (KIP-618), which writes its records and its source offsets in one transaction.

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/admin/txns"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
-	"github.com/millrace-io/millrace/internal/client/txns"
 )
 
 const (

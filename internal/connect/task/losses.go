@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/shellword"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // Losses collects what a task, its converters and its transforms have dropped or altered, until Flush stores it.

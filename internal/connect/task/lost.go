@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // ValueKeeper is a sink task that can keep a stored column value when a change event marks the value as unchanged, as for a TOAST value.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/transform"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 type keepingTask struct {

@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connect/transform"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // chainOf makes the transforms of a text such as "Flatten delimiter=_ | ReplaceField$Value exclude=a". Custom stands for a user's transform,

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 const waitsForMemory Wait = "memory that other tasks have reserved, which may be paused or unable to write"

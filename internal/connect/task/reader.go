@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/internal/connect/weight"
+	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
 // read polls the consumer, and prepares the next batch while the task is in Put.

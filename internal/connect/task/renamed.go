@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // A sink's settings hide (mask or exclude) fields by name, and records do not say that a column was renamed. If one schema change removes a hidden

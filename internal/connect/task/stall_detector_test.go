@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/task"
-	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/system/retry"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // A sink's transforms mask or exclude columns by name. Release 0.7.0 also withheld new columns that could have been hidden columns under a new

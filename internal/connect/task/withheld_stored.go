@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // Release 0.7.0 stored an entry in KeySchemas for each table of a sink that hides columns. The entry's name is the result of layoutKey, and its

@@ -12,9 +12,9 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/connect/digits"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/values/digits"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 var (

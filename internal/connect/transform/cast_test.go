@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/supplement"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
 func TestCastRefusesANumberOutOfRange(t *testing.T) {

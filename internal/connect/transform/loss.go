@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // inSink reports whether a record has been read from a topic. A transform in a source never fails the task because of a value: a CDC task would

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // A mark is an entry of envelope.LostHeader or envelope.UnchangedHeader. It names a field of the value, at any depth, or a column that the row

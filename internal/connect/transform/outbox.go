@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 const placementKey = "table.fields.additional.placement"

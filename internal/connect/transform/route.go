@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/expression"
-	"github.com/millrace-io/millrace/internal/connect/javadate"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/java/javadate"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
+	"github.com/millrace-io/millrace/internal/values/expression"
 )
 
 var (

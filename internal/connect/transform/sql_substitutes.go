@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // A CDC source sends a substitute for a value that it lacks, such as an unchanged TOAST value, and names the column in a header. The Sql transform

@@ -21,7 +21,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/ssl"
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 )
 
 // client sends requests to the nodes in turn.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/ssl"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // Sink writes each record as a document, in bulk requests. If the key is the id of the document, the last value of a key wins.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // writer turns values into JSON as an index expects it: decimals are numbers, times are milliseconds since 1970.

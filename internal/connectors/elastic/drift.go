@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // The type of a mapped field never changes, and Elasticsearch coerces numbers to it without an error. So the sink compares each new schema

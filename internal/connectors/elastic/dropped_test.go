@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
 // groupHost is a worker whose group a test plays.

@@ -2,7 +2,7 @@ package elastic
 
 import (
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // mappingOf returns the mapping of an index for values of a schema, and nil for a schema that is no struct.

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/digits"
 	"github.com/millrace-io/millrace/internal/connect/parts"
+	"github.com/millrace-io/millrace/internal/values/digits"
 )
 
 // action is what a bulk request does with a document.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
 // splitRecord returns the record at an offset of the topic t, with a part for each document.

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/digits"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/invalidtext"
 	"github.com/millrace-io/millrace/internal/connect/parts"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
 	"github.com/millrace-io/millrace/internal/connect/unordered"
+	"github.com/millrace-io/millrace/internal/values/digits"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/invalidtext"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // sink queues operations in Put. One goroutine batches them into requests, and each request has a goroutine that sends it.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
 func newSink(t testing.TB, f *elasticmock.Cluster, props ...string) *connecttest.Sink {

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 func rowWith(name string, d connect.Datum) connect.Datum {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
 // eventLog passes on the events of a task.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/connect/rotation"
 	"github.com/millrace-io/millrace/internal/connect/skiptest"
+	"github.com/millrace-io/millrace/internal/connectors/logs/rotation"
 )
 
 func source1(t *testing.T, name string, props ...string) *connecttest.Source {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/rotation"
+	"github.com/millrace-io/millrace/internal/connectors/logs/rotation"
 )
 
 // fits reports whether a file is the one that was read up to the position.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/confine"
-	"github.com/millrace-io/millrace/internal/connect/lines"
-	"github.com/millrace-io/millrace/internal/connect/rotation"
+	"github.com/millrace-io/millrace/internal/connectors/logs/lines"
+	"github.com/millrace-io/millrace/internal/connectors/logs/rotation"
 )
 
 // version is the Kafka version whose FileStream connectors these implement.

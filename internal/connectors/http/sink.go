@@ -15,14 +15,14 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/digits"
-	"github.com/millrace-io/millrace/internal/connect/invalidtext"
 	"github.com/millrace-io/millrace/internal/connect/parts"
 	"github.com/millrace-io/millrace/internal/connect/ssl"
 	"github.com/millrace-io/millrace/internal/connect/unordered"
-	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/internal/redact"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/network/keystore"
+	"github.com/millrace-io/millrace/internal/system/redact"
+	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/digits"
+	"github.com/millrace-io/millrace/internal/values/invalidtext"
 )
 
 type sink struct {

@@ -2,7 +2,7 @@
 // Confluent's JDBC connectors. connection.url selects the database: PostgreSQL, MySQL or MariaDB. See docs/connect/jdbc.md.
 package postgres
 
-import "github.com/millrace-io/millrace/internal/connect/jdbc"
+import "github.com/millrace-io/millrace/internal/connectors/jdbc"
 
 // Source polls tables, and makes a record of each row that is new or, with a column for the time of the last change, was changed.
 // It does not see deletions.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/columns"
+	"github.com/millrace-io/millrace/internal/values/columns"
 )
 
 // batch is a run of records of one partition, with its open files. They are stored together, and the offsets are committed after the last.

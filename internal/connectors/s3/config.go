@@ -14,8 +14,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // Sink writes the records of each partition to a sequence of files.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/logical"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 func rowWith(d connect.Datum) connect.Datum {

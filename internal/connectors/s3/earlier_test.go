@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 // identified gives the records of a sink the id of a topic, as a worker that knows no earlier topic does.

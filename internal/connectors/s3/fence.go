@@ -10,7 +10,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/s3client"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 )
 
 var conditionalWrites = connect.Optional("enable.conditional.writes", true,

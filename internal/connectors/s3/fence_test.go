@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 const firstFile = "topics/t/partition=0/t+0+0000000000.json"

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/avro/ocf"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/columns"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/connect/digits"
-	"github.com/millrace-io/millrace/internal/connect/invalidtext"
+	"github.com/millrace-io/millrace/internal/values/columns"
+	"github.com/millrace-io/millrace/internal/values/digits"
+	"github.com/millrace-io/millrace/internal/values/invalidtext"
 )
 
 // layout is how one file holds its records. Avro and Parquet have a layout for each schema, and the other formats one for all.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/millrace-io/millrace/internal/s3client"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 )
 
 // A file replaces an existing object only if it begins with all records of that object. It gets the first of these names under which no records

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/javadate"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/java/javadate"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // partitioner selects a record's directory below the topic's directory. With neither fields nor a pattern, each Kafka partition has one directory.

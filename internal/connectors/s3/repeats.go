@@ -10,7 +10,7 @@ import (
 	"hash/crc64"
 	"io"
 
-	"github.com/millrace-io/millrace/internal/s3client"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 )
 
 // checksums is the running CRC-64 of a file's offsets and entries. Its buffer has the checksum after each record, so that any prefix of the file

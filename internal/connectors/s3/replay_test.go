@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 var replayFormats = map[string][]string{

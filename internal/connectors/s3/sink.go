@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/columns"
-	"github.com/millrace-io/millrace/internal/connect/digits"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/columns"
+	"github.com/millrace-io/millrace/internal/values/digits"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // sink has one open batch for each partition. A file is named after the offset of its first record, and offsets are committed only at the

@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun/s3mock"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 )
 
 func TestBuffersAgreeWithSlices(t *testing.T) {

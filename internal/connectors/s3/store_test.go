@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The store of S3_URL, such as http://NAME:PASSWORD@127.0.0.1:9000, gets each record in one file, through crashes, files in parts, and parts that the

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/columns"
 	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/values/columns"
 )
 
 // view is the part of each record that one file stores: the value, the key or the headers. The files of one directory have the same records in the

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/avro/ocf"
 
-	"github.com/millrace-io/millrace/internal/columns"
+	"github.com/millrace-io/millrace/internal/values/columns"
 )
 
 // groupWriter encodes a file in groups of entries. It keeps little memory between two groups, since a task may have thousands of files.

@@ -3,7 +3,7 @@ package plan
 import (
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/jsonout"
+	"github.com/millrace-io/millrace/internal/schema/jsonout"
 )
 
 // canonicalJSON returns a text that is the same for values which PostgreSQL's jsonb finds equal. The order of an object's members, white

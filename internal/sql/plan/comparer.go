@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // purpose is what a statement compares two values for.

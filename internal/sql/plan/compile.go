@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // Eval computes an expression of a row. The evals of a plan have buffers, so one goroutine uses them at a time.

@@ -1,6 +1,6 @@
 package plan
 
-import "github.com/millrace-io/millrace/internal/work"
+import "github.com/millrace-io/millrace/internal/system/work"
 
 // contains is @>: whether a JSON value has all members and elements of another.
 func contains(account *work.Account, whole, part Value) (_ Value, err error) {

@@ -3,7 +3,7 @@ package plan
 import (
 	"iter"
 
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 

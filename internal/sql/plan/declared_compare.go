@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // This file compares times of day, intervals, infinities, bytes and arrays, whose JSON is not ordered as PostgreSQL orders them.

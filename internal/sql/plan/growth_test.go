@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // operators returns the words of the cases in the parser's table of operators, and in the compiler's.

@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // This file reads JSON in place. One pass checks the whole text and finds the members that are wanted; only those are converted.

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // match compiles LIKE or a regular expression match. It caches the last compiled pattern.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 func TestAPatternIsChargedWithItsClassesOfCharacters(t *testing.T) {

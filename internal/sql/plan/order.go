@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // Order is one key of an ORDER BY. Output is the index of its value in a row.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // replacement is a compiled pattern of regexp_replace. In both expressions, group 1 is the match.

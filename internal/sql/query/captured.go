@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 // absences follows the columns of captured() and table() whose change events do not have their values. PostgreSQL does not log a large

@@ -3,8 +3,8 @@ package query_test
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/connect/unavailable"
+	"github.com/millrace-io/millrace/internal/values/envelope"
+	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
 
 func change(op, after string) string {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // describeTopic answers with the columns of the newest records.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/connect/envelope"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // history finds out whether a table lacks rows because the first records of its topic were deleted. Compaction does not move the log

@@ -3,7 +3,7 @@ package query_test
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 func TestAStatementNamesTheFormatOfKeys(t *testing.T) {

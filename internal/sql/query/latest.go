@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // latest keeps the last record of each key, for table() and captured(). Where a key is in several partitions, the time decides.

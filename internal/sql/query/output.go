@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // output makes the rows of the answer.

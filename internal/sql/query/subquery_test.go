@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/sql/query"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestSubqueriesAndTheFormsOfRecords(t *testing.T) {

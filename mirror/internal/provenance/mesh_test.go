@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // rule is how the mirrors of a simulated mesh decide. The zero value is the rule of this package; each field plants a simpler one.

@@ -5,7 +5,7 @@
 // Result means "not checked" and prevents a failover, so unexamined state never counts as ready. The package does no I/O.
 package readiness
 
-import "github.com/millrace-io/millrace/internal/copyrules"
+import "github.com/millrace-io/millrace/internal/rules/copyrules"
 
 // State says whether a kind of state was examined.
 type State uint8

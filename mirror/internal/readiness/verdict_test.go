@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/readiness"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // This model checks the decisions in far more interleavings than TestSimulatedProcesses of package mirror, which runs the real rounds.

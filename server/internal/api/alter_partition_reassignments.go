@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // AlterPartitionReassignments, versions 0 and 1 (KIP-455, KIP-860): partitions get other replicas; null for the replicas ends a

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // AlterReplicaLogDirs, versions 0 to 2 (KIP-113): replicas on this broker move to other log directories. The response comes when a move

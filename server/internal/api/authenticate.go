@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // SaslHandshake, versions 0 to 1, and SaslAuthenticate, versions 0 to 2, on listeners where clients do not log in (login.go has the others).

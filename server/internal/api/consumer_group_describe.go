@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // ConsumerGroupDescribe, versions 0 to 1 (KIP-848): groups of the consumer protocol with their members. A group is refused if its

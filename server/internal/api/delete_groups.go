@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DeleteGroups, versions 0 to 3: groups without members, with their offsets. A group that is named twice is deleted, and

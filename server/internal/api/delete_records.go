@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DeleteRecords, versions 0 to 2 (KIP-107): moves the start of logs to an offset, -1 for the high watermark. The response

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DeleteShareGroupOffsets, version 0 (KIP-932): delete the start offsets that a share group without members has in topics.

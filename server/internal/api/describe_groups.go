@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DescribeGroups, versions 0 to 6: classic groups with their members. An unknown group is reported as dead, from version 6 on with the error

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DescribeProducers, version 0 (KIP-664): the producers that partitions remember, asked of their leader or of another replica.

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // DescribeShareGroupOffsets, versions 0 to 1 (KIP-932): the start offsets of share groups. Version 1 adds their lag (KIP-1226).

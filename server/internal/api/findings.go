@@ -3,11 +3,11 @@ package api
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/controller"
 )
 
-// Findings answers the private tags of DescribeCluster that internal/finding describes. It checks the caller's rights, which depend on
+// Findings answers the private tags of DescribeCluster that internal/rules/finding describes. It checks the caller's rights, which depend on
 // what a submission says.
 type Findings interface {
 	// Respond returns the findings of the node, within seconds.

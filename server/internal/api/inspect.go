@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/bundleproto"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/profile"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/bundleproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/system/profile"
 )
 
 // The private tagged field of DescribeCluster by which `doctor --bundle` asks a node about its process. A broker forwards the request to a

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // A client that the replicas have refused with FENCED_LEADER_EPOCH requests metadata at once. It must not get the same epoch again.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // ListConfigResources, versions 0 to 1 (KIP-1142): the resources that have settings. Version 0 lists client-metrics

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // ListGroups, versions 0 to 5: the groups that this broker coordinates, filtered by state from version 4 on and by kind from version 5 on. A

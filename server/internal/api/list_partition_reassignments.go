@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // ListPartitionReassignments, version 0 (KIP-455): the partitions whose replicas are on their way to other brokers. The active

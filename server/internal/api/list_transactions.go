@@ -3,15 +3,15 @@ package api
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/auth"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 )
 
 // ListTransactions, versions 0 to 2, and DescribeTransactions, version 0 (KIP-664): the transactions that this broker
-// coordinates. With a private tag, a backup holds or releases the commits first (internal/backupproto).
+// coordinates. With a private tag, a backup holds or releases the commits first (internal/kafka/backupproto).
 
 func listTransactions(c *call, request *wire.ListTransactionsRequest, respond func(wire.Message)) {
 	list := func(outcome backupproto.Outcome) {

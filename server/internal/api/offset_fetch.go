@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // OffsetFetch, versions 0 to 10: the committed offsets of one group, or from version 8 on of several (KIP-709). From version 2 on, a null

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // OffsetForLeaderEpoch, versions 0 to 4 (KIP-320): where a leader epoch ended. What is not known is -1.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // StreamsGroupDescribe, versions 0 to 1 (KIP-1071): streams groups with their topologies and members. A group that has a topic which the caller

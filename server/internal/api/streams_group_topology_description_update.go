@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // StreamsGroupTopologyDescriptionUpdate, version 0: a member describes the topology of its application. Kafka stores that by a plugin of Java's,

@@ -2,8 +2,8 @@ package api
 
 import (
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // The private tags of DescribeLogDirs and AlterReplicaLogDirs that compare replicas and re-replicate one (package verifyproto). A request

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 func TestComparisonsAndCopiesNeedTheirRights(t *testing.T) {

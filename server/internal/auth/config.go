@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/acl"
-	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka/backupproto"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 )
 
 // StandardAuthorizer is the authorizer class of Apache Kafka whose behavior this package implements.

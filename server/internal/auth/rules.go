@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

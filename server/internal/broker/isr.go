@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // AlterPartition implements replica.Cluster.

@@ -3,7 +3,7 @@ package broker
 import (
 	"fmt"
 
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // StartWait returns what a broker that is not ready waits for. applied is the offset of the node's metadata. position changes while

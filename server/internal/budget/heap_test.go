@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun/heap"
+	"github.com/millrace-io/millrace/internal/dev/testrun/heap"
 )
 
 func TestIdleBuffersAreBoundedOnTheHeap(t *testing.T) {

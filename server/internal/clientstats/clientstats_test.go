@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 var start = time.UnixMilli(1_700_000_000_000)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun/heap"
+	"github.com/millrace-io/millrace/internal/dev/testrun/heap"
 )
 
 func TestDepartedClientsLeaveTheHeap(t *testing.T) {

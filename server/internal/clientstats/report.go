@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Report lists the clients, in no order.

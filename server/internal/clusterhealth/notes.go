@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // The roster (the list of enrolled services) and the mutes (silenced findings) are stored as dynamic configurations of the resource

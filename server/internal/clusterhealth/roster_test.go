@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // leading is an active controller with its settings and its clock.

@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 var (

@@ -1,7 +1,7 @@
 package commitlog
 
 import (
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 

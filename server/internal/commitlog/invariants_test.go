@@ -3,7 +3,7 @@ package commitlog
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 func TestEpochsThatContradictABatchAreAViolation(t *testing.T) {

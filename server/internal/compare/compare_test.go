@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // model is a Cluster whose logs are maps from offsets to hashes. Node 0 leads. Package replica tests with real logs.

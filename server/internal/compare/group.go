@@ -3,7 +3,7 @@ package compare
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // replica has the last state that a node has reported.

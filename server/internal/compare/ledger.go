@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // ground is the reason why a range of offsets is accounted for: it was compared, a replica may lack it, or it was skipped.

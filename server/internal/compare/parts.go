@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // outvoted returns the indexes of the values that differ from the majority's. Without a majority it returns all, and tie.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // Witness is the state that another in-sync replica has reported.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // page is the unconsumed rest of the last list of records from one replica. It has all of that replica's remaining records before the

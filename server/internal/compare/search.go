@@ -9,7 +9,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // maxRounds bounds the rounds of digests in one search. Ten rounds narrow all offsets or keys down to one item.

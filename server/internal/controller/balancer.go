@@ -3,8 +3,8 @@ package controller
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 // The balancer distributes replicas and leaders over the brokers. Package balance chooses the moves. This file supplies its input,

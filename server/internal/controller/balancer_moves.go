@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
 

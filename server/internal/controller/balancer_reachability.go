@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 // A new broker opens outgoing connections to register and to replicate. So the balancer could fill it with replicas although its

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // clientMatch lists the client attributes by which a client-metrics subscription can select clients (KIP-714).

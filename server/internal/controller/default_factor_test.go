@@ -3,8 +3,8 @@ package controller
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/balance"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 func TestTheDefaultFactorCountsTheBrokersThatTakeReplicas(t *testing.T) {

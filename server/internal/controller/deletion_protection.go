@@ -5,8 +5,8 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/topicpolicy"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 )
 
 // protectionKey declares the topic config deletion.protection.enable. DescribeConfigs lists it only where it is set, so that a tool

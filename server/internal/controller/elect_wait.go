@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // A preferred leader election that a client requests is carried out as a handover: the current leader first lets its followers catch

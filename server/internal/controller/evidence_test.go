@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // A new controller takes every unfenced broker for alive, and has seen no silence. VERIFICATION.md lists the rules that rest on either.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // A replica whose log is damaged, which its broker tells by the directory LOST, leads no more and has no seat, also where the ISR falls

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // producerIDBlock is how many producer ids a broker gets at a time (KIP-730).

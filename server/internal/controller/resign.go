@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/system/planted"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

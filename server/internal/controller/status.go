@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

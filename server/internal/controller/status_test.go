@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 func TestTheStandingNamesAMoveThatNeedsAnOperator(t *testing.T) {

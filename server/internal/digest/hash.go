@@ -3,8 +3,8 @@ package digest
 import (
 	"hash/crc32"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // The hashes detect accidental differences. They are no defence against a malicious broker.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // KeyBytes is about the memory that a key of a table takes, with the slack of a growing map.

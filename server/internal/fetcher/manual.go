@@ -3,7 +3,7 @@ package fetcher
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Manual keeps the pool from starting goroutines: the simulator carries the requests, with the methods below. It supports one

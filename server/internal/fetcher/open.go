@@ -3,7 +3,7 @@ package fetcher
 import (
 	"bytes"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // A log that was idle, or has not been used since the broker started, is read from the disk before it can store a response. That can take

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // sender sends the Fetch requests of one connection (a lane) from a separate goroutine, so that the fetcher can stop waiting for a response. The

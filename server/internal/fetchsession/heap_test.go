@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun/heap"
+	"github.com/millrace-io/millrace/internal/dev/testrun/heap"
 )
 
 // A node allows one partition for 2 KiB of its memory budget, and expects it to take a fifth of that.

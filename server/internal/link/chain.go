@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // chainNotes returns notes about chained links. They name the linked and promoted topics whose source is itself a copy of a third cluster. The

@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
+	"github.com/millrace-io/millrace/internal/system/amount"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

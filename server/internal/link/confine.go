@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/jaas"
-	"github.com/millrace-io/millrace/internal/oauth"
+	"github.com/millrace-io/millrace/internal/java/jaas"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/network/oauth"
 	"github.com/millrace-io/millrace/server/internal/login"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
 )
 
 // A share group that has members in both clusters at once may be two applications, each of which must get all records. If it has also advanced

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // RulesReplaced describes the ACLs and quotas of this cluster that a link in standby mode would delete or overwrite if it had these

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 func TestTheOldTimestampKeyGivesBothBounds(t *testing.T) {

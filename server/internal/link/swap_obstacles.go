@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // A planned swap makes topics read-only here before the source promotes its copies of them. If that promotion is refused, neither cluster accepts

@@ -3,7 +3,7 @@ package link
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
 )
 
 func TestWhatTheOtherLinkCannotCheckStopsASwap(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // A link does not copy the state of the source's transaction coordinators. Most producers initialize their transactional id again when

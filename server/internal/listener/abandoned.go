@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 
 	"golang.org/x/sys/unix"
 )

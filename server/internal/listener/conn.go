@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/inflight"
 	"github.com/millrace-io/millrace/server/internal/invariants"

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // localSendBuffer is the size of the socket's send buffer for a client on the same machine, from the first sendfile on. There is no network to

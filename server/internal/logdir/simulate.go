@@ -3,7 +3,7 @@ package logdir
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/system/planted"
 )
 
 // Simulation changes how a directory works, for the simulator and for crash tests. A zero field changes nothing.

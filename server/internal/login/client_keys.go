@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/aws"
-	provider "github.com/millrace-io/millrace/internal/oauth"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	provider "github.com/millrace-io/millrace/internal/network/oauth"
 )
 
 // ClientMechanism is the key by which Kafka's clients name how they log in.

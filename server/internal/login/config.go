@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/certname"
+	"github.com/millrace-io/millrace/internal/network/certname"
 )
 
 // The settings that name the SASL mechanisms with which nodes authenticate to each other.

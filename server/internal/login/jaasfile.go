@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
 

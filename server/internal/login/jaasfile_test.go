@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 )
 
 func TestModulesOfAJAASFile(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/millrace-io/millrace/config"
-	kerberos "github.com/millrace-io/millrace/internal/gssapi"
+	kerberos "github.com/millrace-io/millrace/internal/network/gssapi"
 )
 
 // kerberosKeys returns the settings of GSSAPI.

@@ -3,7 +3,7 @@ package login
 import (
 	"fmt"
 
-	kerberos "github.com/millrace-io/millrace/internal/gssapi"
+	kerberos "github.com/millrace-io/millrace/internal/network/gssapi"
 )
 
 // gssClient is the client's side of gssExchange, by which a node logs in to others.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	provider "github.com/millrace-io/millrace/internal/oauth"
+	provider "github.com/millrace-io/millrace/internal/network/oauth"
 )
 
 // newKeySet returns the set at an address. The ssl.* options of the login module, if there is one, apply to connections to it.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/gssapi/kdctest"
+	"github.com/millrace-io/millrace/internal/network/gssapi/kdctest"
 )
 
 func TestChangedKeytabsApplyToTheNextLogin(t *testing.T) {

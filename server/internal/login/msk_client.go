@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/millrace-io/millrace/internal/aws"
-	provider "github.com/millrace-io/millrace/internal/oauth"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	provider "github.com/millrace-io/millrace/internal/network/oauth"
 )
 
 // UsesMSK reports whether the settings of a client ask for IAM authentication to Amazon MSK.

@@ -15,8 +15,8 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/amount"
-	provider "github.com/millrace-io/millrace/internal/oauth"
+	provider "github.com/millrace-io/millrace/internal/network/oauth"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // HandlerKey is the setting that names the class that checks tokens.

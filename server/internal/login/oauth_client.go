@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/config"
-	provider "github.com/millrace-io/millrace/internal/oauth"
+	provider "github.com/millrace-io/millrace/internal/network/oauth"
 )
 
 // providerKeys returns the settings with which a node gets its own tokens from an identity provider, to authenticate to other nodes.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/certname"
-	"github.com/millrace-io/millrace/internal/keystore"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/network/certname"
+	"github.com/millrace-io/millrace/internal/network/keystore"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
 

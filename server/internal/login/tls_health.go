@@ -1,6 +1,6 @@
 package login
 
-import "github.com/millrace-io/millrace/internal/expiry"
+import "github.com/millrace-io/millrace/internal/network/expiry"
 
 // Stores returns the certificates that apply to new connections. It looks at the files, as a new connection does.
 func (t *TLS) Stores(owner string) expiry.Stores {

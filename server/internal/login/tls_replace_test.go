@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 )
 
 func must[T any](value T, err error) T {

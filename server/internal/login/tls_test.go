@@ -20,7 +20,7 @@ import (
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/millrace-io/millrace/internal/certname"
+	"github.com/millrace-io/millrace/internal/network/certname"
 )
 
 // made is a certificate that signs itself, with its key.

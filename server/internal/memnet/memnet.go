@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/yield"
+	"github.com/millrace-io/millrace/internal/system/yield"
 )
 
 // memoryBuffer is how many bytes one direction of an in-memory connection holds before its writer waits,

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // `storage format` writes the bootstrap metadata, which is the feature levels and the first users, into a snapshot on each voter. Those

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // This file replays the metadata records of configs. Delta.next is the image that is being built. It shares each tree with the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Delta builds the next image by replaying records over a base image, and tracks what they touched. A Delta is not safe for

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/ordered"
+	"github.com/millrace-io/millrace/internal/system/ordered"
 )
 
 // Image is the state of the cluster after one record of the metadata log. It is immutable, and so is all that can be

@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // LinkState says whether a link keeps a partition as a read-only copy of a partition in another cluster, the source. A promotion ends

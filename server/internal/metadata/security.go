@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // This file replays the metadata records of ACLs, SCRAM credentials and delegation tokens. Delta.next is the image that is being

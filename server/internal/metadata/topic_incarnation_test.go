@@ -3,7 +3,7 @@ package metadata
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Nodes that have replayed the log, a snapshot, or a snapshot of an earlier release never void each other's positions in a copy.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // This file replays the metadata records of topics and partitions. Delta.next is the image that is being built. It shares each tree

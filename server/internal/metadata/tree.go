@@ -3,7 +3,7 @@ package metadata
 import (
 	"iter"
 
-	"github.com/millrace-io/millrace/internal/ordered"
+	"github.com/millrace-io/millrace/internal/system/ordered"
 )
 
 // ascendFrom returns the items of a tree that are greater than or equal to key, in order.

@@ -1,6 +1,6 @@
 package nodetest_test
 
-import "github.com/millrace-io/millrace/internal/wire"
+import "github.com/millrace-io/millrace/internal/kafka/wire"
 
 const (
 	onBothBrokers = `"NumPartitions":-1,"ReplicationFactor":-1,"Assignments":[{"BrokerIDs":[1,2]}]`

@@ -9,12 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/internal/acl"
-	"github.com/millrace-io/millrace/internal/client/links"
-	"github.com/millrace-io/millrace/internal/copyrules/copycases"
-	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/admin/links"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/kafka/linkproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/acl"
+	"github.com/millrace-io/millrace/internal/rules/copyrules/copycases"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

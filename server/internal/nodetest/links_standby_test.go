@@ -8,13 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/acl"
-	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/links"
-	"github.com/millrace-io/millrace/internal/copyrules/copycases"
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/admin/links"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/acl"
+	"github.com/millrace-io/millrace/internal/rules/copyrules/copycases"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )

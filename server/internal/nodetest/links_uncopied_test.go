@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/admin/links"
 )
 
 // startShareGroup sets the start offset of the share group workers in partition 0.

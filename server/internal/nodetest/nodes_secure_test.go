@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/millrace-io/millrace/internal/gssapi/kdctest"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/certs"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
+	"github.com/millrace-io/millrace/internal/network/gssapi/kdctest"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -26,7 +26,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server"
 )

@@ -1,8 +1,8 @@
 package observe
 
 import (
-	"github.com/millrace-io/millrace/internal/grouplag"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/grouplag"
 )
 
 // Progress is what the coordinator's last check found for one group. It is immutable.

@@ -3,7 +3,7 @@ package peer
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // FeatureProbe is the software name with which a node asks another for the features that clients do not see.

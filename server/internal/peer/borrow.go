@@ -3,7 +3,7 @@ package peer
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Lender lends memory without waiting, and returns the function that takes it back. Both results are nil if it has none to spare.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // exclusiveLanes is how many calls of CallExclusive may be under way. Their lanes are the negative ones.

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // Sign is an observed sign of the state of a node's process.

@@ -3,7 +3,7 @@ package peer
 import (
 	"context"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Version returns the version in which Call sends a request to a node. The error carries UNSUPPORTED_VERSION if there is none.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // Config holds the settings for the snapshots, retention and segments of the metadata log, and the timeouts of the quorum.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Installing a snapshot replaces a node's metadata, so the node must first check that the snapshot continues its own

@@ -1,6 +1,6 @@
 package quorum
 
-import "github.com/millrace-io/millrace/internal/planted"
+import "github.com/millrace-io/millrace/internal/system/planted"
 
 // has reports whether one of the deliberate bugs for testing the simulator is enabled. It is always false without the
 // build tag "planted".

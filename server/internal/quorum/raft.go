@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 type trackerProgress = tracker.Progress

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/logged"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // This file changes the set of voters while the quorum is running (KIP-853). Unless stated otherwise, a method returns when its

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun/heap"
+	"github.com/millrace-io/millrace/internal/dev/testrun/heap"
 )
 
 func TestIdleAccountsLeaveTheHeap(t *testing.T) {

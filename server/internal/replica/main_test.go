@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestMain(m *testing.M) {

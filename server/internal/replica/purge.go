@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // After compaction has removed records, their bytes can still exist in replaced segments that await deletion, and in the journal (the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 	"github.com/millrace-io/millrace/server/internal/compare"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )

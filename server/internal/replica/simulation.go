@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/planted"
-	"github.com/millrace-io/millrace/internal/verifyproto"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/planted"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 

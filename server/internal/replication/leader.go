@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/system/planted"
 )
 
 // LeaderState is what the leader of a partition knows about the other replicas during one leader epoch: their positions, which of

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/keystore"
 	"github.com/millrace-io/millrace/server/internal/api"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Acquired is a range of acquired records, as the response lists it: offsets and the delivery count.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/aws"
+	"github.com/millrace-io/millrace/internal/network/aws"
 )
 
 // Keys of the node.

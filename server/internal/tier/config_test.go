@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/aws"
+	"github.com/millrace-io/millrace/internal/network/aws"
 )
 
 func parse(t *testing.T, text string) (Settings, error) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // checkLastBatch compares the row's last batch with the local log, and truncates the row at the start of the local log if their bytes differ.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // mismatch is a batch of the leader's log for which an audit has found a different batch in a tiered segment. Readers get no error for it, so

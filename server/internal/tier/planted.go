@@ -1,6 +1,6 @@
 package tier
 
-import "github.com/millrace-io/millrace/internal/planted"
+import "github.com/millrace-io/millrace/internal/system/planted"
 
 // Broken names rules that are broken on purpose, to show that the simulator finds them.
 type Broken uint

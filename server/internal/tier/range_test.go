@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun/heap"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/dev/testrun/heap"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // hold returns a range from an offset on. It fails the test if other ranges keep the cache full.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // chunkBytes is about how many bytes are fetched at once. A larger batch is one chunk.

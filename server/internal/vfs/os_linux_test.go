@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestBlockUnit: what virtiofs says of the disk of a Mac, for one: a MiB is the best transfer, and the blocks have 4 KiB.

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/effects"
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/admin/effects"
 )
 
 func ACLCommand() *cobra.Command {

@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
-	"github.com/millrace-io/millrace/internal/backupproto"
-	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/kafka/backupproto"
 )
 
 // These lines have credentials. The tools' other lines are skipped, unless they look like a part of one of these.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/admin/access"
 )
 
 func UserCommand() *cobra.Command {

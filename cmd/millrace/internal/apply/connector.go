@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	"github.com/millrace-io/millrace/internal/client/connectors"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/client/service"
-	materialized "github.com/millrace-io/millrace/internal/connect/view"
-	"github.com/millrace-io/millrace/internal/redact"
+	materialized "github.com/millrace-io/millrace/internal/connectors/view"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // callWorker sends a request to the worker, and reads the answer into out unless that is nil.

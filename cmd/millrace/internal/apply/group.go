@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/admin/configs"
 )
 
 // group plans the settings of a group. It never changes the group's offsets, so an absent group only loses its settings.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	materialized "github.com/millrace-io/millrace/internal/connect/view"
-	"github.com/millrace-io/millrace/internal/redact"
+	materialized "github.com/millrace-io/millrace/internal/connectors/view"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // A MaterializedView is applied as a connector. Its task creates its topic.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/admin/access"
 	"github.com/millrace-io/millrace/internal/client/transport"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 func TestAssignments(t *testing.T) {

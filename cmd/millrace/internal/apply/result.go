@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // Outcome says what a run has done to a resource.

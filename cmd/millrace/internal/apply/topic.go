@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/client/effects"
-	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/kafka"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
-	"github.com/millrace-io/millrace/internal/parallel"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/parallel"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // steadyFor is how long a connector must keep a state before that counts. A task runs for a moment before its first failure, and a

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
+	"github.com/millrace-io/millrace/internal/services/registry"
 )
 
 // schemas reports the stored schemas that Millrace's registry could not parse. They are no blockers, because the old registry can

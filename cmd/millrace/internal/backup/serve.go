@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/restore"
-	"github.com/millrace-io/millrace/internal/backup/serve"
-	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/services/backup/format"
+	"github.com/millrace-io/millrace/internal/services/backup/restore"
+	"github.com/millrace-io/millrace/internal/services/backup/serve"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
 )
 
 func serveCommand() *cobra.Command {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/client/health"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 // This file has the lists of the texts that a bundle may hold. What is not listed is left out, so a new setting, label or code is safe

@@ -21,9 +21,9 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/bundle"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/doctor"
-	"github.com/millrace-io/millrace/internal/client/health"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

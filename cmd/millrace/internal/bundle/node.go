@@ -18,15 +18,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/bundleproto"
-	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/admin/moves"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
-	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/metrics"
-	"github.com/millrace-io/millrace/internal/profile"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/bundleproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/system/metrics"
+	"github.com/millrace-io/millrace/internal/system/profile"
 )
 
 // node is a broker or a voter, as summary.json has it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 )
 
 func dismissCommand() *cobra.Command {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 )
 
 func TestVerifyNamesWhatItHasNotCompared(t *testing.T) {

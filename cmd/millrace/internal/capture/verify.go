@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // verifier implements `capture verify`.

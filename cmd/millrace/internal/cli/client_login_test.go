@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/gssapi/kdctest"
+	"github.com/millrace-io/millrace/internal/network/gssapi/kdctest"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -24,7 +24,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // edge is an HTTP server that Millrace opens.
@@ -129,7 +129,7 @@ func edges(t *testing.T, logins bool) []edge {
 }
 
 // listenSources opens the one server that takes text and forms, as senders of logs post them.
-const listenSources = "internal/connectors/listen/http.go"
+const listenSources = "internal/connectors/logs/listen/http.go"
 
 // listenSource has a worker run a source that listens for HTTP, with the worker's login.
 func listenSource(t *testing.T, worker edge) edge {
@@ -291,7 +291,7 @@ var visitors = []struct {
 	}},
 }
 
-// TestEveryServerOfHTTP has every visitor meet every server. It fails for a server that the table lacks. The tests of internal/httpserver show the
+// TestEveryServerOfHTTP has every visitor meet every server. It fails for a server that the table lacks. The tests of internal/network/httpserver show the
 // deadlines and the accounts of memory, which take a clock of their own.
 func TestEveryServerOfHTTP(t *testing.T) {
 	testrun.NeedsWhole(t)
@@ -325,7 +325,7 @@ func opened(t *testing.T) (files []string) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		if err != nil || d.IsDir() {
-			if slices.Contains([]string{"conformance", "bench", "internal/tenancytest", "internal/testrun", "internal/httpserver", ".git"}, name) {
+			if slices.Contains([]string{"conformance", "bench", "internal/dev/tenancytest", "internal/dev/testrun", "internal/network/httpserver", ".git"}, name) {
 				return filepath.SkipDir
 			}
 			return err
@@ -338,7 +338,7 @@ func opened(t *testing.T) (files []string) {
 			files = append(files, filepath.ToSlash(name))
 		}
 		if slices.ContainsFunc([]string{"http.Server{", "http.Serve(", "http.ListenAndServe", "httptest.NewServer"}, func(other string) bool { return strings.Contains(string(text), other) }) {
-			t.Errorf("%s opens a server of HTTP without internal/httpserver", name)
+			t.Errorf("%s opens a server of HTTP without internal/network/httpserver", name)
 		}
 		return err
 	})

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func saved(t *testing.T, name, text string) string {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // A transcript in testdata/mistakes has lines of the form "INPUT => CODE TEXT". The input is a command line, or a request to the console
@@ -56,7 +56,7 @@ func TestEveryCommandHasAMistake(t *testing.T) {
 
 // The console does not export its routes, so the test finds their patterns in its source.
 func TestEveryConsoleActionHasAMistake(t *testing.T) {
-	files, _ := filepath.Glob("../../../../internal/console/*.go")
+	files, _ := filepath.Glob("../../../../internal/services/console/*.go")
 	routes, untried := http.NewServeMux(), map[string]bool{}
 	declaration := regexp.MustCompile(`\("((?:POST|PUT|PATCH|DELETE) /api/[^"]*)"`)
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {

@@ -3,7 +3,7 @@ package cli_test
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestProduceStoresWhatWasTyped(t *testing.T) {

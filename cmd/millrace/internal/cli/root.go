@@ -39,7 +39,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/txn"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/view"
 	settings "github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/hangup"
+	"github.com/millrace-io/millrace/internal/system/hangup"
 )
 
 // commands makes every command of the root, in the order of its help. A new command is a package and a line here.

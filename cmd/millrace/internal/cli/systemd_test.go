@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // TestSystemdHearsOfANode: a node formats its own directory, and says when it serves, that it lives, and when it stops.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/tenancytest"
+	"github.com/millrace-io/millrace/internal/dev/tenancytest"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

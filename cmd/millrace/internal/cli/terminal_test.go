@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

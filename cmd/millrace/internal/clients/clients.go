@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/admin/usage"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 func Command() *cobra.Command {

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/topic"
-	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/admin/usage"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

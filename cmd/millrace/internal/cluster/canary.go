@@ -10,10 +10,10 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/client/canary"
-	"github.com/millrace-io/millrace/internal/client/canary/check"
-	"github.com/millrace-io/millrace/internal/client/topics"
-	"github.com/millrace-io/millrace/internal/hangup"
+	"github.com/millrace-io/millrace/internal/admin/canary"
+	"github.com/millrace-io/millrace/internal/admin/canary/check"
+	"github.com/millrace-io/millrace/internal/admin/topics"
+	"github.com/millrace-io/millrace/internal/system/hangup"
 )
 
 const (

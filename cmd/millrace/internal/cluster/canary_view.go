@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/canary"
-	"github.com/millrace-io/millrace/internal/client/canary/check"
+	"github.com/millrace-io/millrace/internal/admin/canary"
+	"github.com/millrace-io/millrace/internal/admin/canary/check"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // testDisplay shows the events and the progress of `cluster test`.

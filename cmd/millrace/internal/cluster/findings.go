@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/health"
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // Label has the code and the subject of a finding, as `cluster mute` takes them, and its times.

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/admin/health"
 )
 
 // Status is the state of a cluster's nodes and partitions.

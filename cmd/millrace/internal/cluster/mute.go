@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/health"
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // examining returns the RunE of a command that works with an examiner of the cluster.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // DurationFlag adds a flag for a duration. Unlike pflag's own, it accepts days, weeks and years.

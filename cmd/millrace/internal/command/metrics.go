@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 // ServeMetrics serves /metrics and /findings at the address of a command's --metrics, unless that is empty, until stop is called.

@@ -3,7 +3,7 @@ package command
 import (
 	"regexp"
 
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
 )
 
 // NameFilter reads the optional pattern of a list command, and returns a function that looks for it in a name. A pattern that Go's

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/atomicfile"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 func ProfileCommand() *cobra.Command {

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/millrace-io/millrace/internal/amount"
+import "github.com/millrace-io/millrace/internal/system/amount"
 
 // ParseSize reads bytes with a unit: 512MiB, 2G, 1073741824. Powers of 1024, whatever the spelling, as the
 // sizes of memory are.

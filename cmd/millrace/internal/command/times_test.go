@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 var berlin = time.FixedZone("CET", 3600)

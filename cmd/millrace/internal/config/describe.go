@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/client/effects"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/admin/effects"
 )
 
 func describeCommand() *cobra.Command {

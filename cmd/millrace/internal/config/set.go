@@ -14,10 +14,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/client/effects"
-	"github.com/millrace-io/millrace/internal/redact"
-	"github.com/millrace-io/millrace/internal/topicpolicy"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
+	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
 func setCommand() *cobra.Command {

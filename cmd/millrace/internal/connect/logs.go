@@ -19,8 +19,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/connect/logstash"
 	"github.com/millrace-io/millrace/internal/connectors/elastic"
+	"github.com/millrace-io/millrace/internal/connectors/logs/logstash"
 )
 
 func LogsCommand() *cobra.Command {

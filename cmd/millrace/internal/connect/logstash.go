@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/connect/logstash"
+	"github.com/millrace-io/millrace/internal/connectors/logs/logstash"
 )
 
 func fromLogstashCommand() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/connectors"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 // route is the two workers of `check` and `move`: that of --url, and that of --to.

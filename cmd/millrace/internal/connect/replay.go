@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/connectors"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 )
 
 func (c workerClient) replay() *cobra.Command {

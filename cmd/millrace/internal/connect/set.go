@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/client/connectors"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 )
 
 func (c workerClient) set() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 )
 
 // NamesOf returns the connectors whose configurations are wanted.

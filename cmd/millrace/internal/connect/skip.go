@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/connectors"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 func (c workerClient) skip() *cobra.Command {

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/connect/logstash"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/connectors/logs/logstash"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // maxTriedLine is the size limit of an input line. It is the largest line that sources turn into one event.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
-	"github.com/millrace-io/millrace/internal/atomicfile"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
 	"github.com/millrace-io/millrace/server"
 )
 

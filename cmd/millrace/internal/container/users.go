@@ -20,8 +20,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
-	"github.com/millrace-io/millrace/internal/atomicfile"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
 )
 
 // usersFile, in the directory of the metadata log, lists the SCRAM credentials that the environment variables declared at the last startup. Only

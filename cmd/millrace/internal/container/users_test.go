@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/jaas"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 	"github.com/millrace-io/millrace/server"
 )
 

@@ -20,8 +20,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // DefaultBootstrap is where a command looks for a cluster that it was told nothing about.

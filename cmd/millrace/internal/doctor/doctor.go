@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/bundle"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/admin/health"
 )
 
 func Command() *cobra.Command {

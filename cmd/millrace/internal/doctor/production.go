@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/client/checklist"
-	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/admin/checklist"
+	"github.com/millrace-io/millrace/internal/admin/health"
 )
 
 // exitIncomplete is the exit code of a checklist without failures, for which some evidence was missing.

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // Each row keeps the metrics of its nodes from before its cause, and from when its finding is seen. Prometheus then evaluates the alerts

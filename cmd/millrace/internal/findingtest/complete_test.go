@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 const repository = "../../../../"
 
 // elsewhere has the codes and components whose conditions need a database or an earlier release, with the file and the name of their tests.
 var elsewhere = map[string]struct{ file, test string }{
-	"access.users_differ":  {"internal/client/health/check_users_test.go", "TestUsersThatOnlySomeNodesHaveAreNamed"},
+	"access.users_differ":  {"internal/admin/health/check_users_test.go", "TestUsersThatOnlySomeNodesHaveAreNamed"},
 	"capture":              {"conformance/capture/findings_test.go", "TestAStreamThatDeliversNothingIsAFinding"},
 	"capture.log_at_risk":  {"conformance/capture/mysql_checks_test.go", "TestALogThatIsNearlyPurgedIsAFinding"},
 	"capture.slot_at_risk": {"conformance/capture/findings_test.go", "TestASlotThatIsNearlyLostIsAFinding"},

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // The rows of a node's connections and clock.

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/console"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/services/console"
 )
 
 // place is where an operator sees findings.

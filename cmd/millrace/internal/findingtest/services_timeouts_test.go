@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/finding"
-	"github.com/millrace-io/millrace/internal/testrun/slownet"
+	"github.com/millrace-io/millrace/internal/dev/testrun/slownet"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 func init() {

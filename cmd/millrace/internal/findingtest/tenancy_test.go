@@ -3,7 +3,7 @@ package findingtest_test
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 // workerSetting plays a finding about a worker's file, which one more line ends.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
-	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/admin/groups"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 )

@@ -13,13 +13,13 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/effects"
-	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/admin/groups"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // resetOptions are the flags of `millrace group reset`.

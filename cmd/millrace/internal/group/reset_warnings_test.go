@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/admin/groups"
 )
 
 func TestACopyOfOffsetsSkipsOnlyWhatFollowsTheGroupsOwnOffset(t *testing.T) {

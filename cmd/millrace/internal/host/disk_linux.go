@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/cgroup"
-	"github.com/millrace-io/millrace/internal/client/health"
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 // foundDir is a directory with what identifies its file system and its lock.

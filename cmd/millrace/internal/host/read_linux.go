@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/cgroup"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 // Machine is what the readings are taken from.

@@ -14,8 +14,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/cgroup"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 // TestAWrongMachine makes a machine wrong in many ways at once, and then right. It runs only with HOST_FAULTS set to a control group of the

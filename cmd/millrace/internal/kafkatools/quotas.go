@@ -16,7 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/admin/access"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 )
 

@@ -13,11 +13,11 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/internal/admin/moves"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
-	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // execute begins a reassignment: throttles first, then the partitions, then the directories.

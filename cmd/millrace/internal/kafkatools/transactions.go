@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/internal/admin/txns"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
-	"github.com/millrace-io/millrace/internal/client/txns"
 )
 
 // transactionConnection is how kafka-transactions reaches the cluster.

@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/console"
-	"github.com/millrace-io/millrace/internal/registry"
-	"github.com/millrace-io/millrace/internal/restproxy"
+	"github.com/millrace-io/millrace/internal/services/console"
+	"github.com/millrace-io/millrace/internal/services/registry"
+	"github.com/millrace-io/millrace/internal/services/restproxy"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 	"github.com/millrace-io/millrace/mirror/handler"

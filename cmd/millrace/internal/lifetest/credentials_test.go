@@ -24,11 +24,11 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	services "github.com/millrace-io/millrace/internal/client/service"
-	"github.com/millrace-io/millrace/internal/expiry"
-	"github.com/millrace-io/millrace/internal/httpserver"
-	"github.com/millrace-io/millrace/internal/oauth"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/testrun/certs"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
+	"github.com/millrace-io/millrace/internal/network/expiry"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/network/oauth"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/effects"
-	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/admin/links"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
 )

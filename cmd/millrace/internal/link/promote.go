@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/admin/links"
 )
 
 func promoteCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/admin/links"
 )
 
 func statusCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/cgroup"
+	"github.com/millrace-io/millrace/internal/system/cgroup"
 )
 
 // minBudget is the least that memory.budget.bytes may be.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
-	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/schema/avrojson"
 )
 
 func TestAStringOfJSONThatIsNotUTF8IsRefused(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/client/rowdiff"
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 )
 
 // captureWorker stands in for a worker with the CDC connector shop and the JDBC sink copy, because no database runs on the fake clock.

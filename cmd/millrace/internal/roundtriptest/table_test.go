@@ -22,7 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // usualGrowth allows for ten requests for each item in a pool of parallel.Requests, which takes 100 items in four turns.
@@ -78,7 +78,7 @@ func TestRoundTripsDoNotGrowWithTheItems(t *testing.T) {
 		for i, r := range rows {
 			t.Logf("%4d %4d  %.80s", few[i], many[i], r.text)
 			if many[i]-few[i] > r.growth {
-				t.Errorf("%.80s grows from %d to %d round trips: batch its requests, use internal/parallel, or give the reason", r.text, few[i], many[i])
+				t.Errorf("%.80s grows from %d to %d round trips: batch its requests, use internal/system/parallel, or give the reason", r.text, few[i], many[i])
 			}
 		}
 	})
@@ -87,7 +87,7 @@ func TestRoundTripsDoNotGrowWithTheItems(t *testing.T) {
 func TestNoCommandOrRouteIsLeftOut(t *testing.T) {
 	root, routes := cli.Root(), http.NewServeMux()
 	left := commandsBelow(root)
-	files, _ := filepath.Glob("../../../../internal/console/*.go") // the console does not export its routes
+	files, _ := filepath.Glob("../../../../internal/services/console/*.go") // the console does not export its routes
 	for _, file := range slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
 		for _, m := range regexp.MustCompile(`(?:jsonRoute|streams)\("([^"]+)"`).FindAllStringSubmatch(read(t, file), -1) {
 			routes.Handle(m[1], http.NotFoundHandler())

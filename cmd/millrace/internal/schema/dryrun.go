@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/subjects"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 // A registry cannot validate a change without making it, so these dry runs read the state on which the registry would base its decision.

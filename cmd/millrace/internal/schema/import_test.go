@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/internal/registry"
+	"github.com/millrace-io/millrace/internal/services/registry"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

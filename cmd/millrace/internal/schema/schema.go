@@ -19,7 +19,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/subjects"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 // authentication has the settings with which a service authenticates its callers.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/console"
-	"github.com/millrace-io/millrace/internal/console/signon"
-	"github.com/millrace-io/millrace/internal/console/ui"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/services/console"
+	"github.com/millrace-io/millrace/internal/services/console/signon"
+	"github.com/millrace-io/millrace/internal/services/console/ui"
 )
 
 // DefaultConsole is where `up` has its web console.

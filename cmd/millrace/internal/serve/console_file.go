@@ -18,12 +18,12 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client/service"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/console"
-	"github.com/millrace-io/millrace/internal/console/signon"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/services/console"
+	"github.com/millrace-io/millrace/internal/services/console/signon"
 )
 
 // consoleFile is a parsed properties file.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 // RefuseService writes refusals as Confluent's servers do: the code of a login has two digits more than its status.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/client/tenancy"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
 var update = flag.Bool("update", false, "write the page of settings instead of comparing it")

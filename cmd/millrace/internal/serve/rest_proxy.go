@@ -19,10 +19,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/httpserver"
-	"github.com/millrace-io/millrace/internal/restproxy"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/internal/services/restproxy"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 

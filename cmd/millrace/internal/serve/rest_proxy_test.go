@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/restproxy"
+	"github.com/millrace-io/millrace/internal/services/restproxy"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // String writes the plan for people.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // Sizes are decimal here, as disks and networks are sold: a MB is 1,000,000 bytes, and a MiB 1,048,576.

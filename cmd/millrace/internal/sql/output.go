@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/internal/admin/transfer"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // resultWriter prints the result of a query. An answer that is incomplete says so on stdout in every format, so that a file keeps it.

@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // goTable has the schemas of a captured topic.

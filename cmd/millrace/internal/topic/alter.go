@@ -9,8 +9,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
-	"github.com/millrace-io/millrace/internal/client/topics"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/admin/topics"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 func alterCommand() *cobra.Command {

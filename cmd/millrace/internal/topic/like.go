@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/admin/configs"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // copyShape fills what a new topic leaves open with the partition count, the replication factor and the own configs of another topic.

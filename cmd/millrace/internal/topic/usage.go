@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/admin/usage"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // printUsage prints the lines of `topic describe` about the last write and read.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/txns"
+	"github.com/millrace-io/millrace/internal/admin/txns"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 func Command() *cobra.Command {

@@ -20,12 +20,12 @@ import (
 	backups "github.com/millrace-io/millrace/cmd/millrace/internal/backup"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/backup"
-	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/internal/client/reporter"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/admin/reporter"
+	"github.com/millrace-io/millrace/internal/services/backup"
+	"github.com/millrace-io/millrace/internal/services/backup/format"
+	"github.com/millrace-io/millrace/internal/services/backup/store"
+	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 const (

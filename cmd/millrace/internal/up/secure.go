@@ -25,9 +25,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/atomicfile"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/network/keystore"
+	"github.com/millrace-io/millrace/internal/system/atomicfile"
 )
 
 // What `up --secure` keeps in the data directory, next to ClientFile. An edited file is never overwritten, so users can

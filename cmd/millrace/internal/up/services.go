@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/millrace-io/millrace/internal/client/tenancy"
-	"github.com/millrace-io/millrace/internal/console"
-	"github.com/millrace-io/millrace/internal/console/ui"
-	"github.com/millrace-io/millrace/internal/registry"
-	"github.com/millrace-io/millrace/internal/restproxy"
+	"github.com/millrace-io/millrace/internal/admin/tenancy"
+	"github.com/millrace-io/millrace/internal/services/console"
+	"github.com/millrace-io/millrace/internal/services/console/ui"
+	"github.com/millrace-io/millrace/internal/services/registry"
+	"github.com/millrace-io/millrace/internal/services/restproxy"
 	"github.com/millrace-io/millrace/server"
 )
 

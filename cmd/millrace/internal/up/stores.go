@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/acl"
-	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/admin/access"
 	"github.com/millrace-io/millrace/internal/client/transport"
-	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/rules/acl"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // stores has the topic that controls each service, and the operation on it that only super users get.

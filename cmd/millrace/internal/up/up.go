@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/httpserver"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 	"github.com/millrace-io/millrace/server"
 )
 

@@ -3,9 +3,9 @@ package decode
 import (
 	"github.com/twmb/avro"
 
-	"github.com/millrace-io/millrace/internal/avrojson"
-	"github.com/millrace-io/millrace/internal/logical"
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/avrojson"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/internal/sql/plan"
-	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

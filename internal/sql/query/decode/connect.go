@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/jsonout"
-	"github.com/millrace-io/millrace/internal/logical"
+	"github.com/millrace-io/millrace/internal/schema/jsonout"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
 // Connect's JsonConverter writes a record with its schema:

@@ -18,10 +18,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/millrace-io/millrace/internal/footprint"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/schema/footprint"
 	"github.com/millrace-io/millrace/internal/sql/plan"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/internal/sql/plan"
-	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 

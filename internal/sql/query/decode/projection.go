@@ -3,7 +3,7 @@ package decode
 import (
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // ReadFields is Read for the value of a record. The JSON of Avro and Protobuf may lack the top fields of which Decoder.Wanted is false.

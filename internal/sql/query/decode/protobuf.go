@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/millrace-io/millrace/internal/protobufjson"
-	"github.com/millrace-io/millrace/internal/protoread"
+	"github.com/millrace-io/millrace/internal/schema/protobufjson"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/registry/format"
 )

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/millrace-io/millrace/internal/logical"
-	"github.com/millrace-io/millrace/internal/protobufjson"
-	"github.com/millrace-io/millrace/internal/protoread"
+	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/schema/protobufjson"
+	"github.com/millrace-io/millrace/internal/schema/protoread"
 )
 
 // protobufSpecial returns the writer of a message that stands for a logical type or is one of Protobuf's well-known types, or nil.

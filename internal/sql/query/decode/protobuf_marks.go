@@ -5,10 +5,10 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/millrace-io/millrace/internal/connect/supplement"
-	"github.com/millrace-io/millrace/internal/logical"
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/registry/protobuf"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
+	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
 // supplementOf returns the header in which ProtobufConverter states the logical types and the nulls of a part, or nil.

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connect/supplement"
-	"github.com/millrace-io/millrace/internal/logical"
-	avroformat "github.com/millrace-io/millrace/internal/registry/avro"
+	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
+	"github.com/millrace-io/millrace/internal/schema/logical"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
 // storages has the plain types of Connect, Avro and Protobuf that plan tells apart.

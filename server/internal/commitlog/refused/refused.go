@@ -21,7 +21,7 @@ import (
 	"math"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // MaxBatches is how many refused batches one connection remembers. It limits their memory to about 200 KiB.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 

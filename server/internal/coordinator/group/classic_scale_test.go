@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // BenchmarkClassicRebalance is a rebalance of a classic group of so many members: all join, the leader assigns, all sync, and

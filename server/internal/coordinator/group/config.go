@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/assign"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/classic"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/consumer"

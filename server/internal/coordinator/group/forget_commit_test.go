@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // The confirmation of a transaction is a request to another node, during which the topic may be deleted.

@@ -3,7 +3,7 @@ package group
 import (
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // TestAPanicAnswersOnce: a member that was taken in already when the coordinator panicked over it is one of those who wait,

@@ -1,7 +1,7 @@
 package memlog
 
 import (
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // Compact does what the cleaner may do to the committed records before an offset: it keeps only the last record of each key, in its

@@ -6,7 +6,7 @@ import (
 	"cmp"
 
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // Log is the log of one partition in one leader epoch. It implements coordinator.Log, and is not safe for concurrent use.

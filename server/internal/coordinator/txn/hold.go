@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka/backupproto"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/backupproto"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // transact opens and ends a transaction. The channel gets the answer to EndTxn.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
 func TestAMuteCoversGroupsThatAreNotWatched(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
 

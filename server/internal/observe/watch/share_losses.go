@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // shareLossesEvery is longer than groupsEvery, because share groups never expire, and asking for a log start offset opens a cold log.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/server/internal/observe"
 )
 

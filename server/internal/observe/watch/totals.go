@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/grouplag"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/grouplag"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/observe"
 )

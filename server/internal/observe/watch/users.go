@@ -1,7 +1,7 @@
 package watch
 
 import (
-	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 

@@ -25,11 +25,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/expiry"
-	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/network/expiry"
+	"github.com/millrace-io/millrace/internal/rules/finding"
+	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/system/redact"
 	"github.com/millrace-io/millrace/server/internal/observe"
 )
 

@@ -3,7 +3,7 @@ package replicas
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 )
 
 // This file has every exception to the invariants of a drawn run. Each follows one of two events that the fault model excludes: an unclean

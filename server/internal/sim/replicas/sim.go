@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/system/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/draw"
 	"github.com/millrace-io/millrace/server/internal/sim/events"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/millrace-io/millrace/internal/aws"
-	"github.com/millrace-io/millrace/internal/s3client"
+	"github.com/millrace-io/millrace/internal/network/aws"
+	"github.com/millrace-io/millrace/internal/network/s3client"
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
 

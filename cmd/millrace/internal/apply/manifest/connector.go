@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/millrace-io/millrace/internal/connect/view"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 // The states of a connector.

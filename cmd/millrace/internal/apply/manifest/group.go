@@ -1,6 +1,6 @@
 package manifest
 
-import "github.com/millrace-io/millrace/internal/client/access"
+import "github.com/millrace-io/millrace/internal/admin/access"
 
 // group is a UserGroup. It exists only in the files: each member gets its ACLs as its own. So it works with any Kafka, DENY entries
 // hold after a rollback, and every tool shows a user's real permissions.

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/smallfile"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // Password is where a password is: ${env:NAME}, ${file:PATH:KEY} or ${dir:PATH:FILE}. A resource never holds the password itself.

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/millrace-io/millrace/internal/topicpolicy"
+	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 )
 
 // Policy is a TopicPolicy.

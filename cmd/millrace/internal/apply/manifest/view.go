@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/connect/view"
+	"github.com/millrace-io/millrace/internal/connectors/view"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // view reads a MaterializedView, which is a connector.

@@ -10,7 +10,7 @@ import (
 	"testing/fstest"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/java/jaas"
 )
 
 type files = map[string]string

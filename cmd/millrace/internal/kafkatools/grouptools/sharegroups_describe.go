@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/admin/groups"
 	"github.com/millrace-io/millrace/internal/kafka"
 )
 

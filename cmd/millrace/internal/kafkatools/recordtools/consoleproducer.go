@@ -19,7 +19,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/producer"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
 )
 
 const lineReaderClass = "org.apache.kafka.tools.LineMessageReader"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/java/javaregex"
 )
 
 // Included reads the --include of a consumer; it returns nil where the option is not given. Call it before the properties

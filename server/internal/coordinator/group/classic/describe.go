@@ -1,7 +1,7 @@
 package classic
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Describe returns the group and its members. Their metadata depends on the protocol, which is certain only in a stable group. Their

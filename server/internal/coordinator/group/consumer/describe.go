@@ -3,7 +3,7 @@ package consumer
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/assign"
 )
 

@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // ProtocolType is the protocol type of members whose embedded metadata this package can read.

@@ -3,7 +3,7 @@ package share
 import (
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // Describe describes the group with its members.

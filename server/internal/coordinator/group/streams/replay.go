@@ -1,7 +1,7 @@
 package streams
 
 import (
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/streams/topology"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/tasks"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
 // The statuses of StreamsGroupHeartbeat that say what is wrong with topics.

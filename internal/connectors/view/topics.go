@@ -1,0 +1,177 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/admin/topics"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/sql/query"
+)
+
+// leaderTimeout is how long a refresh waits for a partition without a leader. Kafka notices a lost broker after 9 s.
+const leaderTimeout = 15 * time.Second
+
+// Extent is the identity and the offsets of a topic at one time.
+type Extent struct {
+	ID         string
+	Start, End int64 // the sums over its partitions, up to the first open transaction
+}
+
+// Extents returns the extents of some topics, by name. They are equal only while no record is added or deleted.
+func Extents(ctx context.Context, client *kgo.Client, names ...string) (map[string]Extent, error) {
+	all := make(map[string]Extent, len(names))
+	for _, name := range names {
+		detail, err := scan.Describe(ctx, client, name)
+		if err != nil {
+			return nil, err
+		}
+		topic := scan.Topic{Client: client, Detail: detail, Committed: true, Timeout: leaderTimeout}
+		ranges, err := topic.Ranges(ctx, detail.Partitions.Numbers())
+		if err != nil {
+			return nil, err
+		}
+		e := Extent{ID: detail.ID.String()}
+		for _, r := range ranges {
+			e.Start, e.End = e.Start+r.From, e.End+r.To
+		}
+		all[name] = e
+	}
+	return all, nil
+}
+
+// cleanup is what a topic's settings say about the removal of records.
+type cleanup struct {
+	compacts, deletes bool
+	// The settings of these names, in milliseconds or bytes; -1 is no limit.
+	retentionMs, retentionBytes, minCompactionLagMs, deleteRetentionMs int64
+}
+
+func cleanupOf(ctx context.Context, client *kgo.Client, topic string) (c cleanup, _ error) {
+	described, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
+	one, errMissing := described.On(topic, nil)
+	if err := cmp.Or(err, errMissing, one.Err); err != nil {
+		return c, fmt.Errorf("reading the settings of the topic %s, which takes the permission DescribeConfigs: %w", topic, err)
+	}
+	numbers := map[string]*int64{"retention.ms": &c.retentionMs, "retention.bytes": &c.retentionBytes,
+		"min.compaction.lag.ms": &c.minCompactionLagMs, "delete.retention.ms": &c.deleteRetentionMs}
+	for _, setting := range one.Configs {
+		value := setting.MaybeValue()
+		if setting.Key == "cleanup.policy" {
+			c.compacts, c.deletes = strings.Contains(value, "compact"), strings.Contains(value, "delete")
+		} else if number := numbers[setting.Key]; number != nil {
+			*number, _ = strconv.ParseInt(value, 10, 64) // 0 is the value that promises least
+		}
+	}
+	return c, nil
+}
+
+// expires reports whether retention will delete the first records.
+func (c cleanup) expires() bool { return c.deletes && (c.retentionMs >= 0 || c.retentionBytes >= 0) }
+
+// retains reports whether the present retention keeps a record of this age. It may have been shorter, and DeleteRecords ignores it.
+func (c cleanup) retains(age time.Duration) bool {
+	return c.deletes && c.retentionBytes < 0 && c.retentionMs > age.Milliseconds()
+}
+
+// checkSources returns an error if the query's result may lack rows although the query has read all records that it could find.
+func (c *comparison) checkSources(ctx context.Context) error {
+	for _, s := range c.sources {
+		rules, err := cleanupOf(ctx, c.cfg.Client, s.Topic)
+		if err != nil {
+			return err
+		}
+		// The query asks for offsets by the topic's name, so a topic that was replaced meanwhile may have seemed empty.
+		now, err := scan.Describe(ctx, c.cfg.Client, s.Topic)
+		if err != nil {
+			return err
+		}
+		if now.ID != s.ID {
+			return &scan.Missing{Topic: s.Topic, Deleted: true}
+		}
+		note, err := c.checkSource(s, rules)
+		if err != nil {
+			return err
+		}
+		if note != "" && !slices.Contains(c.Notes, note) {
+			c.Notes = append(c.Notes, note)
+		}
+	}
+	return nil
+}
+
+// checkSource also returns a note if the view will stop when retention begins to delete.
+func (c *comparison) checkSource(s query.Source, rules cleanup) (note string, _ error) {
+	timeout, retained := c.Timeout, !s.Since.IsZero() && rules.retains(time.Since(s.Since))
+	lacks := !s.Latest && len(s.Truncated) > 0
+	if lacks && c.last.hasRead(s.Topic) {
+		lacks = !c.last.spares(s)
+	} else if retained { // a view begins with the records that are left
+		lacks = false
+	}
+	switch {
+	case s.Latest && rules.compacts && min(rules.minCompactionLagMs, rules.deleteRetentionMs) <= timeout.Milliseconds():
+		// The cleaner could remove a row whose replacement lies beyond the end of the scan, or a tombstone that the scan has not reached.
+		return "", fmt.Errorf("compaction could remove rows of %s during a refresh; raise its min.compaction.lag.ms and "+
+			"delete.retention.ms above refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config min.compaction.lag.ms=%[3]d`",
+			s.Topic, timeout.Milliseconds(), compactionLag(timeout).Milliseconds())
+	case !s.Latest && rules.compacts:
+		return "", fmt.Errorf("%s is compacted, so stream(%[1]s) loses records; read it as table(%[1]s)", s.Topic)
+	case lacks && retained:
+		return "", fmt.Errorf("records of %s that may lie within the query's bound on rowtime were deleted, so stream(%[1]s) may lack rows. "+
+			"Narrow that bound, or accept the loss of those rows with %s", s.Topic, c.resetCommands())
+	case lacks:
+		return "", fmt.Errorf("the first records of %s were deleted, so stream(%[1]s) may lack rows; limit the query to records that "+
+			"the topic retains, with a condition on rowtime or rowoffset", s.Topic)
+	case rules.expires() && !retained && !s.Partial:
+		return fmt.Sprintf("Retention will delete records of %s that the view needs, and the view will then stop. "+
+			"`millrace topic alter %[1]s --config retention.ms=-1 --config retention.bytes=-1` keeps them.", s.Topic), nil
+	}
+	return "", nil
+}
+
+// compactionLag is a min.compaction.lag.ms with which a view can read a topic.
+func compactionLag(timeout time.Duration) time.Duration { return max(time.Hour, 2*timeout) }
+
+// resetCommands says how a user makes a view forget what it has seen of its sources.
+func (v *View) resetCommands() string {
+	return fmt.Sprintf("`millrace connect stop %s`, `millrace connect reset %[1]s` and `millrace connect resume %[1]s`", v.Name)
+}
+
+// createTopic creates the view's topic and returns its id, or "" if the topic exists.
+func (v *View) createTopic(ctx context.Context, client *kgo.Client) (id string, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, v.Timeout)
+	defer cancel()
+	_, err := scan.Describe(ctx, client, v.Name)
+	if _, missing := errors.AsType[*scan.Missing](err); missing {
+		spec := topics.Spec{Name: v.Name, Partitions: 1, Replicas: topics.Default, Configs: map[string]*string{
+			"cleanup.policy": new("compact"), "min.compaction.lag.ms": new(strconv.FormatInt(compactionLag(v.Timeout).Milliseconds(), 10))}}
+		results, errCreate := topics.Create(ctx, client, false, spec)
+		if err = topics.One(results, errCreate); err == nil {
+			return kadm.TopicID(results[0].ID).String(), nil
+		}
+	}
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return "", fmt.Errorf("opening the view's topic %s: %w", v.Name, err)
+	}
+	return "", nil
+}
+
+// checkTopic checks that the view's topic keeps the last record of each key.
+func (v *View) checkTopic(ctx context.Context, client *kgo.Client) error {
+	rules, err := cleanupOf(ctx, client, v.Name)
+	if err == nil && (!rules.compacts || rules.deletes) {
+		return fmt.Errorf("the topic %s exists, and its cleanup.policy is not compact; give the view another name, or change that setting", v.Name)
+	}
+	return err
+}

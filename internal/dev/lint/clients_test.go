@@ -1,0 +1,186 @@
+package lint
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A client that outlives a request uses the consumer, the reader or the writer of internal/client/live, and has a row in
+// cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
+// These tables have the number of places in each file that open or poll a plain client.
+
+// harmlessClients end with their request, send only administrative requests, are opened for a live.Consumer, a
+// live.Reader or a scan.Tail, or are replaced with their topic.
+var harmlessClients = map[string]int{
+	"client/client.go": 2, // the calling program owns them
+	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
+	"internal/connect/store/topics.go":                             1,
+	"connect/worker/api.go":                                        1,
+	"connect/worker/clients.go":                                    4,
+	"connect/worker/replay.go":                                     1,
+	"internal/services/console/console.go":                         1,
+	"internal/services/console/group_explain.go":                   1,
+	"mirror/cluster_clients.go":                                    1,
+	"mirror/maker.go":                                              2,
+	"internal/services/registry/journal.go":                        3,
+	"internal/services/restproxy/instance.go":                      1,
+	"internal/services/restproxy/restproxy.go":                     1,
+	"streams/instance.go":                                          1,
+	"streams/restore.go":                                           1,
+}
+
+// transactionalClients cannot be replaced within a transaction, so they are no live.Writer. Their owners open another after an error.
+var transactionalClients = map[string]int{
+	"connect/worker/exact.go":  1,
+	"connect/worker/leader.go": 1,
+}
+
+// services are the directories of the programs that are clients.
+var services = []string{"client", "cmd", "connect", "mirror", "registry", "streams", "internal/connect", "internal/connectors",
+	"internal/schema", "internal/services/console", "internal/services/registry", "internal/services/restproxy", "internal/sql", "internal/values"}
+
+// eachFile parses the Go files under some directories, except tests.
+func eachFile(t *testing.T, dirs []string, do func(path string, file *ast.File)) {
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err == nil {
+				do(filepath.ToSlash(path), file)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
+	found := map[string]int{}
+	eachFile(t, services, func(path string, file *ast.File) {
+		// Commands open many clients for one request each; those that last also poll.
+		found[path] = plainClients(file, !strings.HasPrefix(path, "cmd/"))
+	})
+	all := maps.Clone(found)
+	maps.Copy(all, harmlessClients)
+	maps.Copy(all, transactionalClients)
+	for _, path := range slices.Sorted(maps.Keys(all)) {
+		if listed := harmlessClients[path] + transactionalClients[path]; found[path] > listed {
+			t.Errorf("%s opens or polls a plain client in %d places, and %d are listed: use internal/client/live", path, found[path], listed)
+		} else if found[path] < listed {
+			t.Errorf("%s opens or polls a plain client in only %d places, and %d are listed: correct the table", path, found[path], listed)
+		}
+	}
+}
+
+// plainClients counts the calls that poll a client, and those that open one outside the configuration of a reader or a member.
+func plainClients(file *ast.File, opens bool) (n int) {
+	ast.Inspect(file, func(node ast.Node) bool {
+		switch node := node.(type) {
+		case *ast.CompositeLit:
+			return node.Type == nil || !slices.Contains([]string{"live.ReaderConfig", "live.Membership"}, types.ExprString(node.Type))
+		case *ast.SelectorExpr:
+			name := types.ExprString(node)
+			if opens && (name == "transport.NewClient" || name == "transport.NewGroupTransactSession") ||
+				node.Sel.Name == "PollFetches" || node.Sel.Name == "PollRecords" {
+				n++
+			}
+		}
+		return true
+	})
+	return n
+}
+
+// withoutTransport has the number of clients in each file that never connect, or that serve tests.
+var withoutTransport = map[string]int{
+	"cmd/millrace/internal/serve/reports.go": 1,
+	"internal/client/live/callbacks.go":      1,
+	"internal/client/live/writer.go":         1,
+	"internal/client/transport/client.go":    3,
+	"internal/client/unpack/readahead.go":    1,
+	"internal/dev/tenancytest/cluster.go":    1,
+}
+
+// A client that kgo creates directly never finishes a large fetch on a slow network, and waits 40 s for a silent broker.
+func TestEveryClientHandlesSlowAndSilentBrokers(t *testing.T) {
+	constructors := []string{"kgo.NewClient", "kgo.NewGroupTransactSession", "kadm.NewOptClient"}
+	eachFile(t, append(slices.Clone(services), "internal"), func(path string, file *ast.File) {
+		found := 0
+		for node := range ast.Preorder(file) {
+			if name, is := node.(*ast.SelectorExpr); is && slices.Contains(constructors, types.ExprString(name)) {
+				found++
+			}
+		}
+		if found != withoutTransport[path] {
+			t.Errorf("%s creates %d clients with kgo, and %d are listed: use internal/client/transport", path, found, withoutTransport[path])
+		}
+	})
+}
+
+// A loop that polls until a record's offset reaches an end waits for ever if the last offsets have no record. Such a loop has one of
+// three signs: it keeps markers, it polls in a file that asks for ends, or it sends fetches of its own.
+
+// withoutTail says why a file with such a sign does not read through scan.Tail.
+var withoutTail = map[string]string{
+	"cmd/millrace/internal/kafkatools/recordtools/consolesource.go": "it has no end",
+
+	"cmd/millrace/internal/records/consume.go": "Tail.Skip finds its ends",
+	"internal/connect/store/topics.go":         "Tail.Sync finds its ends",
+	"internal/services/backup/cluster_logs.go": "it copies the bytes of batches, of many topics in one request",
+	"internal/admin/canary/consume.go":         "it has no end",
+	"internal/admin/groups/age.go":             "it wants one timestamp of each partition, and does without it after a timeout",
+	"internal/client/live/fetcher.go":          "it has no end",
+	"internal/client/live/reader.go":           "it has no end",
+	"internal/client/scan/fetch.go":            "it fetches for Tail",
+	"internal/client/scan/tail_round.go":       "it is Tail",
+	"internal/client/unpack/refusal.go":        "it decodes two batches of its own",
+	"mirror/provenance_subscribe.go":           "it has no end",
+	"mirror/connector_source.go":               "it has no end",
+	"internal/services/registry/journal.go":    "Tail.Sync finds its ends",
+	"streams/commit.go":                        "Tail.Skip finds its ends",
+	"streams/topics.go":                        "it has no end",
+}
+
+func TestOnlyTailReadsUpToAnEnd(t *testing.T) {
+	unused := maps.Clone(withoutTail)
+	eachFile(t, append(slices.Clone(services), "internal"), func(path string, file *ast.File) {
+		if !mayReadUpToAnEnd(file) {
+			return
+		}
+		delete(unused, path)
+		if withoutTail[path] == "" {
+			t.Errorf("%s seems to read a partition up to its end: use scan.Tail, or give the reason in withoutTail", path)
+		}
+	})
+	for path := range unused {
+		t.Errorf("withoutTail names %s, which needs no reason", path)
+	}
+}
+
+func mayReadUpToAnEnd(file *ast.File) bool {
+	used := map[string]bool{}
+	ast.Inspect(file, func(node ast.Node) bool {
+		if node, is := node.(*ast.SelectorExpr); is {
+			used[node.Sel.Name], used[types.ExprString(node)] = true, true
+		}
+		return true
+	})
+	uses := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return used[name] })
+	}
+	keepsMarkers := uses("kgo.KeepControlRecords") || uses("live.ReaderConfig") && !uses("live.Sharing")
+	pollsToEnds := uses("Poll", "PollFetches", "PollRecords") && uses("ListEndOffsets", "ListCommittedOffsets", "Spans", "TimestampLatest")
+	fetches := uses("kmsg.FetchRequest", "kmsg.NewPtrFetchRequest", "kmsg.NewFetchRequest", "kgo.ProcessFetchPartition")
+	return keepsMarkers || pollsToEnds || fetches
+}

@@ -1,0 +1,110 @@
+package console
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/admin/rowdiff"
+	"github.com/millrace-io/millrace/internal/system/redact"
+)
+
+// connectorExplanation is what a Millrace worker says of a connector, as `connect explain` prints it.
+type connectorExplanation struct {
+	Summary  string   `json:"summary"`
+	Findings []string `json:"findings"`
+	Events   []string `json:"events"`
+	Progress []string `json:"progress,omitempty"`
+	Leaves   []string `json:"leaves,omitempty"` // what stays behind if it is deleted
+}
+
+// explainConnector returns the worker's explanation of a connector. An Apache Kafka worker has none, so the causes of failures are returned
+// instead.
+func explainConnector(r *call, w *service) (any, error) { return explanationOf(r, w) }
+
+func explanationOf(r *call, w *service) (connectorExplanation, error) {
+	name, e := r.PathValue("connector"), connectorExplanation{Findings: []string{}, Events: []string{}}
+	err := w.call(r.ctx, "GET", pathOf("connectors", name, "explain"), nil, &e)
+	if missing(err) {
+		var status connectorStatus
+		if err = w.call(r.ctx, "GET", pathOf("connectors", name, "status"), nil, &status); err == nil {
+			e.Findings = status.failures()
+		}
+	}
+	if err == nil {
+		var config map[string]string
+		if permitOf(r.Request).readsStore(w) { // the worker would log a denial at each refresh of the page
+			var err error
+			if config, err = storedConfig(r, w, name); err != nil && !missing(err) && !forbidden(err) {
+				return e, err
+			}
+		}
+		e.Findings, e.Progress = r.withoutQuotes(config, e.Findings), r.withoutQuotes(config, e.Progress)
+		known := redact.Secrets(config)
+		e.Summary = redact.Text(e.Summary, known...)
+		for _, sentences := range [][]string{e.Findings, e.Events, e.Progress, e.Leaves} {
+			for i := range sentences {
+				sentences[i] = redact.Text(sentences[i], known...)
+			}
+		}
+	}
+	return e, err
+}
+
+func (s connectorStatus) failures() []string {
+	all := []string{}
+	if s.Connector.State == "FAILED" {
+		all = append(all, "The connector has failed: "+causeOf(s.Connector.Trace))
+	}
+	for _, t := range s.Tasks {
+		if t.State == "FAILED" {
+			all = append(all, fmt.Sprintf("Task %d has failed: %s", t.ID, causeOf(t.Trace)))
+		}
+	}
+	return all
+}
+
+// dismissalBasis has the lasting findings of a connector, each of which names the command that clears it.
+func (c *Console) dismissalBasis(r *call) (basis, error) {
+	w, err := c.worker(r)
+	if err != nil {
+		return basis{}, err
+	}
+	e, err := explanationOf(r, w)
+	lasting := slices.DeleteFunc(e.Findings, func(sentence string) bool {
+		return !strings.Contains(sentence, "`millrace connect dismiss ") && !strings.HasPrefix(sentence, "Further findings ")
+	})
+	slices.Sort(lasting)
+	return basis{what: "The list of findings", shown: lasting, fixed: lasting}, err
+}
+
+// dismissFindings clears the lasting findings of a connector, as `millrace connect dismiss` does.
+func dismissFindings(r *call, w *service) (any, error) {
+	name := r.PathValue("connector")
+	var response rowdiff.Response
+	err := w.call(r.ctx, "POST", pathOf("connectors", name, "verify"), rowdiff.Request{Step: rowdiff.Dismiss, Sink: name}, &response)
+	return map[string]int{"dismissed": response.Dismissed}, err
+}
+
+// stackStart matches the line at which the message of a Java exception or of a Go panic ends.
+var stackStart = regexp.MustCompile(`\n(\tat |\s*\.\.\. \d+ more|goroutine \d+ )`)
+
+// causeOf returns the message of the first cause in a stack trace, in one line. Java's first line mostly says only that the task has
+// ended, and a database driver may give its reason on a later line.
+func causeOf(trace string) string {
+	const mark = "\nCaused by: "
+	if at := strings.LastIndex(trace, mark); at >= 0 {
+		trace = trace[at+len(mark):]
+	}
+	return shortened(strings.Join(strings.Fields(stackStart.Split(trace, 2)[0]), " "), 1000)
+}
+
+// shortened leaves out the middle of a long error, because an error ends with its cause.
+func shortened(text string, length int) string {
+	characters := []rune(text)
+	if len(characters) <= length {
+		return text
+	}
+	return string(characters[:length/3]) + " … " + string(characters[len(characters)-2*length/3:])
+}
