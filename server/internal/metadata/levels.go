@@ -21,5 +21,5 @@ const (
 	// MinPeerLevel is the lowest level of a node that may run in one cluster with this one. Releases 0.7.0 to 0.9.0 have it.
 	MinPeerLevel = 7
 	// OwnLevel is the level of this release. Each release raises it by one.
-	OwnLevel = 8
+	OwnLevel = 9
 )
