@@ -15,7 +15,6 @@ require (
 	github.com/dlclark/regexp2/v2 v2.21.0
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/google/btree v1.1.3
 	github.com/google/renameio/v2 v2.0.2
 	github.com/jackc/pglogrepl v0.0.0-20251213150135-2e8d0df862c1
 	github.com/jackc/pgx/v5 v5.14.1
@@ -33,6 +32,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
+	github.com/tidwall/btree v1.8.2
 	github.com/twmb/avro v1.12.1
 	github.com/twmb/franz-go v1.22.5 // 1.22.6 can skip records: see internal/client/unpack/refusal.go
 	github.com/twmb/franz-go/pkg/kadm v1.20.1

@@ -1,9 +1,10 @@
-// Package ordered provides the ordered set used by a node's metadata images and the registry's snapshots. It is a copy-on-write B-tree.
+// Package ordered provides the ordered set of a node's metadata images, the registry's snapshots and the stores of streams in memory.
+// It is a copy-on-write B-tree.
 package ordered
 
-import "github.com/google/btree"
+import "github.com/tidwall/btree"
 
-// Tree is an ordered set. Many goroutines may read one that is not written to. The methods are those of [btree.BTreeG].
+// Tree is an ordered set. Many goroutines may read one that is not written to.
 //
 // It is an interface only to shorten compile times. Go compiles the methods of a generic type again in each package that can reach it
 // through fields and signatures, even unexported ones. That was 500 functions in each of 26 packages.
@@ -29,29 +30,29 @@ const degree = 32
 
 // New returns an empty tree.
 func New[T any](less func(a, b T) bool) Tree[T] {
-	// A free list would only keep the dead nodes of old copies alive.
-	return tree[T]{btree.NewWithFreeListG(degree, less, btree.NewFreeListG[T](0))}
+	return tree[T]{btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})}
 }
 
 type tree[T any] struct{ b *btree.BTreeG[T] }
 
 func (t tree[T]) Get(key T) (T, bool)              { return t.b.Get(key) }
 func (t tree[T]) Len() int                         { return t.b.Len() }
-func (t tree[T]) ReplaceOrInsert(item T) (T, bool) { return t.b.ReplaceOrInsert(item) }
+func (t tree[T]) ReplaceOrInsert(item T) (T, bool) { return t.b.Set(item) }
 func (t tree[T]) Delete(key T) (T, bool)           { return t.b.Delete(key) }
 
-func (t tree[T]) Ascend(yield func(T) bool) { t.b.Ascend(yield) }
-func (t tree[T]) AscendGreaterOrEqual(from T, yield func(T) bool) {
-	t.b.AscendGreaterOrEqual(from, yield)
+func (t tree[T]) Ascend(yield func(T) bool)                       { t.b.Scan(yield) }
+func (t tree[T]) AscendGreaterOrEqual(from T, yield func(T) bool) { t.b.Ascend(from, yield) }
+func (t tree[T]) DescendLessOrEqual(from T, yield func(T) bool)   { t.b.Descend(from, yield) }
+
+func (t tree[T]) AscendRange(from, below T, yield func(T) bool) {
+	t.b.Ascend(from, func(item T) bool { return t.b.Less(item, below) && yield(item) })
 }
-func (t tree[T]) AscendRange(from, below T, yield func(T) bool) { t.b.AscendRange(from, below, yield) }
-func (t tree[T]) DescendLessOrEqual(from T, yield func(T) bool) { t.b.DescendLessOrEqual(from, yield) }
 
-func (t tree[T]) Clone() Tree[T] { return tree[T]{t.b.Clone()} }
+func (t tree[T]) Clone() Tree[T] { return tree[T]{t.b.Copy()} }
 
-// Successor clones a copy of the header, because BTreeG.Clone writes to its receiver. The successor does not own the shared nodes, so
+// Successor clones a copy of the header, because BTreeG.Copy writes to its receiver. The successor does not own the shared nodes, so
 // it copies each before it writes to it.
 func (t tree[T]) Successor() Tree[T] {
 	header := *t.b
-	return tree[T]{header.Clone()}
+	return tree[T]{header.Copy()}
 }

@@ -5,22 +5,22 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/google/btree"
+	"github.com/millrace-io/millrace/internal/system/ordered"
 )
 
 type entry struct{ key, value []byte }
 
 // Memory is a DB without a disk.
 type Memory struct {
-	tree      *btree.BTreeG[entry]
-	committed atomic.Pointer[btree.BTreeG[entry]] // shares its nodes with tree until they change
+	tree      ordered.Tree[entry]
+	committed atomic.Pointer[ordered.Tree[entry]] // shares its nodes with tree until they change
 }
 
 // NewMemory makes an empty DB in memory.
 func NewMemory() *Memory {
-	tree := btree.NewG(32, func(a, b entry) bool { return bytes.Compare(a.key, b.key) < 0 })
+	tree := ordered.New(func(a, b entry) bool { return bytes.Compare(a.key, b.key) < 0 })
 	m := &Memory{tree: tree}
-	m.committed.Store(tree.Clone())
+	m.committed.Store(new(tree.Clone()))
 	return m
 }
 
@@ -53,7 +53,7 @@ func (m *Memory) Scan(from, to []byte, visit func(key, value []byte) bool) error
 	return scan(m.tree, from, to, visit)
 }
 
-func scan(tree *btree.BTreeG[entry], from, to []byte, visit func(key, value []byte) bool) error {
+func scan(tree ordered.Tree[entry], from, to []byte, visit func(key, value []byte) bool) error {
 	each := func(e entry) bool { return visit(e.key, e.value) }
 	if to == nil {
 		tree.AscendGreaterOrEqual(entry{key: from}, each)
@@ -63,6 +63,6 @@ func scan(tree *btree.BTreeG[entry], from, to []byte, visit func(key, value []by
 	return nil
 }
 
-func (m *Memory) Commit() error   { m.committed.Store(m.tree.Clone()); return nil }
-func (m *Memory) Rollback() error { m.tree = m.committed.Load().Clone(); return nil }
+func (m *Memory) Commit() error   { m.committed.Store(new(m.tree.Clone())); return nil }
+func (m *Memory) Rollback() error { m.tree = (*m.committed.Load()).Successor(); return nil }
 func (m *Memory) Close() error    { return nil }

@@ -5,14 +5,14 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/google/btree"
+	"github.com/millrace-io/millrace/internal/system/ordered"
 )
 
 // View returns a read-only view of the committed state of a DB, for other goroutines.
 func View(db DB) DB {
 	switch db := db.(type) {
 	case *Memory:
-		return readOnly{memoryView{db.committed.Load()}}
+		return readOnly{memoryView{*db.committed.Load()}}
 	case *pebbleTask:
 		return readOnly{pebbleView{db.db}}
 	}
@@ -35,7 +35,7 @@ func (readOnly) Commit() error                 { return errReadOnly }
 func (readOnly) Rollback() error               { return errReadOnly }
 func (readOnly) Close() error                  { return nil }
 
-type memoryView struct{ tree *btree.BTreeG[entry] }
+type memoryView struct{ tree ordered.Tree[entry] }
 
 func (v memoryView) Get(key []byte) ([]byte, bool, error) {
 	e, found := v.tree.Get(entry{key: key})
