@@ -6,24 +6,24 @@ replace github.com/millrace-io/millrace => ../
 
 require (
 	github.com/IBM/sarama v1.63.0
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/confluentinc/confluent-kafka-go/v2 v2.16.1
 	github.com/elastic/go-lumber v0.2.0
-	github.com/go-mysql-org/go-mysql v1.17.1
+	github.com/go-mysql-org/go-mysql v1.18.0
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/klauspost/compress v1.21.1
 	github.com/millrace-io/millrace v0.0.0-00010101000000-000000000000
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/parquet-go/parquet-go v0.34.2
+	github.com/parquet-go/parquet-go v0.34.3
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/segmentio/kafka-go v0.4.51
 	github.com/twmb/avro v1.12.1
 	github.com/twmb/franz-go v1.22.5
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
-	github.com/twmb/franz-go/pkg/sr v1.9.0
+	github.com/twmb/franz-go/pkg/sr v1.10.1
 	golang.org/x/net v0.65.0
 	golang.org/x/sys v0.51.0
 	google.golang.org/protobuf v1.36.12
