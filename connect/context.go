@@ -33,6 +33,7 @@ func (t *TaskContext) Retrying(err error) {
 // such as "as drop.invalid.message says". In a sink it also raises a lasting finding.
 func (t *TaskContext) Skipped(records int, why string) {
 	if h, ok := t.host.(interface{ Skipped(int, string) }); ok {
+		// Verdict: harmless.
 		h.Skipped(records, why)
 	}
 }

@@ -22,9 +22,11 @@ func (t *TaskContext) ReportLoss(l Loss) {
 // reports itself.
 func (t *SinkContext) Ignored(records int, why string) {
 	if h, ok := t.host.(interface{ Ignored(int, string) }); ok {
+		// Verdict: harmless.
 		h.Ignored(records, why)
 		return
 	}
+	// Verdict: harmless.
 	t.Skipped(records, why)
 }
 

@@ -67,6 +67,7 @@ func (c *clusterClients) watchInternalTopics(ctx context.Context, log *slog.Logg
 	watching.Go(func() {
 		defer cancel()
 		if err := ids.AwaitChange(ctx, c.client, later...); err != nil {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			log.Warn("an internal topic of the mirror was deleted or recreated; the flows that use the topic restart, and create it "+
 				"if it is missing", "cluster", c.alias, "error", err)
 		}
@@ -74,6 +75,7 @@ func (c *clusterClients) watchInternalTopics(ctx context.Context, log *slog.Logg
 	watching.Go(func() {
 		defer cancel()
 		if topic := c.awaitTruncation(ctx, slices.AppendSeq(slices.Clone(later), maps.Keys(ids))); topic != "" {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			log.Warn("an internal topic of the mirror was truncated, as after an unclean leader election; the flows that use the "+
 				"topic restart from the state that remains in it",
 				"cluster", c.alias, "topic", topic)

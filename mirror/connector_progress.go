@@ -119,6 +119,7 @@ func (s *session) awaitFirstPositions(ctx context.Context) error {
 		}
 		if time.Now().After(warnAt) {
 			warnAt = time.Now().Add(time.Minute)
+			// Verdict: harmless.
 			s.log.Warn("the flow has not stored its first positions (the source offsets at which it starts). With "+
 				"auto.offset.reset=latest, records produced in the meantime may never be mirrored. Check that the mirror can read the "+
 				"source cluster and write to the target cluster", "error", err)

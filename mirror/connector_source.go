@@ -77,6 +77,7 @@ func (cs *Connectors) planSource(ctx context.Context, c connect.Config, maxTasks
 	}
 	for topic, reason := range metadata.excluded {
 		if reason != stillLinked {
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			s.log.Warn("a topic is not copied to the target cluster", "topic", topic, "reason", reason)
 		}
 	}
@@ -101,6 +102,7 @@ func (cs *Connectors) planSource(ctx context.Context, c connect.Config, maxTasks
 		if !keyRefreshTopics.Get(c) { // without a refresh, the topic would never be retried
 			return nil, err
 		}
+		// Verdict: stops: The copy is withheld or paused, and the status says so.
 		s.log.Error(refusedTopic, "topic", remote, "error", err)
 	}
 	var partitions []string
@@ -401,13 +403,16 @@ func (t *sourceTask) reportGaps(ctx context.Context, skips []live.Notice) {
 		if purged, _ := purges.isPurge(lookupCtx, gap); purged { // after an error the gap is stored, and Status checks it again
 			continue
 		}
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		t.taskContext.Log.Warn(n.String()+"; the target does not have their records", "flow", t.flow.String())
 		t.taskContext.Event(n.String())
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		t.taskContext.Skipped(int(n.To-n.From), "which the source deleted before they were copied")
 		gaps = append(gaps, gap)
 	}
 	parallel.Do(len(gaps), parallel.Requests, func(i int) {
 		if err := t.storeGap(ctx, t.partitions[gaps[i].TopicPartition], gaps[i]); err != nil {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			t.taskContext.Log.Warn("cannot record that source records were deleted before they were mirrored, so millrace mirror status and "+
 				"verify will not report this gap", "topic", gaps[i].Topic, "error", err)
 		}

@@ -75,6 +75,7 @@ func (t *sourceTask) pauseRestored(reasons map[string]pauseReason) {
 		switch reason := reasons[topic]; {
 		case reason != "":
 			if t.paused[topic] != reason {
+				// Verdict: stops: The copy is withheld or paused, and the status says so.
 				t.taskContext.Log.Warn(string(reason), "topic", topic)
 				t.consumer.Client().PauseFetchTopics(topic)
 			}
@@ -120,10 +121,12 @@ func (s *session) undonePartitions(ctx context.Context, r restores,
 
 // logResumed logs that the task continues a partition at offset, although it had already copied the records before next.
 func (t *sourceTask) logResumed(partition *sourcePartition, cause string, offset, next int64) {
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	t.taskContext.Log.Warn(cause+" in the source cluster; mirroring resumes without copying the records that the target already has",
 		"topic", partition.at.Topic, "partition", partition.at.Partition,
 		"continuesAt", offset, "offsetsOnlyInTarget", next-offset)
 	if next > offset {
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		t.taskContext.Log.Warn("the target keeps records that the source no longer has; if they are unwanted in a compacted topic, "+
 			"write the keys that `millrace mirror verify` names again", "topic", partition.at.Topic, "partition", partition.at.Partition)
 	}

@@ -81,6 +81,7 @@ func (m *Maker) Run(ctx context.Context) error {
 		return fmt.Errorf("the producer: %w", err)
 	}
 	defer writer.Close()
+	// Verdict: harmless.
 	r.writer = writer.For(live.Owner{Notify: func(n live.Notice) { r.log.Warn(n.String(), "cluster", "target") }})
 	var members sync.WaitGroup
 	for range max(m.Streams, 1) {
@@ -109,6 +110,7 @@ func (r *makerRun) consumer(topics pattern, more ...kgo.Opt) (*kgo.Client, error
 	}
 	made, err := transport.NewClient(slices.Concat(r.Source, more, client.ByPattern(topics.java))...)
 	if err == nil { // Follow ends when the client is closed
+		// Verdict: harmless.
 		client.Follow(made, topics.java, func(err error) { r.log.Warn("cannot list the topics that match --include", "error", err) })
 	}
 	return made, err
@@ -185,6 +187,7 @@ func (r *makerStream) run(ctx context.Context, topics pattern) (err error) {
 
 func (r *makerStream) note(notices []live.Notice) {
 	for _, n := range notices {
+		// Verdict: harmless.
 		r.log.Warn(n.String(), "cluster", "source")
 	}
 }
@@ -212,6 +215,7 @@ func (r *makerRun) written(rec *kgo.Record, err error) {
 		r.failed.Store(true)
 	case r.Drop:
 		r.dropped.Add(1)
+		// Verdict: setting errors.tolerance: The default stops the topic's flow at such a record.
 		r.log.Error("the mirror skips a record that could not be written to the target cluster, because it is configured to drop such "+
 			"records; the target topic will lack this record", "topic", rec.Topic, "error", err)
 	default:
@@ -239,12 +243,14 @@ func (r *makerStream) commit() {
 		}
 	}
 	if ctx.Err() != nil || r.failed.Load() {
+		// Verdict: harmless.
 		r.log.Warn("source offsets are not committed, because some records were not written to the target; they are mirrored again after a restart",
 			"error", ctx.Err())
 		return
 	}
 	r.source.FinishAll(cursor.Moved)
 	if err := r.source.Commit(ctx); err != nil {
+		// Verdict: harmless.
 		r.log.Warn("cannot commit source offsets; the next commit covers them", "error", err)
 	}
 }

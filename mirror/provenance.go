@@ -70,6 +70,7 @@ func (c *provenanceCopier) run(ctx context.Context) error {
 		case errors.Is(err, errWriterCopiesOtherTopics):
 			return err
 		case err != nil:
+			// Verdict: harmless.
 			c.log.Error("this mirror process cannot write to the target cluster (region), so it copies no records to that cluster",
 				"error", err)
 			return nil
@@ -86,6 +87,7 @@ func (c *provenanceCopier) serve(ctx context.Context, s *session) error {
 		if c.stateIDs, err = s.makeStateTopics(ctx); err == nil {
 			break
 		}
+		// Verdict: harmless.
 		c.log.Warn("cannot create the mirror's internal topics in the target cluster; will retry", "error", err)
 		backoff.Wait(ctx)
 	}
@@ -131,6 +133,7 @@ func (c *provenanceCopier) write(ctx context.Context) {
 			continue
 		}
 		if topic := c.refusals.note(err); topic != "" {
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			c.log.Error(refusedTopic, "topic", topic, "error", err)
 			continue
 		}
@@ -138,6 +141,7 @@ func (c *provenanceCopier) write(ctx context.Context) {
 		if time.Since(began) > time.Minute {
 			backoff.Reset()
 		}
+		// Verdict: harmless.
 		c.log.Warn("mirroring to the target cluster (region) failed; will retry from the last committed offsets", "error", err)
 		backoff.Wait(ctx)
 	}
@@ -147,6 +151,7 @@ func (c *provenanceCopier) write(ctx context.Context) {
 func (c *provenanceCopier) runJobs(ctx context.Context, f Flow) {
 	for backoff := retry.Between(time.Second, time.Minute); ctx.Err() == nil; backoff.Wait(ctx) {
 		if err := c.open.with(f, func(s *session) error { return c.maintain(ctx, s) }); err != nil {
+			// Verdict: harmless.
 			c.log.Error("the mirror cannot replicate topic configs and consumer group offsets from a source cluster (from) to the "+
 				"target cluster (region); will retry", "from", f.Source, "error", err)
 		}
@@ -171,12 +176,14 @@ func (c *provenanceCopier) openSource(ctx context.Context, f Flow) (*sourceFlow,
 	if errors.Is(err, errSourceStateUnreadable) {
 		source.stateReadErr = err
 	} else if err != nil {
+		// Verdict: harmless.
 		c.log.Warn("a source cluster is unavailable, so the flow from that cluster (from) to the target cluster (region) waits until it "+
 			"returns", "from", f.Source, "error", err)
 		return source, nil
 	}
 	source.clusterMetadata = metadata
 	for topic, reason := range metadata.excluded {
+		// Verdict: stops: The copy is withheld or paused, and the status says so.
 		c.warn(f.Source+" "+topic+" "+reason, "a topic is not copied to the target cluster", "from", f.Source, "topic", topic, "reason", reason)
 	}
 	return source, nil

@@ -157,6 +157,7 @@ func (w *regionWriter) copy(ctx context.Context, present *copyPlan) (*copyPlan, 
 	}
 	running.Go(func() {
 		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			w.copier.log.Warn("a topic was deleted or recreated in the target cluster (region); the flows to that cluster restart",
 				"error", err)
 			cancel(errRestartCopying)
@@ -221,6 +222,7 @@ func (c *provenanceCopier) awaitChange(ctx context.Context, plan *copyPlan) {
 	for _, source := range plan.sources {
 		watching.Go(func() { cancel(source.watch(ctx, plan.sources[0].flow, plan.target)) })
 		if source.stateReadErr != nil {
+			// Verdict: harmless.
 			c.log.Warn("the mirror cannot read its internal state topic in a source cluster (from), so that cluster's new topics are "+
 				"not mirrored yet. Topics that are already mirrored continue",
 				"from", source.alias, "error", source.stateReadErr)

@@ -195,6 +195,7 @@ func (l *loader) successorState(tp connect.TopicPartition, old *partitionState) 
 	if outcome == deletionNeedsRefill || outcome == deletionFollowsSource || len(state.Outdated) == 0 {
 		return newPartitionState()
 	}
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	l.copier.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again in the target cluster (region). The mirror does not "+
 		"copy the old records into the new topic. Other clusters may still have the old records, because the deletion of a topic is not "+
 		"replicated", "topic", tp.Topic)

@@ -109,6 +109,7 @@ func (c *provenanceCopier) watchWriterSelection(ctx context.Context, s *session)
 		}
 		if text != logged {
 			logged = text
+			// Verdict: harmless.
 			c.log.Error("some topics in the properties file of this standby mirror process are not mirrored, because " + text +
 				". Only that active process copies records; restart it with a properties file that includes these topics")
 		}

@@ -131,6 +131,7 @@ func (l *loader) validateState(ctx context.Context, p *loadedPartition) error {
 	case err != nil:
 		return err
 	case !removed && (last == nil || !bytes.Equal(provenanceHeader(last), p.Origin)):
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		l.copier.log.Warn("a target partition was truncated; mirroring its lost records again",
 			"topic", p.at.Topic, "partition", p.at.Partition)
 		return l.recoverState(ctx, p)

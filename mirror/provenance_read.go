@@ -65,10 +65,12 @@ func (c *provenanceCopier) read(ctx context.Context, source *sourceFlow, to chan
 		polled := gate.Poll(ctx, 10_000)
 		for _, n := range polled.Notices {
 			if n.Kind == live.Replaced || n.Kind == live.Grown {
+				// Verdict: harmless.
 				c.log.Warn(n.String(), "from", source.alias)
 				return errRestartCopying
 			}
 			if errors.Is(n.Err, kerr.SaslAuthenticationFailed) {
+				// Verdict: harmless.
 				c.log.Warn(n.String(), "from", source.alias)
 			}
 		}

@@ -60,6 +60,7 @@ func (c *provenanceCopier) subscribe(ctx context.Context, w *regionWriter, sourc
 		}
 		if at < start.Offset {
 			if !keyAcceptGaps.Get(source.flow.config) {
+				// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 				c.log.Error("records were deleted before they were copied from the source cluster, so the partition is not mirrored "+
 					"any further; set provenance.accept.gaps=true to continue without them", "from", source.alias, "topic", tp.Topic,
 					"partition", tp.Partition, "first", at, "last", start.Offset-1)
@@ -100,6 +101,7 @@ func (c *provenanceCopier) subscribe(ctx context.Context, w *regionWriter, sourc
 func (w *regionWriter) recordAcceptedGaps(ctx context.Context, metadata *clusterMetadata, gaps []Gap) error {
 	gaps = slices.DeleteFunc(gaps, func(gap Gap) bool { return gap.First > gap.Last })
 	records, err := parallel.Map(ctx, gaps, parallel.Requests, func(ctx context.Context, gap Gap) (*kgo.Record, error) {
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		w.copier.warn(metadata.alias+" "+gap.String(), "the mirror skips records that the source cluster (from) no longer has, so the target "+
 			"cluster (region) lacks them. "+gap.String(), "from", metadata.alias)
 		return gap.record(ctx, w.target.admin, offsetmap.ProvenanceTopic, gap.Topic, metadata.clusterID,

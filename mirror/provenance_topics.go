@@ -42,6 +42,7 @@ func (c *provenanceCopier) prepare(ctx context.Context, first *session, reachabl
 		}
 		for topic, err := range done.refused {
 			source.omitsTopics = true
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			c.log.Error(refusedTopic, "topic", topic, "error", err)
 		}
 	}
@@ -119,6 +120,7 @@ func omittedTopicsRetryTimer(reachable []*sourceFlow) <-chan time.Time {
 func (c *provenanceCopier) warnOfCompacted(plan *copyPlan) {
 	for topic := range plan.target.topics {
 		if plan.topicConfigs[topic].compacted() && copyrules.RoleOf(topic) == copyrules.Data && c.layout.home(topic) == "" {
+			// Verdict: harmless.
 			c.warn(topic, "a compacted topic that is written in several regions may end up with different values for a key; "+
 				"assign the topic to one region with provenance.homes", "topic", topic)
 		}
@@ -139,6 +141,7 @@ func (c *provenanceCopier) outsideHome(region, topic string) bool {
 	if home == "" || home == region {
 		return false
 	}
+	// Verdict: stops: The copy is withheld or paused, and the status says so.
 	c.warn(region+" "+topic, "records are not copied to the target cluster, because they were produced outside their topic's home "+
 		"region, which provenance.homes sets. Produce to the home region, or change provenance.homes",
 		"topic", topic, "written in", region, "home", home)

@@ -74,9 +74,11 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	}
 	for _, key := range r.Layout.unusedKeys() {
+		// Verdict: harmless.
 		r.log().Warn("a setting has no effect: is it mistyped?", "setting", key, "nearest", nearest(key))
 	}
 	for _, sentence := range r.Layout.inapplicable(flows) {
+		// Verdict: harmless.
 		r.log().Warn(sentence)
 	}
 	var listeners []*workerListener // of each pair, in the order of pairs
@@ -118,6 +120,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				if err := r.serve(ctx, pair[0], pair[1], listeners[i]); err == nil {
 					backoff.Reset()
 				} else if ctx.Err() == nil {
+					// Verdict: harmless.
 					r.log().Error("a replication flow failed to start; will retry", "flow", pair[0]+"->"+pair[1], "err", err)
 				}
 				backoff.Wait(ctx)
@@ -264,6 +267,7 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *workerList
 			if err == nil {
 				break
 			}
+			// Verdict: harmless.
 			r.log().Warn("cannot create a connector of a replication flow; will retry",
 				"flow", source+"->"+target, "connector", name, "err", err)
 			select {

@@ -149,6 +149,7 @@ func (g *schemaGate) Poll(ctx context.Context, maxRecords int) live.Polled {
 		g.due = time.Now().Add(gateInterval)
 		if err.Error() != g.logged {
 			g.logged = err.Error()
+			// Verdict: harmless.
 			g.log.Error("schemas are not copied to the target's schema registry; will retry", "topic", topic, "error", err)
 		}
 	}

@@ -169,6 +169,7 @@ func (s *session) logKeptRetention(found, logged differences, originals, copies 
 		for _, d := range all {
 			shortens := slices.Contains(originals[topic].shorterThan(copies[topic]), d.Key)
 			if shortens && d.Outcome == reconcile.Conflict && !slices.Contains(logged[topic], d) {
+				// Verdict: stops: The copy is withheld or paused, and the status says so.
 				s.log.Warn("a topic's retention setting is not replicated, because the source's shorter retention could delete records "+
 					"that only the target cluster (in) still has. The target keeps its current value (kept). Change that value yourself "+
 					"only if those records may be deleted",
@@ -231,6 +232,7 @@ func (s *session) alterConfigs(ctx context.Context, topic string, due []reconcil
 		return fmt.Errorf("changing the settings of the topic %s in %s: %w", topic, s.Target, err)
 	}
 	for _, d := range due {
+		// Verdict: harmless.
 		s.log.Warn("changed a topic's configuration in the target cluster to match the source",
 			"in", s.Target, "topic", topic, "key", d.Key, "old", valueText(d.Target), "new", valueText(d.Source))
 	}

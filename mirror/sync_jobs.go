@@ -78,6 +78,7 @@ func (s *session) repeat(ctx context.Context, j job) {
 			s.log.Info(j.recovered)
 			logged = ""
 		case err != nil && err.Error() != logged:
+			// Verdict: harmless.
 			s.log.Warn(j.failed, "every", pause, "error", err)
 			logged = err.Error()
 		}

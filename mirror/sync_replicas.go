@@ -29,6 +29,7 @@ func createCopy(ctx context.Context, admin *kadm.Client, log *slog.Logger, c con
 			log.Info("created a topic in the target cluster", "topic", topic, "partitions", partitions, "replication.factor", replicas)
 		}
 		if err == nil && minISR > 1 && replicas <= minISR {
+			// Verdict: harmless.
 			log.Warn("a new topic has no spare replica above min.insync.replicas, so writes to it wait while one of its brokers is "+
 				"down; raise its replication factor", "topic", topic, "replication.factor", replicas, "min.insync.replicas", minISR)
 		}

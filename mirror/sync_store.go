@@ -239,6 +239,7 @@ func (s *syncStateStore) mayCreate(stateLog *syncStateTopic) bool {
 func (s *syncStateStore) create(ctx context.Context, stateLog *syncStateTopic) error {
 	_, err := createStateTopic(ctx, stateLog.admin, stateLog.log.topic, s.replicas)
 	if errors.Is(err, kerr.InvalidReplicationFactor) && stateLog.brokers > 0 { // the flow's other topics may have been created by hand
+		// Verdict: harmless.
 		s.session.log.Warn("an internal topic of the mirror gets fewer replicas than configured, because the cluster has too few "+
 			"brokers; raise its replication factor when there are more", "topic", stateLog.log.topic, "replicas", stateLog.brokers)
 		_, err = createStateTopic(ctx, stateLog.admin, stateLog.log.topic, int16(stateLog.brokers))
@@ -315,6 +316,7 @@ func (s *syncStateStore) save(ctx context.Context, stateLog *syncStateTopic, cha
 	}
 	if !s.warned {
 		s.warned = true
+		// Verdict: harmless.
 		s.session.log.Warn("the mirror cannot write to the internal topic in which it tracks topic configs and ACLs. Configs and ACLs "+
 			"that change while the mirror is stopped may not be replicated. Allow the mirror's user to create and write that topic",
 			"topic", stateLog.log.topic, "error", stateLog.refused)

@@ -132,6 +132,7 @@ func (l leaders) Fetch(ctx context.Context, node int32, number, lane int, reques
 func (s *instance) sendFrames(n *node, from quorum.Sender, to int32, messages []quorum.Message) {
 	frame, err := quorum.Frames(s.clusterID, from, to, messages)
 	if err != nil {
+		// Verdict: harmless.
 		s.log.Error("cannot encode Raft messages for another voter of the metadata quorum; they are dropped. Report this as a bug",
 			logged.RaftMessagesNotEncoded, "to", to, "err", err)
 		return

@@ -85,6 +85,7 @@ func (l *conditionTimer) exceeds(holds bool, now time.Time, limit time.Duration)
 // failedStart takes the error of a start.
 func (c *contract) failedStart(err error) {
 	if c != nil && (errors.Is(err, errForeign) || errors.Is(err, vfs.ErrLocked)) {
+		// Verdict: harmless.
 		c.broken("1", "this node cannot start: a log directory is locked by another process, or belongs to another node.id or cluster. "+
 			"Give each node its own log.dirs (this node was started on the directory of another one)")
 	}
@@ -112,6 +113,7 @@ func (c *contract) watchNames() {
 					c.s.log.Info("the advertised host name of this node resolves again", "name", name)
 				}
 			case missing.exceeds(ctx.Err() == nil, now, 0):
+				// Verdict: harmless.
 				c.broken("2", "the advertised name of this node does not resolve in DNS, so other nodes and clients may not reach it; "+
 					"check advertised.listeners and the DNS record", "name", name, "err", err)
 			}
@@ -142,6 +144,7 @@ func (c *contract) checkDuplicateID(n *node, image *metadata.Image, now time.Tim
 	other := image.Broker(n.nodeID)
 	taken := n.broker != nil && n.broker.Epoch() < 0 && other != nil && !other.Fenced && !slices.ContainsFunc(other.LogDirs, n.dirs.has)
 	if c.taken.exceeds(taken, now, 3*c.s.cfg.values.millis("broker.session.timeout.ms")) {
+		// Verdict: harmless.
 		c.broken("1", "this broker cannot register, because a running broker with different log directories has the same node.id. Give "+
 			"each broker a unique node.id, or stop the duplicate (another process serves with this node's id)", "node", n.nodeID)
 	}
@@ -160,6 +163,7 @@ func (c *contract) checkAbsentNodes(image *metadata.Image, now time.Time) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {
+			// Verdict: harmless.
 			c.broken("5,6", "a broker with replicas stays fenced, so its replicas are offline. If that broker is running, see its log "+
 				"for the cause. Otherwise start that broker, or decommission it with `millrace cluster drain`",
 				"broker", b.ID, "replicas", replicas, "for", limit)
@@ -171,6 +175,7 @@ func (c *contract) checkAbsentNodes(image *metadata.Image, now time.Time) {
 		}
 		delete(c.away, id)
 		if replicas := replicasOn(image, id); replicas > 0 {
+			// Verdict: harmless.
 			c.broken("6", "a broker was unregistered while it still had replicas; reassign them with `millrace cluster drain`",
 				"broker", id, "replicas", replicas)
 		}
@@ -213,9 +218,12 @@ func (c *contract) serves(n *node) {
 		}
 	}
 	if gone > 0 {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		c.broken("1", "this node has started without a directory that it had in log.dirs. The missing replicas are re-replicated if "+
 			"other brokers have copies. Check that every volume in log.dirs is mounted", logged.DirectoryDropped, "replicas", gone)
 	} else if kept > 0 && !n.replicas.StoppedCleanly() && len(n.replicas.OfflinePartitions()) == 0 { // no stop with an offline log counts as clean
+		// Verdict: harmless.
 		c.broken("3", "the previous process did not stop cleanly: it was killed or crashed, or one of its logs was offline. Stop nodes "+
 			"with SIGTERM, and allow time for the controlled shutdown")
 	}
@@ -227,6 +235,7 @@ func (c *contract) evaluateStop(image *metadata.Image) {
 	me := c.s.cfg.NodeID
 	late := laggingBrokers(image, me, func(p *metadata.Partition) bool { return p.HasReplica(me) })
 	if len(late) > 0 && c.s.Err() == nil {
+		// Verdict: harmless.
 		c.broken("4", "this node is stopped while other brokers are not in sync. Partitions may fall below min.insync.replicas and "+
 			"reject writes with acks=all. In a rolling restart, wait until no partition is under-replicated before you stop the next "+
 			"node", "brokers", late)

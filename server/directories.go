@@ -60,6 +60,7 @@ func (s *instance) claimDirectories() (*claimedDirs, error) {
 			unformatted = append(unformatted, dir)
 			continue
 		case err != nil:
+			// Verdict: harmless.
 			s.log.Error("a log directory is offline, so its replicas are unavailable; repair the disk, and restart the node", logged.HasOwnFinding,
 				"dir", dir, "err", err)
 			c.unusable[dir] = err

@@ -95,6 +95,7 @@ func (s *instance) Retire(ctx context.Context) error {
 	if s.phaseNow() == serving {
 		s.node.retiring.Store(true)
 		if err := s.giveUpVote(ctx); err != nil {
+			// Verdict: harmless.
 			s.log.Warn("this controller keeps its vote in the metadata quorum although it is being decommissioned, so the quorum "+
 				"counts it as a failed voter. If the quorum is dynamic and three other voters remain, run `millrace "+
 				"kafka-metadata-quorum remove-controller`; otherwise keep it running with process.roles=controller", "why", err)
@@ -169,6 +170,7 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 		return nil
 	}
 	if replicas := s.Replicas(); replicas > 0 {
+		// Verdict: harmless.
 		s.log.Warn("this broker stays registered, because it still has replicas; start it again, and decommission it with `millrace "+
 			"cluster drain`", "replicas", replicas)
 		return nil
@@ -176,6 +178,7 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
 	if err := n.broker.Unregister(ctx); err != nil {
+		// Verdict: harmless.
 		s.log.Warn("this broker could not unregister from the cluster while being decommissioned, so the cluster may still list it. "+
 			"Run `millrace kafka-cluster unregister` with this broker's id", "err", err)
 		return nil

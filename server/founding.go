@@ -137,12 +137,14 @@ func (c *controllers) handleBootstrapRequest(n *node, request *wire.FoundQuorumR
 	begun, snapshot, err := quorum.FirstSnapshot(c.s.fs, c.s.cfg.MetadataLogDir)
 	switch {
 	case err != nil:
+		// Verdict: harmless.
 		c.s.log.Error("cannot answer another controller's request to bootstrap the metadata quorum; check the disk of metadata.log.dir",
 			logged.BootstrapResponseFailed, "err", err)
 		r.ErrorCode = kafka.KafkaStorageError
 	case begun:
 		r.Begun, r.Snapshot = true, append(r.Snapshot, snapshot...)
 	case !slices.Equal(request.Controllers, slices.Sorted(slices.Values(c.s.cfg.controllerServers()))):
+		// Verdict: harmless.
 		c.s.log.Error("controller.quorum.bootstrap.servers differs on another controller (`its` is that controller's value, `these` is "+
 			"this node's). A new cluster cannot form until all controllers have the same value", logged.BootstrapServersDiffer,
 			"its", strings.Join(request.Controllers, ","), "these", strings.Join(c.s.cfg.controllerServers(), ","))

@@ -31,6 +31,7 @@ func historyOf(image *metadata.Image) kafka.UUID {
 func (m *stateMachine) reportDroppedUsers(formatted *metadata.Image) {
 	for c := range formatted.ScramCredentials() {
 		if m.Image().ScramCredential(c.User, c.Mechanism) == nil {
+			// Verdict: harmless.
 			m.node.log.Warn("ignoring a user of --add-scram on this node, because the controller that bootstrapped the cluster was "+
 				"formatted without that user; create it with `millrace user add`", logged.FormattedUserIgnored, "user", c.User)
 		}
@@ -83,6 +84,8 @@ func (s *instance) noteMissingMetadata(n *node) error {
 	made, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
 	if len(made) > 0 {
 		s.onClose("the note that the metadata is missing", func(context.Context) error { return s.withdrawNotes(made) })
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		s.log.Warn("this node has partition logs but no metadata log, as after the loss of the disk of metadata.log.dir; each replica "+
 			"is compared with its leader before it rejoins the ISR. No action is needed if that disk was replaced", logged.MetadataLogMissing)
 	}

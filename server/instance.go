@@ -83,6 +83,7 @@ func (s *instance) Start(ctx context.Context) error {
 	begun := time.Now()
 	s.log.Info("starting", "version", s.version, "kafka", KafkaLevel, "node", s.cfg.NodeID)
 	if len(s.cfg.Inert) > 0 {
+		// Verdict: harmless.
 		s.log.Warn(inertWarning(s.cfg.values.table, s.cfg.Inert))
 	}
 	s.background("the board of findings", s.board.Run)
@@ -131,6 +132,7 @@ func (s *instance) takeDown(ctx context.Context) error {
 		c := s.closers[len(s.closers)-1]
 		s.closers = s.closers[:len(s.closers)-1]
 		if err := c.close(ctx); err != nil {
+			// Verdict: harmless.
 			s.log.Warn("a component of the node did not shut down cleanly; the next start may take longer for log recovery",
 				"what", c.what, "err", err)
 			all = append(all, fmt.Errorf("close %s: %w", c.what, err))

@@ -44,6 +44,7 @@ func (s *instance) awaitVote(ctx context.Context, n *node) {
 		time.Sleep(joinEvery / 10)
 	}
 	if lost := s.lostVote(n); lost != "" {
+		// Verdict: harmless.
 		s.log.Warn(lost + ". The quorum tolerates one failure fewer. Replace no other controller until `millrace cluster status` shows " +
 			"this controller as a voter")
 	}

@@ -118,6 +118,7 @@ func (n *node) lookUp(ctx context.Context) {
 		return ips, err
 	})
 	if err != nil && ctx.Err() != context.Canceled {
+		// Verdict: harmless.
 		n.log.Warn("a connection limit cannot be applied; check max.connections.per.ip.overrides", logged.ConnectionLimitNotApplied, "err", err)
 	}
 	n.limiting.Lock()

@@ -157,6 +157,7 @@ func (s *instance) serve(n *node, controllers bool) {
 		}
 		s.log.Info("listening", "listener", k.cfg.Name, "address", k.tcp.Addr())
 		if controllers && (len(s.cfg.Voters) > 1 || len(s.cfg.ControllerServers) > 1) && k.cfg.Protocol == "PLAINTEXT" && !ownMachine(k.cfg.Host) {
+			// Verdict: exception: A listener keeps its address, because loopback would cut its clients off while local probes pass.
 			s.log.Warn("the controller's listener has no authentication, so any client that reaches it can change the cluster's "+
 				"metadata; restrict it to the cluster's nodes with a firewall, or use SASL_SSL", "listener", k.cfg.Name)
 		}

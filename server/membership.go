@@ -31,6 +31,7 @@ func (s *instance) checkMembership(ctx context.Context, n *node) error {
 		// A dynamic quorum may have shrunk to this node, so only another leader shows that there are two clusters.
 		return fmt.Errorf("%s, but controller.quorum.voters names others. To keep the data, start it alone as before. %s", has, growthAdvice)
 	case stored.Alone && max(len(s.cfg.Voters), len(s.cfg.ControllerServers)) > 1:
+		// Verdict: harmless.
 		s.log.Warn(has+", but the configuration names several controllers. This node continues as a quorum of one. To add the other "+
 			"controllers, start them on new, empty directories and run `add-controller`. A controller that has already run alone "+
 			"remains a separate cluster", logged.QuorumOfOne)
@@ -66,10 +67,12 @@ func (s *instance) checkStaticVoters(ctx context.Context, n *node, known []int32
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters has %v, and those that it leaves out could elect a "+
 			"second leader. Set the cluster's voters, and then remove one at a time", known, configured)
 	case len(configured) > 0:
+		// Verdict: harmless.
 		s.log.Warn("controller.quorum.voters differs from the cluster's voters. The next quorum election needs a majority of the "+
 			"configured voters and a majority of the cluster's voters. Set the same value on all controllers", logged.VotersDiffer,
 			"configured", configured, "cluster", known)
 	case !slices.Contains(known, s.cfg.NodeID):
+		// Verdict: harmless.
 		s.log.Warn("this controller has no vote, and controller.quorum.voters cannot make it a voter of an existing quorum. "+growthAdvice,
 			logged.ControllerWithoutVote, "voters", known)
 	}
@@ -97,6 +100,7 @@ func (s *instance) checkFormerVoter(ctx context.Context, n *node) error {
 		return problem
 	}
 	if voters == nil {
+		// Verdict: harmless.
 		s.log.Warn("no quorum leader answers; according to the local metadata log, "+problem.Error(), logged.QuorumLeaderSilent)
 	}
 	return nil
@@ -115,6 +119,7 @@ func (s *instance) warnOfUnusedVoters(stored quorum.Voters) {
 		differ = differ || !configured
 	}
 	if differ && len(s.cfg.Voters) > 0 && len(stored.Voters) > 1 {
+		// Verdict: harmless.
 		s.log.Warn("controller.quorum.voters does not change the voters of a dynamic quorum, which are "+strings.Join(addresses, ",")+
 			"; a majority of them must be reachable at those or the configured addresses. Change the voters with `add-controller` "+
 			"and `remove-controller`", logged.VotersSettingIgnored)

@@ -22,6 +22,7 @@ func (s *instance) protectMetadata() {
 		err = os.Chmod(dir, info.Mode()&^others)
 	}
 	if err != nil {
+		// Verdict: harmless.
 		s.log.Warn("other local users may be able to read the secrets in the metadata log; remove their permissions from its directory "+
 			"with chmod", logged.MetadataLogReadable, "dir", dir, "err", err)
 	}

@@ -34,6 +34,7 @@ func (s *instance) secure(n *node) error {
 		}
 	}
 	if len(open) > 0 {
+		// Verdict: exception: A listener keeps its address, because loopback would cut its clients off while local probes pass.
 		s.log.Warn("a listener accepts unauthenticated connections from other machines; use SASL or mTLS on it, or bind it to a "+
 			"loopback address", "listeners", strings.Join(open, ","))
 	}
@@ -52,10 +53,12 @@ func (s *instance) secure(n *node) error {
 				k.sasl.BetweenNodes()
 			}
 			if err := k.sasl.BearerDisabled(); err != nil {
+				// Verdict: harmless.
 				s.log.Warn("a listener refuses all logins by OAUTHBEARER; set sasl.oauthbearer.jwks.endpoint.url", logged.OAuthLoginsRefused,
 					"listener", k.cfg.Name, "err", err)
 			}
 			if k.sasl.Unsigned() {
+				// Verdict: exception: Unsigned tokens are accepted only if the listener's login module asks for them.
 				s.log.Warn("clients log in by OAUTHBEARER with unsigned tokens, which anybody can forge; set "+
 					"sasl.oauthbearer.jwks.endpoint.url", logged.UnsignedTokensAccepted, "listener", k.cfg.Name)
 			}
@@ -108,6 +111,7 @@ func (c *Config) dialedHost(l Listener) string {
 func (s *instance) withJAASFile(n *node, listener string) login.Get {
 	file, err := jaas.KafkaProperties().File()
 	if err != nil {
+		// Verdict: harmless.
 		s.log.Warn("ignoring the JAAS file of KAFKA_OPTS, because it cannot be read; correct java.security.auth.login.config, or set "+
 			"sasl.jaas.config", logged.JAASFileIgnored, "listener", listener, "err", err)
 	}

@@ -117,6 +117,7 @@ func (n *node) sweepTier(ctx context.Context, t *tier.Tier, now time.Time, due i
 		return due - 1
 	}
 	if _, err := t.Sweep(ctx, now, func(id kafka.TopicID) bool { return n.loader.Image().TopicByID(id) != nil }); err != nil {
+		// Verdict: harmless.
 		n.log.Warn("could not look for deleted topics in object storage; trying again in an hour", logged.TieredTopicsNotListed, "error", err)
 	}
 	return sweepEvery - 1

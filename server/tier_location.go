@@ -63,6 +63,7 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		switch named := strings.TrimSpace(string(text)); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
+			// Verdict: harmless.
 			l.log.Warn("the broker cannot read the file that stores its tiered storage bucket and prefix. An accidental change of "+
 				"those settings may go undetected. Check the disk",
 				logged.TierLocationUnreadable, "file", file, "err", err)
@@ -107,6 +108,7 @@ func (l *tierLocation) probe(t *tier.Tier) string {
 func (l *tierLocation) forget(files []string) {
 	for _, file := range files {
 		if err := l.fs.Remove(file); err != nil {
+			// Verdict: harmless.
 			l.log.Warn("the broker cannot delete an obsolete file that names its previous tiered storage bucket and prefix. A later "+
 				"start may fail because of this file. The file holds no records; delete the file by hand", logged.TierLocationNotRemoved, "file", file, "err", err)
 		}
@@ -121,6 +123,7 @@ func (l *tierLocation) note() {
 	written := false
 	for _, file := range l.files {
 		if err := vfs.WriteFileAtomic(l.fs, file, []byte(l.location+"\n")); err != nil {
+			// Verdict: harmless.
 			l.log.Warn("the broker cannot write the file that stores its tiered storage bucket and prefix. An accidental change of "+
 				"those settings may go undetected. Check the disk",
 				logged.TierLocationNotWritten, "file", file, "err", err)

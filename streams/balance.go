@@ -95,6 +95,7 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 		o, got.Topics = orders{}, nil
 	}
 	if o.Layout != "" && o.Layout != b.w.layout {
+		// Verdict: harmless.
 		b.w.app.warn("", "streams: this instance has no tasks while the group's leader runs a version with other source topics or "+
 			"stores; complete the rolling upgrade of the application")
 	}
@@ -107,6 +108,7 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 	topics := map[string][]int32{}
 	for _, t := range got.Topics {
 		if b.w.sources[t.Topic] == nil {
+			// Verdict: harmless.
 			b.w.app.warn(t.Topic, "streams: partitions that were assigned to this instance are not processed, because this version of "+
 				"the application does not read their topic; complete the rolling upgrade of the application", "topic", t.Topic)
 			continue

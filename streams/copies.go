@@ -138,6 +138,7 @@ func (i *instance) follow(polled live.Polled, held map[taskID]*standby) error {
 	}
 	for _, n := range polled.Notices {
 		if n.Kind == live.Failing {
+			// Verdict: harmless.
 			i.config.log().Warn("streams: a standby task cannot read its changelog; will retry",
 				"topic", n.Topic, "partition", n.Partition, "err", n.Err)
 		}

@@ -166,6 +166,7 @@ func (d *deploy) checkUnused(ctx context.Context, topic string) error {
 	replaced := slices.ContainsFunc(d.missing, func(other string) bool { return isChangelog(other) == isChangelog(topic) })
 	switch {
 	case !replaced && len(d.shapesOf(name)) == 0 && !d.processed(name, byThisPackage):
+		// Verdict: harmless.
 		d.app.warn(name, "streams: the topology does not use an internal topic that has records; delete it, or list it in Config.Abandon", "topic", name)
 	case isChangelog(topic):
 		d.lose(topic, "no store uses the changelog %s any more", name)
@@ -219,6 +220,7 @@ func (d *deploy) checkStore(s *store) {
 			d.lose(s.changelog, "the changelog %s has state from the topic %s, and its generated name now belongs to an operator with other input", name, topic)
 			return
 		case was.size != s.size:
+			// Verdict: harmless: The application's own windows, grace periods and joins define which records count, as in Kafka Streams.
 			d.app.warn(name, "streams: the window size of a store has changed; its stored windows keep the values of the old size",
 				"store", s.name, "from", time.Duration(was.size)*time.Millisecond, "to", time.Duration(s.size)*time.Millisecond)
 		}

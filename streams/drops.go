@@ -63,6 +63,7 @@ func (a *App) reportDrops(t *Task) {
 		if d.cause != nil {
 			attributes = append(attributes, "cause", d.cause)
 		}
+		// Verdict: harmless: The application's own windows, grace periods and joins define which records count, as in Kafka Streams.
 		a.warn(why.String()+" "+d.source.Topic, "streams: dropped records", attributes...)
 	}
 }

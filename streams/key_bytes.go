@@ -158,6 +158,8 @@ func (w *worker) compareWithPeers(in *input) error {
 			return fmt.Errorf("%s, so they are in different partitions, and a join would miss them. %s", difference, keyBytesRemedy)
 		default:
 			w.app.counts.misplaced.Add(1)
+			// Verdict: exception: A new input is refused. A running application could neither continue past a few keys of an earlier schema
+			// nor skip them.
 			w.app.warn(in.topic, "streams: equal keys have different bytes in joined topics, so the join misses them. "+keyBytesRemedy,
 				"cause", difference, "partition", in.partition)
 		}

@@ -131,6 +131,7 @@ func (i *instance) lookUp(ctx context.Context, inputs []*input) *lookup {
 			}
 			if ctx.Err() == nil && time.Since(warned) > time.Minute {
 				warned = time.Now()
+				// Verdict: harmless.
 				i.config.log().Warn("streams: a task cannot fetch the end offset of an input partition, and waits until it can; check "+
 					"that the partition's leader is available", "cause", err)
 			}

@@ -79,6 +79,7 @@ func (t *running) unprocessed(s *store) bool {
 func (a *App) reportMisses(t *Task) {
 	for s, m := range t.misses {
 		if m.early > 0 {
+			// Verdict: harmless: The application's own windows, grace periods and joins define which records count, as in Kafka Streams.
 			a.warn(s.name, "streams: records found no table row in a stream-table join, because the row for their key has a newer "+
 				"timestamp than the record; see docs/use/streams-time.md#table-joins",
 				"store", s.name, "partition", t.Partition, "count", m.early, "total", a.counts.earlyLookups.Add(m.early))

@@ -72,6 +72,7 @@ func (o *outage) extend(a *App, err error) {
 	o.failures++
 	o.retryAt = time.Now().Add(outagePauses.After(o.failures))
 	a.counts.retries.Add(1)
+	// Verdict: harmless.
 	a.warn("", "streams: processing a record failed with a retriable error (ErrRetry), as when the schema registry is unavailable. The "+
 		"task waits, and retries the record", "cause", err)
 }

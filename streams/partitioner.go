@@ -143,6 +143,7 @@ func (w *worker) checkPlacement(in *input) {
 	}
 	slices.Sort(fitting)
 	w.app.counts.misplaced.Add(1)
+	// Verdict: elsewhere: The producer, an upstream task or an operator has broken the order, the partitioning or the changelog.
 	w.app.warn(in.topic, "streams: a record is in a different partition than this application's partitioner computes for its key, so "+
 		"joins and queries can miss the record. Set the producer's partitioner with streams.PartitionBy (guess lists the partitioners "+
 		"that fit the records), or add Repartition",

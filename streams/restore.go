@@ -149,6 +149,7 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 			i.config.log().Info("streams: restoring a store from the start, because a failover may have replaced records of its changelog",
 				"topic", topic, "partition", id.partition)
 		} else if at > 0 && !same || at > end {
+			// Verdict: elsewhere: The producer, an upstream task or an operator has broken the order, the partitioning or the changelog.
 			i.config.log().Warn("streams: the changelog topic of a state store was deleted or truncated. The local store is discarded "+
 				"and restored from the current changelog, so state that the changelog no longer has is lost",
 				"topic", topic, "partition", id.partition)

@@ -29,6 +29,7 @@ func (i *instance) startTimestamp() int64 {
 	case kgo.NewOffset().AfterMilli(at):
 		return at
 	default:
+		// Verdict: harmless.
 		i.app.warn("", "streams: kgo.ConsumeStartOffset and kgo.ConsumeResetOffset take only AtStart, AtEnd or AfterMilli here; using AtStart")
 	}
 	return kafka.TimestampEarliest

@@ -72,6 +72,7 @@ func (a *App) restarting(ctx context.Context) error {
 		if limit := a.config.RetryTimeout; limit != 0 && !opened && time.Since(began) > limit {
 			return fmt.Errorf("the application has not started within its RetryTimeout of %v: %w", limit, err)
 		}
+		// Verdict: harmless.
 		a.warn(err.Error(), "streams: restarting after an error", "cause", err)
 		if backoff.Wait(ctx) != nil {
 			return nil

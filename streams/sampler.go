@@ -26,6 +26,7 @@ func (i *instance) planWatermarks() {
 			w.slack = i.top.slackOf(source)
 		}
 		if stores := i.top.unorderedStores(source); len(stores) > 0 {
+			// Verdict: harmless.
 			i.app.warn(w.topic, "streams: a subtopology feeds itself through a repartition topic, so its records cannot be processed in "+
 				"timestamp order. During a backlog, joins can see newer table rows, and windows can drop records as late; see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
 		}
@@ -52,6 +53,7 @@ func (i *instance) sampleUntilSettled(ctx context.Context) {
 		s, err := i.sample(ctx, last)
 		if err != nil {
 			if retry.Sleep(ctx, 5*sampleInterval) == nil {
+				// Verdict: harmless.
 				i.app.warn("", "streams: the offsets of the upstream tasks cannot be fetched; will retry. Records of repartition topics "+
 					"wait meanwhile, because those offsets are needed to process them in timestamp order", "cause", err)
 			}

@@ -129,6 +129,7 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 		if in.holds() {
 			in.advanceClock(in.headTime())
 			if in.order.full() {
+				// Verdict: elsewhere: The producer, an upstream task or an operator has broken the order, the partitioning or the changelog.
 				w.app.warn(in.topic, "streams: the buffer that sorts the records of a repartition topic by timestamp is full, so some "+
 					"records may be processed out of timestamp order; look for a lagging upstream task",
 					"topic", in.topic, "partition", in.partition)

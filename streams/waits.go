@@ -50,22 +50,26 @@ func (d *dated) gain(clock dated, margin time.Duration) {
 // logWaits logs the partitions that hold a watermark back for long. stalled is how long it has not moved.
 func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 	for _, tp := range g.abandoned {
+		// Verdict: harmless.
 		i.app.warn(w.topic, "streams: the timestamps of an input partition stay far behind the others, so stream time advances without it, "+
 			"and its records may be dropped as late; check the clock of its producer, or raise Config.MaxUpstreamWait",
 			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.skewWait)
 	}
 	for _, tp := range g.late {
+		// Verdict: harmless: The application's own windows, grace periods and joins define which records count, as in Kafka Streams.
 		i.app.warn(w.topic, "streams: records from an input partition are dropped as late, because their windows have already closed. "+
 			"Stream time advances without waiting for that partition. Check the clock of its producer, or raise the grace period of the "+
 			"windows", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
 	}
 	switch {
 	case g.waited > waitWarning:
+		// Verdict: harmless.
 		i.app.warn(w.topic, "streams: repartitioned records wait, because one upstream partition has older timestamps than the others, "+
 			"and records are processed in timestamp order. Look for a lagging task on that partition, or a producer with a wrong clock",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition,
 			"behind", time.Duration(g.newest-g.watermark)*time.Millisecond, "waited", g.waited.Round(time.Second), "limit", w.maxWait)
 	case stalled > stallWarning:
+		// Verdict: harmless.
 		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance, to preserve "+
 			"timestamp order; look for a stalled task or an open transaction on that partition",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition, "time", g.watermark)
@@ -87,6 +91,7 @@ func (w *worker) reportHeld() {
 	for _, t := range w.tasks {
 		for _, in := range t.inputs {
 			if wait := &in.wait; wait.cause != nil {
+				// Verdict: harmless.
 				w.app.warn(in.topic,
 					"streams: a join has paused an input partition, because the repartition topic on the other side of the join has "+
 						"older timestamps. The partition resumes when that topic catches up, or after the time limit. Look for a lagging "+

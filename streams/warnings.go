@@ -47,6 +47,7 @@ func (a *App) repeatWarnings(ctx context.Context) {
 				continue
 			}
 			a.warnings.recent[w] = nil
+			// Verdict: harmless.
 			a.config.log().Warn(w.message, attributes...)
 		}
 		a.warnings.mu.Unlock()

@@ -92,6 +92,7 @@ func (i *instance) thread(ctx context.Context, number int) error {
 	})()
 	err := w.loop(ctx)
 	if produce.Err() != nil && errors.Is(err, context.Canceled) {
+		// Verdict: harmless.
 		w.app.warn("", "streams: stopping without the last commit, because the cluster does not answer; that work will be repeated")
 		err = nil
 	}

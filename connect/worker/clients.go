@@ -96,6 +96,7 @@ func (c *clients) check(k clientKind, own client.Properties) {
 	maps.DeleteFunc(own, func(key, _ string) bool { return strings.HasPrefix(key, "listeners") }) // admin.listeners is the worker's
 	without, err := own.Check(map[clientKind]client.Role{producer: client.Producing, consumer: client.Consuming, admin: client.Connecting}[k])
 	if err != nil {
+		// Verdict: harmless.
 		c.warn(k, "a property of a client has no effect", "err", err.Error())
 	}
 	if own["interceptor.classes"] != "" && !slices.Contains(without, "interceptor.classes") {
@@ -103,6 +104,7 @@ func (c *clients) check(k clientKind, own client.Properties) {
 	}
 	without = slices.DeleteFunc(without, func(key string) bool { return k == consumer && (key == "group.id" || key == "max.poll.records") }) // the task reads them
 	if len(without) > 0 {
+		// Verdict: harmless.
 		c.warn(k, "properties of a client have no effect", "properties", strings.Join(without, ", "))
 	}
 }
@@ -219,6 +221,7 @@ func (c *clients) byPattern(connector, regex string, opts []kgo.Opt) (*kgo.Clien
 	made, err := transport.NewClient(slices.Concat([]kgo.Opt{kgo.MetadataMaxAge(patternInterval)}, opts, client.ByPattern(pattern))...)
 	if err == nil { // Follow ends when the client is closed
 		client.Follow(made, pattern, func(err error) {
+			// Verdict: harmless.
 			c.w.log.Warn("cannot list the topics that match topics.regex",
 				"connector", connector, "err", err)
 		})

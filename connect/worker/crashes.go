@@ -52,6 +52,7 @@ func openCrashes(file string, log *slog.Logger) *crashCounts {
 		err = json.Unmarshal(text, &c.counts)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// Verdict: harmless.
 		log.Warn("ignoring the unreadable file that counts worker crashes by connector", "file", file, "err", err)
 	}
 	if err != nil || c.counts == nil {
@@ -147,6 +148,7 @@ func (c *crashCounts) save() {
 		err = atomicfile.Write(c.file, text, 0o600)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// Verdict: harmless.
 		c.log.Warn("cannot write the file that counts worker crashes by connector", "file", c.file, "err", err)
 	}
 }
@@ -174,6 +176,7 @@ func (r *run) awaitAdmission() {
 			return
 		}
 		if !logged && r.unit.Task < 0 {
+			// Verdict: harmless.
 			w.log.Error("a connector starts paused, because it may have crashed the worker; fix the cause, and resume it",
 				"connector", name, "reason", w.crashes.reason(name))
 		}

@@ -33,6 +33,7 @@ func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
 		feed := jdbc.Feed{Connector: name, Class: class.Class()}
 		if err := a.describeFeed(ctx, &feed); err != nil {
 			feed.Routes = nil
+			// Verdict: harmless.
 			a.log.Warn("the worker cannot determine which tables a JDBC sink connector writes to. As a precaution, `millrace capture "+
 				"verify --repair` does not delete extra rows from target tables. Check this connector's configuration",
 				"connector", name, "err", redactingWorker{a}.secretsOf(name).hideIn(err))

@@ -69,6 +69,7 @@ func (r *run) storeLosses(losses *task.Losses) (stop func()) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.attemptCtx), time.Second)
 		defer cancel()
 		if _, err := losses.Flush(ctx); err != nil {
+			// Verdict: harmless.
 			r.w.log.Warn("a stopping task (unit) could not store its report of skipped or lost records. `millrace doctor` may therefore "+
 				"not show that loss; the task's earlier warnings in this log describe it",
 				"connector", r.unit.Connector, "unit", r.unit.String(), "err", err)

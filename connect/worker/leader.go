@@ -55,6 +55,7 @@ func (l *leaderLog) joined(ctx context.Context) {
 	if !leads {
 		l.drop()
 	} else if err := l.claim(ctx); err != nil && ctx.Err() == nil {
+		// Verdict: harmless.
 		l.w.log.Warn("cannot create the leader's producer for the config topic; will retry at the next write", "err", err)
 	}
 }

@@ -104,9 +104,11 @@ func (w *Worker) carryOut(effect herder.Effect) {
 		})
 	case herder.Level:
 		if _, err := w.levels.Set(e.Logger, e.Level); err != nil {
+			// Verdict: harmless.
 			w.log.Warn("cannot change the level of a logger", "logger", e.Logger, "err", err)
 		}
 	case herder.Skipped:
+		// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 		w.log.Warn("ignoring an invalid record of the config topic (config.storage.topic)", "err", e.Err)
 	case herder.Sweep:
 		w.sweep()

@@ -108,6 +108,8 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 	if w.localOnly {
 		w.log.Info(localOnlyMessage)
 	} else if opened := w.opened(fronts.users); opened != "" {
+		// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without
+		// authentication.
 		w.log.Warn(opened)
 	}
 	w.waits = true

@@ -14,6 +14,7 @@ func (w *Worker) logFindings(found []connect.Finding, hidden *secrets, args ...a
 		if f.Refused {
 			what = "running with a setting that is refused in new configurations"
 		}
+		// Verdict: harmless.
 		w.log.With(args...).Warn(what, "key", f.Key, "reason", hidden.hide(f.Message))
 	}
 }

@@ -114,6 +114,7 @@ func (w *Worker) stop(e herder.Stop) {
 		case <-timeout.C:
 			r.abandoned.Store(true)
 			r.events.Add("it did not stop in time, and was left to itself", "timeout", w.stopTimeout())
+			// Verdict: harmless.
 			w.log.Error("a task or connector (unit) did not stop within task.shutdown.graceful.timeout.ms. It is reported as "+
 				"UNASSIGNED, and cannot start again on this worker until it has stopped",
 				"connector", e.Unit.Connector, "unit", e.Unit.String())
@@ -196,6 +197,7 @@ func (w *Worker) stopAll() {
 				r.put(store.Unassigned, "")
 			}
 		case <-timeout.C:
+			// Verdict: harmless.
 			w.log.Error("a task or connector (unit) did not stop within task.shutdown.graceful.timeout.ms. The worker no longer waits "+
 				"for any that are still stopping, so their last offsets may not be committed",
 				"connector", r.unit.Connector, "unit", r.unit.String())
@@ -302,6 +304,7 @@ func (r *run) attempt(backoff *retry.Backoff) {
 func (r *run) fail(ctx context.Context, err error, backoff *retry.Backoff) {
 	reason := r.secrets.hide(err.Error())
 	r.events.Add("it failed", "error", reason)
+	// Verdict: harmless.
 	r.w.log.Error("a task has failed (unit is the connector's name and the task's number); run `millrace connect explain` for details",
 		"connector", r.unit.Connector, "unit", r.unit.String(), "err", reason)
 	r.put(store.Failed, reason)
@@ -338,6 +341,7 @@ func (r *run) runOnce(attempt context.Context, end context.CancelCauseFunc) erro
 		const what = "ignoring config.providers of a connector, so references to them are not resolved; declare providers in the " +
 			"worker's properties"
 		r.events.Add(what, "providers", strings.Join(names, ", "))
+		// Verdict: harmless.
 		r.w.log.Warn(what, "connector", r.unit.Connector, "providers", names)
 	}
 	class, err := r.w.plugins.Connector(props["connector.class"])

@@ -37,18 +37,25 @@ func (w *Worker) secure() error {
 	default:
 		for _, key := range slices.Sorted(maps.Keys(w.props)) {
 			if tenancy.IsKey(key) {
+				// Verdict: harmless.
 				w.log.Warn("a setting has no effect without rest.extension.classes="+kafkaExtension, "setting", key)
 			}
 		}
 	}
 	if len(classes) == 0 && w.props["rest.basic.auth.file"] != "" {
+		// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without
+		// authentication.
 		w.log.Warn("the REST API has no authentication: rest.basic.auth.file needs rest.extension.classes=BasicAuthSecurityRestExtension")
 	}
 	if k := w.inheritsUnexpectedly(); k != "" {
+		// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without
+		// authentication.
 		w.reportSetting(finding.ConnectInheritsCredentials,
 			fmt.Sprintf("the worker %s has security settings but no credentials under %s., so a connector without its own acts as the worker", w.id(), k))
 	}
 	if len(classes) > 0 && w.shared && !w.sessioned() {
+		// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without
+		// authentication.
 		w.reportSetting(finding.ConnectUnsignedRequests,
 			fmt.Sprintf("the worker %s has connect.protocol=%s, so it accepts task configurations without authentication", w.id(), keyProtocol.Get(w.settings)))
 	}
@@ -70,6 +77,7 @@ func (w *Worker) openGate() error {
 	}
 	for _, key := range []string{"rest.basic.auth.file", "rest.basic.auth.skip.paths"} {
 		if w.props[key] != "" {
+			// Verdict: harmless.
 			w.log.Warn("a setting has no effect with "+kafkaExtension, "setting", key)
 		}
 	}

@@ -71,6 +71,7 @@ func (w *Worker) startShared(ctx context.Context) error {
 		store.SharedTopic(w.props, "offset.storage.", offsetTopic, int32(keyOffsetPartitions.Get(w.settings)), keyOffsetReplicas.Get(w.settings), func(r *kgo.Record) {
 			w.applied.Add(1)
 			if err := w.offsets.ApplyRecord(r); err != nil {
+				// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 				w.log.Warn("ignoring an invalid record of the offsets topic (offset.storage.topic)", "err", err)
 			}
 		}),
@@ -94,6 +95,7 @@ func (w *Worker) startShared(ctx context.Context) error {
 	w.statuses.Write = func(key string, value []byte) {
 		topics.Client.Produce(context.Background(), &kgo.Record{Topic: statusTopic, Key: []byte(key), Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil && w.ctx.Err() == nil {
+				// Verdict: harmless.
 				w.log.Warn("cannot write to the status topic (status.storage.topic), so the REST API may show outdated states",
 					"key", key, "err", err)
 			}
@@ -181,6 +183,7 @@ func (w *Worker) rotateKeys() {
 			rand.Read(secret)
 			next := herder.SessionKey{Key: base64.StdEncoding.EncodeToString(secret), Algorithm: "HmacSHA256", Created: time.Now().UnixMilli()}
 			if _, err := w.do(w.ctx, herder.Request{Op: herder.Session, Key: next}); err != nil && w.ctx.Err() == nil {
+				// Verdict: harmless.
 				w.log.Warn("cannot rotate the session key that signs requests between workers", "err", err)
 			}
 		}

@@ -137,6 +137,7 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 	if maxTasks > taskLimit && len(planned) == taskLimit {
 		const what = "the connector gets fewer tasks than tasks.max, because more would take too much memory"
 		r.events.Add(what, "tasks", taskLimit)
+		// Verdict: harmless.
 		r.w.log.Warn(what, "connector", r.unit.Connector, "tasks", taskLimit)
 	}
 	tasks := make([]herder.Props, len(planned))

@@ -49,6 +49,7 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 	}
 	defer func() {
 		if err := plugin.CloseChain(steps); err != nil {
+			// Verdict: harmless.
 			spec.Log.Warn("closing a transform failed", "err", err)
 		}
 	}()

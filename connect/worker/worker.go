@@ -191,6 +191,7 @@ func New(c Config) (*Worker, error) {
 	}
 	w.logFindings(plugins.ReviewConverters(w.props), &w.own)
 	if path := keyPluginPath.Get(parsed); path != "" {
+		// Verdict: harmless.
 		w.log.Warn("plugin.path has no effect: this worker loads no Java plugins; see docs/connect/java.md", "plugin.path", path)
 	}
 	if w.peers, err = peerClient(props); err != nil {

@@ -129,6 +129,7 @@ func (c *redirected[T]) choose(value T) (*registered[T], error) {
 		return nil, fmt.Errorf("%v; %w", ownErr, err) // only err decides whether the record is retried
 	}
 	if c.foreign {
+		// Verdict: harmless.
 		slog.Warn("streams: the schema registry refused the subject of the destination topic, so this application has registered its "+
 			"schema under the subject of the input topic. That can block schema changes of the input's producers; allow the "+
 			"application to write the destination's subject", "input", c.topic, "destination", c.to.Name, "error", ownErr)

@@ -163,6 +163,7 @@ func (r *Reporter) warn(reason error) {
 	if r.config.Otherwise != "" {
 		message += "; " + r.config.Otherwise
 	}
+	// Verdict: harmless.
 	r.config.Log.Warn(message, "name", r.config.Service, "reason", reason)
 }
 

@@ -104,6 +104,7 @@ func (c *Caller) Administers(ctx context.Context) bool {
 	if c.via == "" && c.Require(ctx, OnCluster(acl.Alter)) == nil {
 		return true
 	}
+	// Verdict: harmless.
 	c.gate.cfg.Log.Warn("a request was denied access to the Go profiles (pprof) of this process; the user needs Alter on the cluster, "+
 		"and must make the request directly", "principal", c.String(), "client", c.host, "resource", "profiles")
 	return false

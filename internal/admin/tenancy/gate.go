@@ -80,6 +80,7 @@ func (g *Gate) Start(ctx context.Context) error {
 		case !errors.Is(err, kerr.ClusterAuthorizationFailed) && !kafkaerr.Starting(err):
 			return kafkaerr.Explain(err)
 		}
+		// Verdict: harmless.
 		g.warn("waiting for the cluster", err)
 		if err := backoff.Wait(ctx); err != nil {
 			return err
@@ -151,6 +152,7 @@ func (g *Gate) readACLs(ctx context.Context) (*snapshot, error) {
 	}
 	rules, err := access.Matching(ctx, own, access.On(nil))
 	if err != nil {
+		// Verdict: harmless.
 		g.warn("cannot read the ACLs, for which the service's principal needs Describe on the cluster", err)
 		return nil, err
 	}

@@ -106,6 +106,7 @@ func (s *session) verify(ctx context.Context) (string, error) {
 		case errors.Is(err, kerr.SaslAuthenticationFailed):
 			refusal = kerr.SaslAuthenticationFailed
 		case !errors.Is(err, kerr.UnsupportedSaslMechanism):
+			// Verdict: harmless.
 			g.warn("cannot verify credentials at the brokers", err)
 			return "", err
 		}

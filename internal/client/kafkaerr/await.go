@@ -43,6 +43,7 @@ func Await(ctx context.Context, log *slog.Logger, start func() error) error {
 		}
 		if time.Since(logged) > time.Minute {
 			logged = time.Now()
+			// Verdict: harmless.
 			log.Warn("this service is waiting for the cluster, because a Kafka request that it needs at startup failed; will retry",
 				"err", err) // Explain would drop the names of the topic and the setting
 		}

@@ -22,6 +22,7 @@ func AwaitTopic(ctx context.Context, log *slog.Logger, topic string, open func()
 		}
 		if time.Since(logged) > time.Minute {
 			logged = time.Now()
+			// Verdict: harmless.
 			log.Warn("this service is waiting for ACLs, because Kafka denied it access to its internal topic. Its user " +
 				"needs Create, DescribeConfigs, Read and Write on the topic " + topic)
 		}

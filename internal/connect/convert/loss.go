@@ -31,6 +31,7 @@ func (l *Losses) Lose(topic, cause, text string) {
 	defer l.mu.Unlock()
 	if key := [2]string{topic, cause}; l.report != nil && !l.reported[key] {
 		l.reported[key] = true
+		// Verdict: harmless.
 		l.report(connect.Loss{Subject: topic, Cause: cause, Text: "Records of " + topic + " " + text,
 			Expected: cause == undeclared || cause == replacedText})
 	}
@@ -41,6 +42,7 @@ func (l *Losses) checkDoubles(topic string, d connect.Datum) {
 	type key struct{}
 	hasDoubles := d.Schema.Cached(key{}, func() any { return strings.Contains(d.Schema.JSON(), `"type":"double"`) }).(bool)
 	if hasDoubles && hasExactNumber(d.Value) {
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		l.Lose(topic, "double", "have JSON numbers with more digits than a double, which the converter has rounded. "+
 			"Write such numbers as strings, or use JsonConverter.")
 	}
@@ -49,6 +51,7 @@ func (l *Losses) checkDoubles(topic string, d connect.Datum) {
 // checkText is for a converter that has written a value as JSON. An error would stop a CDC source for good, so it raises a finding.
 func (l *Losses) checkText(topic string, written []byte, v connect.Value) {
 	if invalidtext.Replaced(written, v) {
+		// Verdict: exception: A source must not stop at a value, and JSON cannot hold bytes that are not UTF-8.
 		l.Lose(topic, "invalid UTF-8", "have strings that are not valid UTF-8, and the converter has replaced the invalid bytes by U+FFFD, "+
 			"so different keys can be equal. Have the source give UTF-8 or bytes, or use AvroConverter.")
 	}

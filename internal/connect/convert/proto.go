@@ -204,6 +204,7 @@ func (c *protoConverter) Encode(dst []byte, topic string, h *[]connect.RawHeader
 	}
 	c.checkDoubles(topic, d)
 	if w.plainLoss != "" {
+		// Verdict: setting field.headers.enable: By default a header carries the logical types.
 		c.Lose(topic, "logical type", w.plainLoss)
 	}
 	var header sr.ConfluentHeader

@@ -43,10 +43,13 @@ func (c *protoConverter) addSupplement(topic string, headers *[]connect.RawHeade
 	}
 	const remedy = " Use AvroConverter or JsonSchemaConverter with a new topic."
 	if finder.inItems {
+		// Verdict: exception: A source must not stop at a value. Millrace's readers get the null from a header, and Protobuf gives others no
+		// null.
 		c.Lose(topic, "null item", "have arrays with nulls, which Protobuf cannot hold. Millrace's sinks and SQL get the nulls from a "+
 			"header, but other consumers get zeros or empty values."+remedy)
 	}
 	if finder.inMaps || !complete {
+		// Verdict: open: The header of ProtobufConverter does not mark the nulls in a map, so they become zeros.
 		c.Lose(topic, "null as zero", "have nulls in a map, or too many for a header, which ProtobufConverter has written as zeros or "+
 			"empty values."+remedy)
 	}

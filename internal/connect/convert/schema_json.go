@@ -134,6 +134,8 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 				"for key.converter) where that converter is set: in the connector, or else in the worker's file. To keep it, declare it in "+
 				"the producer's schema, produce such records again, and move the sink's offsets past the old ones", topic, found.lost))
 		}
+		// Verdict: exception: The topic keeps the undeclared properties. JSON Schema lets any producer add one, which would stop every sink of
+		// the topic.
 		c.Lose(topic, undeclared, "have properties that their JSON Schema does not declare, which the converter has dropped. "+
 			"Add them to the schema.")
 	}

@@ -53,6 +53,8 @@ func (c *stringConverter) ReadLogs() {
 func (c *stringConverter) invalid(topic, text string) (string, error) {
 	switch {
 	case c.onInvalid == "replace":
+		// Verdict: exception: One stray byte would stop a stream of logs. StringConverter replaces it only for Pipeline, or if its setting
+		// says so.
 		c.Lose(topic, replacedText, "have bytes that are not valid UTF-8, which StringConverter has replaced by U+FFFD. "+
 			"If the text is in Latin-1, set converter.encoding=ISO-8859-1 on the converter.")
 		return strings.ToValidUTF8(text, "\uFFFD"), nil
@@ -96,6 +98,7 @@ func (c *stringConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeade
 		if exact := withDigits(d.Value).String(); c.use != connect.ForKey {
 			text = exact
 		} else if exact != text { // the bytes of a key select its partition, so they stay Kafka's
+			// Verdict: exception: The bytes of a key select its partition, so StringConverter keeps those that Kafka writes.
 			c.Lose(topic, "double in key", "have keys with JSON numbers that StringConverter has rounded, so different keys can be equal. "+
 				"Make the numbers strings with Cast$Key, or use JsonConverter.")
 		}
@@ -106,6 +109,7 @@ func (c *stringConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeade
 	for _, r := range text {
 		if r > 0xff {
 			r = '?'
+			// Verdict: setting converter.encoding: The user has chosen the character set, and a source must not stop at a value.
 			c.Lose(topic, "not in Latin-1", "have characters that ISO-8859-1 lacks, which StringConverter has written as question marks. "+
 				"Remove converter.encoding to write UTF-8.")
 		}

@@ -119,6 +119,7 @@ func (m *Member) loop() {
 
 // lose forgets the membership: others may get what runs here.
 func (m *Member) lose(s *membership, why error) {
+	// Verdict: harmless.
 	m.Log.Warn("the worker is no longer a member of its group; it joins again", "group", m.Group, "err", why)
 	*s = membership{generation: -1, last: -1}
 	m.endLease()

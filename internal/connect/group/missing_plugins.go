@@ -66,10 +66,12 @@ func (m *Member) reportMissingPlugins() (all, partly []string) {
 		switch {
 		case slices.Contains(m.lacks, l.Connector):
 		case l.Setting:
+			// Verdict: harmless.
 			m.Log.Warn("this worker does not support all settings of a stored connector, and runs it only if no other worker of the "+
 				"group supports them; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		default:
+			// Verdict: harmless.
 			m.Log.Warn("this worker lacks a plugin class that a connector's configuration names, so the connector can run only on a "+
 				"worker that has the class; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
@@ -135,10 +137,12 @@ func (m *Member) awaitTurn(s *membership) bool {
 			return true
 		}
 		if !logged && err != nil {
+			// Verdict: harmless.
 			m.Log.Warn("the worker cannot determine the leader of its Connect group, and waits before it joins; check that the group "+
 				"coordinator is reachable", "group", m.Group, "err", err)
 		} else if !logged && settled {
 			logged = true
+			// Verdict: harmless.
 			m.Log.Warn("this worker does not join its Connect group, because it lacks a class that a connector needs, and the group's "+
 				"leader assigns connectors without checking plugins. This worker waits outside its group until the other workers have "+
 				"stopped. To run it beside them, give it its own group.id and internal topics; see docs/connect/java.md",

@@ -174,9 +174,11 @@ func (t *Topics) read(ctx context.Context) {
 		polled := t.reader.Poll(ctx, 0)
 		for _, n := range polled.Notices {
 			if n.Kind == live.Replaced {
+				// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 				t.log.Error("an internal topic of Connect was deleted and created again, and its contents are lost; save the "+
 					"configurations and offsets of the connectors, and restart the workers", "topic", n.Topic)
 			} else if n.Kind == live.Failing {
+				// Verdict: harmless.
 				t.log.Warn("cannot read an internal topic of Connect; will retry", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
 			}
 		}

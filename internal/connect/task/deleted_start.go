@@ -30,6 +30,7 @@ func (r *sink) checkStart(ctx context.Context, p *sinkPartition, first *connect.
 	if start, listed := starts[tp]; listed && start == 0 || ctx.Err() != nil {
 		return
 	}
+	// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 	r.Losses.Report(connect.Loss{Subject: tp.Topic, Cause: "deleted start", Text: fmt.Sprintf("Rows of %s are missing in the sink, "+
 		"unless the topic still has a complete snapshot. The sink began after the topic's first records had been deleted, so it does "+
 		"not get the rows that have not changed since. If the table was copied after that deletion, none are missing. Otherwise "+

@@ -98,6 +98,8 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 		if s.Errors.LogRecords {
 			args = append(args, describe()...)
 		}
+		// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+		// record.
 		s.Log.Error("a task failed to process a record", args...)
 	}
 	// An outage is no fault of the record: it would skip all records while it lasts. What a task rejects is its own decision.
@@ -114,6 +116,8 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 		return fmt.Errorf("%s: %w", toleranceExceeded, err)
 	case s.Errors.Approved != nil && s.Errors.Approved(m):
 		why = "as a user has requested"
+		// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+		// record.
 		s.Log.Warn("skipping a record, "+why, "record", m.String())
 	default:
 		return s.badRecordError(m, err)
@@ -122,6 +126,8 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 	if s.Errors.DeadLetters != nil {
 		why += ": see the topic " + s.Errors.DeadLetters.Topic
 	}
+	// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+	// record.
 	s.Stats.skipped(1, why)
 	s.Losses.Report(s.skipLoss(topic, m, err))
 	return nil

@@ -75,10 +75,12 @@ func (s *Spec) Notify(n live.Notice) {
 		return
 	case live.Skipped:
 		s.Stats.Missed.Add(n.To - n.From)
+		// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 		s.Stats.skipped(n.To-n.From, "which Kafka deleted before they were read")
 	case live.Failing:
 		s.Health.topicFailed(errors.New(n.String()))
 	}
+	// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 	s.Log.Warn(n.String())
 }
 

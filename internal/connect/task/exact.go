@@ -95,6 +95,7 @@ func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error
 	r.cancel(nil)
 	if c, ok := r.task.(io.Closer); ok {
 		if closeErr := guard(c.Close); closeErr != nil {
+			// Verdict: harmless.
 			r.Log.Warn("closing the task failed", "err", closeErr)
 		}
 	}

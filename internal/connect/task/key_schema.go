@@ -39,6 +39,7 @@ func (r *sink) checkKeySchema(ctx context.Context, m connect.Mark, s *connect.Sc
 	}
 	stored := r.KeySchemas.Load(name)
 	if len(seen) > 0 || stored != "" && stored != digest {
+		// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 		r.Losses.Report(connect.Loss{Subject: topic, Cause: "key schema", Text: fmt.Sprintf("The schema of the keys of %s has changed "+
 			"(record %s), which moves rows to other partitions. The sink may have applied their changes out of order. "+
 			"For a JDBC sink, run `millrace capture verify --repair`; otherwise compare the copy with its source.", topic, m)})
@@ -48,6 +49,7 @@ func (r *sink) checkKeySchema(ctx context.Context, m connect.Mark, s *connect.Sc
 		err = r.KeySchemas.Store(ctx, name, digest)
 	}
 	if err != nil && r.stop.Err() == nil {
+		// Verdict: harmless.
 		r.Log.Warn("cannot store the key schema of a topic, so the sink may not detect a later change of the key; check that the worker "+
 			"can write to its internal topics", "topic", topic, "err", err)
 	}

@@ -63,11 +63,14 @@ func (l *Losses) Flush(ctx context.Context) (stored bool, _ error) {
 func (h *host) ReportLoss(l connect.Loss) { h.spec.Losses.Report(l) }
 
 // Ignored implements connect.SinkContext.Ignored.
+// Verdict: harmless.
 func (h sinkHost) Ignored(records int, why string) { h.Stats.skipped(int64(records), why) }
 
 // Skipped implements connect.TaskContext.Skipped.
 func (h sinkHost) Skipped(records int, why string) {
+	// Verdict: harmless.
 	h.Ignored(records, why)
+	// Verdict: harmless.
 	h.Losses.Report(connect.Loss{Subject: h.Connector, Cause: why, Text: "The sink has skipped records, " + why + ".", Expected: true})
 }
 
@@ -90,6 +93,8 @@ func (s *Spec) skipLoss(topic string, m connect.Mark, cause error) connect.Loss 
 		text += fmt.Sprintf(". They are in the dead-letter queue %s. Remove the cause, and run `millrace connect replay %s`",
 			queue.Topic, shellword.Quote(s.Connector))
 	}
+	// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+	// record.
 	return connect.Loss{Subject: topic, Cause: "skipped", Text: text + ".", Expected: true}
 }
 

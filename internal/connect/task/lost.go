@@ -110,10 +110,12 @@ func (r *sink) skipsLost(topic string, failed error) bool {
 // tolerateLost reports a record with substitutes that the sink skips or writes.
 func (r *sink) tolerateLost(mode, topic, fields string) (keep bool) {
 	did := map[string]string{"skip": "skipped records of %s that have", "write": "written records of %s with"}[mode]
+	// Verdict: setting lost.values.handling.mode: The default fails the task.
 	r.Losses.Report(connect.Loss{Subject: topic, Cause: "lost values", Expected: mode == "write",
 		Text: fmt.Sprintf("The sink has "+did+" substitutes for values that the CDC source could not convert or fetch (%s). Remove the "+
 			"cause, and run `millrace capture copy`, or `millrace capture verify --repair` for a JDBC sink.", topic, fields)})
 	if mode == "skip" {
+		// Verdict: setting lost.values.handling.mode: The default fails the task.
 		r.Stats.skipped(1, "as they lack values")
 	}
 	return mode == "write"

@@ -116,6 +116,8 @@ func (r *sink) pass(tp cursor.Partition) error {
 	p.add(last, batch.Epoch)
 	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
+	// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+	// record.
 	r.Log.Error("skipping an unreadable record batch, because errors.tolerance=all", "topic", batch.Topic, "partition", batch.Partition,
 		"offset", batch.Offset, "next", batch.NextOffset, "err", batch)
 	if r.Errors.DeadLetters == nil {

@@ -49,7 +49,9 @@ func (r *source) withholdsKeyless(record *kgo.Record) bool {
 		r.compacted[record.Topic] = compacted
 	}
 	if compacted {
+		// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 		r.Stats.skipped(1, "which a compacted topic refuses without a key")
+		// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 		r.Losses.Report(connect.Loss{Subject: record.Topic, Cause: "no key", Text: "Records of " + record.Topic + " were withheld, because " +
 			"they have no key and the topic is compacted. Give the table a primary key, or set the topic's cleanup.policy to delete and " +
 			"restart the task. Then send the rows again with `millrace capture copy`."})

@@ -136,6 +136,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 	r.cancel(nil)
 	if c, ok := r.task.(io.Closer); ok {
 		if closeErr := guard(c.Close); closeErr != nil {
+			// Verdict: harmless.
 			r.Log.Warn("closing the task failed", "err", closeErr)
 		}
 	}

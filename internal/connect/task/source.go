@@ -161,6 +161,7 @@ func (r *source) end(ctx context.Context, err error) error {
 	if r.task != nil {
 		r.settle()
 		if commitErr := r.commit(last); commitErr != nil {
+			// Verdict: harmless.
 			r.Log.Warn("cannot commit source offsets; records since the last commit may be duplicated", "err", commitErr)
 		}
 		if err == nil {
@@ -177,6 +178,7 @@ func (r *source) end(ctx context.Context, err error) error {
 	r.cancel(nil)
 	if c, ok := r.task.(io.Closer); ok {
 		if closeErr := guard(c.Close); closeErr != nil {
+			// Verdict: harmless.
 			r.Log.Warn("closing the task failed", "err", closeErr)
 		}
 	}

@@ -116,6 +116,7 @@ func (h *host) Retrying(err error) {
 func (h *host) Report(r connect.Report) { h.spec.Health.Report.Store(&r) }
 
 // Skipped is behind connect.TaskContext.Skipped.
+// Verdict: harmless.
 func (h *host) Skipped(records int, why string) { h.spec.Stats.skipped(int64(records), why) }
 
 // failure returns what ended the task: nil if it was asked to stop.

@@ -50,6 +50,7 @@ func (r *sink) startNotStored(ctx context.Context, err error) {
 		const what = "cannot commit the initial offsets of some partitions; auto.offset.reset may apply again until a record of them " +
 			"is committed"
 		r.Events.Add(what, "error", err)
+		// Verdict: harmless.
 		r.Log.Warn(what, "err", err)
 	}
 }

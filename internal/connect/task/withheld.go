@@ -123,6 +123,7 @@ func (g *withholder) report(topic string, omit []string) {
 			continue
 		}
 		g.reported = append(g.reported, name)
+		// Verdict: stops: The column is left out until the user decides.
 		g.Losses.Report(connect.Loss{Subject: topic, Cause: "withheld " + name, Text: fmt.Sprintf("The sink has left out the column %q of %s, "+
 			"because it appeared when a masked or excluded column disappeared. %s. To add the missing values afterwards, run "+
 			"`millrace capture verify --repair` for a JDBC sink, and otherwise `millrace capture copy`, or reset the sink's offsets.",

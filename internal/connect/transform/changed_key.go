@@ -49,6 +49,8 @@ func (s *side) changedKey(r *connect.Record, field string) error {
 	if inSink(r) {
 		return connect.Fatal(fmt.Errorf("the record %s has %s", r.Mark, problem))
 	}
+	// Verdict: exception: The key has all its digits, and differs only from Kafka Connect's. A failed CDC source would fill its database's
+	// disk.
 	s.Lose(r.Topic, "key changed by "+s.name, "have "+problem+".")
 	return nil
 }

@@ -31,6 +31,7 @@ func (s *side) truncateTime(r *connect.Record, field, remedy string) error {
 		return connect.Fatal(fmt.Errorf("%s has digits below a millisecond, and without them different keys would be equal. %s",
 			s.subject(field), remedy))
 	}
+	// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 	s.Lose(r.Topic, "time cut by "+s.name, fmt.Sprintf("have digits below a millisecond in %s, which %s has dropped. %s",
 		s.subject(field), s.name, remedy))
 	return nil
@@ -49,9 +50,11 @@ func (s *side) beyondRange(r *connect.Record, field string, from *connect.Schema
 	case inSink(r):
 		return connect.Value{}, connect.Fatal(fmt.Errorf("the record %s has %s. %s", r.Mark, problem, remedy))
 	case s.isKey || field == "":
+		// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 		s.Lose(r.Topic, "withheld by "+s.name, fmt.Sprintf("have %s, so %s has left them out. %s", problem, s.name, remedy))
 		return connect.Value{}, errWithheld
 	}
+	// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 	s.Lose(r.Topic, "range of "+s.name, fmt.Sprintf("have %s, so %s has sent null or zero, at which sinks stop. %s", problem, s.name, remedy))
 	r.Headers = withFieldsHeader(r.Headers, envelope.LostHeader, append(envelope.FieldsIn(r.Headers, envelope.LostHeader), field))
 	if from == nil || from.IsOptional() {

@@ -98,6 +98,7 @@ func (s *side) replacementMisfits(r *connect.Record, field string, t connect.Typ
 	if inSink(r) {
 		return connect.Fatal(fmt.Errorf("the record %s has %s. Choose a replacement of that type", r.Mark, problem))
 	}
+	// Verdict: exception: A source must not stop at a value, and any number hides the field. A sink fails its task.
 	s.Lose(r.Topic, "replacement of "+s.name, "have "+problem+", so the field has got another number. Choose a replacement of that type.")
 	return nil
 }

@@ -138,6 +138,7 @@ func (t *sqlTransform) project(r *connect.Record, row *sqlRow) (keep bool, _ err
 			return t.withhold(r, fmt.Errorf("select: the column %s: %w", out.name, err))
 		}
 		failed = append(failed, out.name)
+		// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 		t.Lose(r.Topic, "null by Sql", fmt.Sprintf("have a null in the column %s, at which sinks stop, because %s. %s",
 			out.name, causeWithoutValues(err), sqlSourceRemedy))
 	}
@@ -184,6 +185,7 @@ const sqlSourceRemedy = "Correct the transform or the rows, and send the rows ag
 func (t *sqlTransform) withhold(r *connect.Record, err error) (keep bool, _ error) {
 	switch _, refused := errors.AsType[refusal](err); {
 	case !inSink(r):
+		// Verdict: stops: A running source leaves the record out, or marks the number so that sinks stop.
 		t.Lose(r.Topic, "withheld by Sql", fmt.Sprintf("were left out by Sql, because %s. %s", causeWithoutValues(err), sqlSourceRemedy))
 		return false, nil
 	case refused:

@@ -200,6 +200,7 @@ func (t *timestamps) convertTime(r *connect.Record, s *connect.Schema, v connect
 		return v, err
 	}
 	if outside := at.Unix() < 0 || at.Unix() >= 24*60*60; outside && from.Kind == logical.Time && !from.Zoned && t.target == "Time" {
+		// Verdict: setting target.type unix.precision: The user has chosen the type, the unit or the pattern of the result.
 		t.Lose(r.Topic, "time wrapped by "+t.name, "have times that are negative or 24 hours or more in "+t.subject(t.field)+", from which "+
 			t.name+" has dropped whole days. Remove the transform for that field.")
 	}
@@ -238,6 +239,7 @@ func (t *timestamps) checkUnit(r *connect.Record, from *logical.Type) error {
 	if inSink(r) {
 		return connect.Fatal(errors.New("the record has " + problem))
 	}
+	// Verdict: setting target.type unix.precision: The user has chosen the type, the unit or the pattern of the result.
 	t.Lose(r.Topic, "unit kept by "+t.name, "have "+problem+".")
 	return nil
 }

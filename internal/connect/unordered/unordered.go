@@ -28,6 +28,7 @@ func (g *Guard) Check(r *connect.SinkRecord) error {
 	if g.Behavior == "fail" {
 		return errors.New(text)
 	}
+	// Verdict: exception: Failing would stop the pipelines whose ids only remove duplicates.
 	g.Task.Log.Warn(text)
 	g.Task.Report(connect.Report{Findings: []string{"Documents may be stale: " + text + "."}})
 	g.Behavior = "ignore" // the finding lasts as long as the task

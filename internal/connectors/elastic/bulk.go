@@ -68,6 +68,7 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		}
 		pause := jitter(min(s.backoff<<min(failures-1, 16), s.maxPause))
 		s.Retrying(err)
+		// Verdict: harmless: The document is stored whole or refused; only the index's mapping is narrow.
 		s.Log.Warn("retrying a bulk request to Elasticsearch", "documents", len(batch), "in", pause, "err", err)
 		select {
 		case <-time.After(pause):
@@ -140,6 +141,7 @@ func (s *sink) handleResponse(batch []*operation, response *bulkResponse) error 
 				existing++
 			}
 			if op.unsent && !s.byHeaders { // not a replay, nor a pipeline that removes duplicates by their ids
+				// Verdict: setting key.ignore: By default, each record of a data stream has an id of its own.
 				s.ReportLoss(connect.Loss{Subject: op.mark.TopicPartition().Topic, Cause: "existing id", Text: "New records were skipped, " +
 					"because " + op.index + " has other documents with their ids. Set key.ignore=true unless the keys are unique."})
 			}
@@ -172,6 +174,7 @@ func (s *sink) handleResponse(batch []*operation, response *bulkResponse) error 
 	}
 	if existing > 0 {
 		s.Event("skipped records whose ids the data stream has already: they are replayed, or their keys are not unique", "records", existing)
+		// Verdict: setting key.ignore: By default, each record of a data stream has an id of its own.
 		s.Ignored(existing, "whose ids the data stream has already")
 	}
 	mayBeStored(o.again)
@@ -246,8 +249,10 @@ func (s *sink) reject(m connect.Mark, refusal error) error {
 		return err
 	}
 	if s.onMalformed == "warn" {
+		// Verdict: setting behavior.on.malformed.documents drop.invalid.message: The defaults fail the task.
 		s.Log.Warn("skipping a document that the index refused", "record", m, "err", err)
 	}
+	// Verdict: setting behavior.on.malformed.documents drop.invalid.message: The defaults fail the task.
 	s.Skipped(1, "as behavior.on.malformed.documents says")
 	s.Done(m)
 	return nil

@@ -132,6 +132,7 @@ func (s *sink) checkMapping(key indexSchema, r *connect.SinkRecord) error {
 			return false
 		}
 		name := strings.Join(f.path, ".")
+		// Verdict: harmless: The document is stored whole or refused; only the index's mapping is narrow.
 		s.ReportLoss(connect.Loss{Subject: r.Mark.TopicPartition().Topic, Cause: "mapping " + name, Text: fmt.Sprintf(
 			"The index %s maps the field %s as %s, which does not hold its value in the record %s. Such values are refused, "+
 				"or rounded in searches and aggregations. %s.", key.index, name, f.mapped, r.Mark, reindexAdvice)})
@@ -159,6 +160,7 @@ func (s *sink) adaptMapping(ctx context.Context, index string, r *connect.SinkRe
 	}
 	err = s.client.extend(ctx, index, additions)
 	if isFinal(err) { // writing documents needs no permission to change the mapping
+		// Verdict: harmless: The document is stored whole or refused; only the index's mapping is narrow.
 		s.ReportLoss(connect.Loss{Subject: r.Mark.TopicPartition().Topic, Cause: "new fields", Expected: true, Text: fmt.Sprintf(
 			"The index %s may map new fields of type double as float, because the sink could not extend its mapping: %v.", index, err)})
 		return narrow, nil

@@ -108,6 +108,8 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 		switch {
 		case err != nil && envelope.IsTruncation(&r.Record): // it has no key
 			s.ReportLoss(envelope.DroppedTruncation("The Elasticsearch sink", r.Mark.TopicPartition().Topic))
+			// Verdict: setting skipped.operations: The user has asked for truncate events, and a transform or a sink cannot apply them. Rows
+			// are kept.
 			s.Ignored(1, "as the sink does not apply truncate events")
 			s.Done(r.Mark)
 		case err != nil:
@@ -154,9 +156,11 @@ func (s *sink) invalid(m connect.Mark, cause error) error {
 		return fmt.Errorf("record %s: %w", m, err)
 	}
 	if s.dropInvalid {
+		// Verdict: setting behavior.on.malformed.documents drop.invalid.message: The defaults fail the task.
 		s.Log.Warn("skipping a record that cannot be converted to a document", "record", m, "err", cause)
 	}
 	if err != nil {
+		// Verdict: setting behavior.on.malformed.documents drop.invalid.message: The defaults fail the task.
 		s.Skipped(1, "as drop.invalid.message says")
 		s.Done(m)
 	}

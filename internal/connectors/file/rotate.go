@@ -95,6 +95,7 @@ func (s *source) goOn(later []rotatedFile, placed bool, live *os.File) {
 		s.Event(leftOut, "file", r.name)
 		lost++
 	}
+	// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 	s.Skipped(max(lost, 1), rotation.Lost)
 	s.resetPosition()
 	s.enter(next, next != live)
@@ -363,6 +364,7 @@ const leftOut = "a rotated file is not read, because of its name or its compress
 func (s *source) passOver(r rotatedFile) {
 	if !s.isCopy(r, s.file) {
 		s.Event(leftOut, "file", r.name)
+		// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 		s.Skipped(1, rotation.Lost)
 	}
 }

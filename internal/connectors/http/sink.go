@@ -61,6 +61,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (_ connec
 	}
 	// Validation rejects invalid patterns, so only a configuration that was stored earlier can have them.
 	if s.template.rewrites, err = newRewrites(c, patterns.Get(c)); err != nil {
+		// Verdict: setting regex.patterns: The validation refuses an invalid value, so only a stored connector has one.
 		t.Log.Warn("ignoring regex.patterns, which is invalid; correct the connector's configuration", "err", err)
 	}
 	if s.retryOn, err = parseStatuses(retryCodes.Get(c)); err != nil {
@@ -220,12 +221,14 @@ func (s *sink) finish(m member, refusal error) error {
 // reject hands a record to the worker's error handling. Where that would fail the task, behavior.on.error may skip the record.
 func (s *sink) reject(m connect.Mark, cause error) error {
 	if s.onError == "log" {
+		// Verdict: setting behavior.on.error: The default fails the task.
 		s.t.Log.Warn("skipping a record that could not be sent, because behavior.on.error=log", "record", m, "err", cause)
 	}
 	err := s.t.Reject(m, cause)
 	if err == nil || s.onError == "fail" {
 		return err
 	}
+	// Verdict: setting behavior.on.error: The default fails the task.
 	s.t.Skipped(1, "as behavior.on.error says")
 	s.t.Done(m)
 	return nil

@@ -112,6 +112,7 @@ func possibleCollision(name string, t *target) connect.Loss {
 		"records, so the sink cannot check whether a second name reaches that table, such as one that differs only in letter case. "+
 		"Their rows would overwrite each other. If the source has such a name, give each name its own table, and write both tables "+
 		"again. Otherwise no data is lost. To let the sink check this, take the table names from topics.", name, t.name)
+	// Verdict: exception: Confluent's sinks have created truncated names, so refusing such a name would start a second column.
 	return connect.Loss{Subject: name, Cause: "spelling", Text: text, Expected: true}
 }
 
@@ -122,6 +123,8 @@ func isTruncation(column, field string) bool {
 
 // possibleColumnCollision is possibleCollision for a column. The names of fields always come from records.
 func possibleColumnCollision(r *row, field, column string) connect.Loss {
+	// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows that may be
+	// another's.
 	loss := tableLoss(r, "truncated "+column, "gets the field %q in the column %s, because PostgreSQL keeps %d bytes of a name. "+
 		"The sink cannot check whether a second field with the same beginning reaches that column. Their values would overwrite each other. "+
 		"If the records have such a field, give each field its own column, and write the table again. Otherwise no data is lost. "+

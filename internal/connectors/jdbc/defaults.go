@@ -25,6 +25,8 @@ func (s *sink) defaultClause(t *target, r *row, f field, sqlType string) string 
 	}
 	if existing := t.kind != ""; err != nil || existing && f.logical != "" && computed.MatchString(f.value.String()) {
 		if existing {
+			// Verdict: elsewhere: The source database has filled a new column without change events. The CDC connector sends the rows again,
+			// or reports that.
 			s.warnOnce(r, f.name, "the sink cannot apply the default of a new column, so the existing rows of the target table have "+
 				"null in it; snapshot the source table again")
 		}

@@ -84,6 +84,7 @@ func (s *sink) alter(ctx context.Context, t *target, r *row, sql string) error {
 	if serverErr, is := errors.AsType[*pgconn.PgError](err); is && serverErr.Code == featureNotSupported {
 		s.refused[sql] = fmt.Errorf("%s: %s", serverErr.Message, serverErr.Detail) // the detail names the view
 	}
+	// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 	s.t.ReportLoss(tableLoss(r, "narrow", "could not be widened (%v), so values that do not fit are refused or rounded. "+
 		"Remove the obstacle, and run: %s;", s.refused[sql], sql))
 	return nil

@@ -80,12 +80,14 @@ func (s *source) passFence(t *table) (bool, error) {
 	case limit > 0 && waited >= limit:
 		for _, o := range open {
 			s.abandoned[o.ID] = true
+			// Verdict: setting transaction.wait.max.ms: The default waits for the transaction.
 			s.warn(t, "a transaction in the source database has been open for longer than transaction.wait.max.ms. The connector no "+
 				"longer waits for the transaction, so the rows that it commits may be missed", "transaction", o.Owner)
 		}
 		return true, nil
 	case !now.Before(f.warnAt):
 		f.warnAt = now.Add(laterWarnings)
+		// Verdict: harmless.
 		s.warn(t, "new rows are held back by an open transaction in the source database, which may still commit earlier rows (lower "+
 			"ids or timestamps); end it, or set transaction.wait.max.ms",
 			"transaction", open[0].Owner, "others", len(open)-1, "waited", waited.Round(time.Second))

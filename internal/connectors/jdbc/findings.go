@@ -29,6 +29,8 @@ func (s *sink) reject(r *row, m connect.Mark, cause error) error {
 	s.progress.frozen = true
 	if s.mapper.events != nil {
 		const text = "lacks changes that were refused and skipped (the last is record %s). Remove the cause, and %s."
+		// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+		// record.
 		cause = refusedChange{cause, tableLoss(r, "refused", text, m, repairAdvice)}
 	}
 	return s.t.Reject(m, cause)
@@ -44,14 +46,20 @@ func (s *sink) skipUnwritable(r *row, m connect.Mark, cause error) bool {
 		return false
 	case errors.Is(cause, errNoKey):
 		// The finding names no record, so a busy table stores it once. No verification can begin while such records are written.
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.ReportLoss(tableLoss(r, "keyless", "lacks changes that were skipped, because records of %s have no key. "+
 			"Give the source table a primary key, and %s.", m.TopicPartition().Topic, repairAdvice))
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.Ignored(1, "as they have no key")
 	case errors.Is(cause, errNUL):
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.ReportLoss(tableLoss(r, "NUL", unstorable, "PostgreSQL cannot store a NUL character", m))
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.Ignored(1, "as they have a NUL character")
 	case errors.Is(cause, errNotFinite), errors.Is(cause, errYear):
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.ReportLoss(tableLoss(r, "range", unstorable, "MySQL cannot store NaN, infinity or a year outside 1 to 9999", m))
+		// Verdict: setting unwritable.record.handling.mode: The default fails the task.
 		s.t.Ignored(1, "as they have a value that MySQL cannot store")
 	default:
 		return false
@@ -69,6 +77,7 @@ func (s *sink) reportLoss(r *row, column, text string) {
 		if s.mapper.events != nil {
 			finding += ", and " + repairAdvice
 		}
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		s.t.ReportLoss(connect.Loss{Subject: r.table, Cause: "rounded " + column, Text: finding + cmp.Or(s.remedy(r), "."),
 			Expected: s.tables[r.table] != nil && !s.mayHaveCreated(s.tables[r.table].columns[column])})
 	}

@@ -32,6 +32,7 @@ func (s *sink) checkGeometry(r *row, f *field, column string, t *target) error {
 	}
 	if key := [2]string{r.table, column}; f.lacksSRID && !s.rounded[key] {
 		s.rounded[key] = true
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		loss := tableLoss(r, "SRID "+column, "has the points of the column %s without their SRID, because the sink writes only "+
 			"their coordinates. Supply the SRID where you read them.", column)
 		loss.Expected = true // no setting keeps the SRID, so a warning would return with each point

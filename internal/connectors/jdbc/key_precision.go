@@ -55,6 +55,7 @@ func (s *sink) checkKeyPrecision(ctx context.Context, st *statement) error {
 		}
 		column, _ := s.db.column(st.table, f.name)
 		if s.mapper.precision == "connect" && f.digits == fineKey {
+			// Verdict: setting key.precision.mode: The default writes all digits of a key, or fails the task.
 			s.reportLoss(st.row, column, "keys lose digits, so different keys can share a row; use a new table without key.precision.mode=connect")
 		}
 		if s.mapper.precision != "auto" || s.onlyInserts() {

@@ -153,6 +153,7 @@ func (s *source) checkNulls(t *table, l *layout) error {
 	case (noID || noTime) && nonNull.Get(s.c):
 		return errorf(fatal, "the column %s allows null, and validate.non.null is true; make it NOT NULL", columns)
 	case (noTime || noID && len(l.times) == 0) && !nonNull.IsSet(s.c):
+		// Verdict: exception: The user has chosen the column that orders the rows. Most such columns allow null and never have one.
 		s.warnOnce(t, "the column allows null, and rows with null in it are not read; make it NOT NULL, or set validate.non.null=false", "column", columns)
 	}
 	return nil

@@ -20,6 +20,7 @@ func (s *source) mayMissRows(t *table, cause, remedy string) error {
 	if missedRows.Get(s.c) == "fail" && maxWait.Get(s.c) != 0 {
 		return errorf(fatal, "%s, so rows could be missed. %s. To accept the risk, set missed.rows.handling.mode=warn", cause, remedy)
 	}
+	// Verdict: setting missed.rows.handling.mode transaction.wait.max.ms: The default fails the task.
 	s.warnOnce(t, "rows can be missed", "cause", cause, "remedy", remedy)
 	return nil
 }
@@ -65,7 +66,11 @@ func (s *source) checkNullRows(t *table, l *layout) error {
 	p, found, err := s.newest(t, q)
 	if err == nil && found && p.time == "" && (len(l.times) > 0 || p.idBound == atNullID) { // in MySQL, IS NULL also finds zero dates
 		cause := "a row has null in " + strings.Join(columns, " and ")
+		// Verdict: exception: A row without a position stays in its table, and is read once it has one. A stop would hold up the task's other
+		// tables.
 		s.warnOnce(t, "rows are left out", "cause", cause)
+		// Verdict: exception: A row without a position stays in its table, and is read once it has one. A stop would hold up the task's other
+		// tables.
 		s.t.ReportLoss(connect.Loss{Subject: t.topic, Cause: "null position", Text: "The topic " + t.topic + " lacks rows, because " + cause +
 			". If that is intended, set validate.non.null=false. Otherwise give such rows a new id or the current time."})
 	}

@@ -66,6 +66,7 @@ func (s *mysqlReader) resultColumn(t *table, name, kind string, precision, scale
 		c.order = byText
 	}
 	if scale > 3 && (c.schema == connect.TimeSchema || c.schema == connect.TimestampSchema) {
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		s.warnOnce(t, "the column has microseconds, which are lost because records have millisecond precision; set "+
 			"timestamp.granularity, or cast a TIME to CHAR",
 			"column", name)

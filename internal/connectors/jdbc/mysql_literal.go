@@ -81,6 +81,7 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	case c.length > 0 && utf8.RuneCountInString(text) > c.length: // even strict mode removes trailing spaces
 		return "", fmt.Errorf("the value has more than %d characters; widen the column", c.length)
 	case c.declared == "json" && roundsInJSON(text): // MariaDB calls its JSON a longtext, and keeps the digits
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		s.reportLoss(st.row, column, "numbers have more digits than MySQL's JSON keeps, and lose them; make the column a LONGTEXT")
 	case c.time:
 		if text, err = s.timeFor(c, f, text); err != nil {

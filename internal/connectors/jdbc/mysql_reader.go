@@ -150,6 +150,7 @@ func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 		return unknownZone("has the offset "+(time.Duration(s.serverOffset)*time.Second).String(), "DATETIME")
 	}
 	if l.localTimes && s.serverOffset != s.offset {
+		// Verdict: setting db.timezone: The default fails the task.
 		s.warnOnce(t, "the server's time zone is not db.timezone; "+
 			"if the DATETIME columns have the server's time, set db.timezone to that zone",
 			"server's offset", time.Duration(s.serverOffset)*time.Second)

@@ -65,6 +65,7 @@ func (s *sink) planOf(t *target, r *row) (*rowPlan, error) {
 			return nil, nullKey(f)
 		}
 		if f.unavailable && s.mode == "insert" {
+			// Verdict: harmless.
 			s.warnOnce(r, column, incomplete)
 		}
 		generated := s.mapper.events != nil && !f.key && t.columns[column].generated // the table has the definition of its source

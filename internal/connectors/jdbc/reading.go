@@ -129,6 +129,8 @@ func (r *openQuery) record(row [][]byte) (_ *connect.SourceRecord, err error) {
 				return nil, errorf(fatal, "the column %q%s: %w", f.Name, r.keyOf(row), err)
 			}
 			if values[i].IsNull() {
+				// Verdict: setting zeroDateTimeBehavior: The default fails the task. For a NaN, the record names the column in a header, and
+				// sinks stop at it.
 				r.s.warnOnce(r.table, r.fields[i].whyNull, "column", f.Name)
 				if r.fields[i].nullIsLoss {
 					lost = append(lost, f.Name)

@@ -85,6 +85,7 @@ func (s *sink) checkRounding(st *statement, f *field, column string, c *columnTy
 		return "", s.invalidText(st.row, f)
 	}
 	if c.isFloat32() && f.value.Type() != connect.TypeFloat32 && !fitsFloat32(text) {
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		s.reportLoss(st.row, column, "values have more digits than their column keeps, and lose them; make it a DOUBLE PRECISION")
 	}
 	clockLost := c.declared == "date" && strings.Contains(text, ":") && !strings.Contains(text, "00:00:00")
@@ -115,9 +116,11 @@ func (s *sink) checkRounding(st *statement, f *field, column string, c *columnTy
 		return "", s.failAt(st.row, refusal)
 	}
 	if f.rounded {
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		s.reportLoss(st.row, column, "numbers have more digits than their column keeps, and lose them; make it a DECIMAL or a text")
 		return text, nil
 	}
+	// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 	s.reportLoss(st.row, column, "values have more digits than their column keeps, and lose them; widen the column")
 	// Rounding could reach the next day. The keys of existing rows are rounded, though, if only PostgreSQL has checked them.
 	if isTime && (f.fine && !chosen || chosen && f.key && s.strict) {

@@ -156,9 +156,13 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 		}
 		if r.action == ignore {
 			if r.skipped != "" {
+				// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows
+				// that may be another's.
 				s.t.Ignored(1, r.skipped)
 			}
 			if r.skipped == skippedTruncation && !s.mapper.events.truncateChosen {
+				// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows
+				// that may be another's.
 				s.t.ReportLoss(tableLoss(&r, "truncated", "keeps rows that the source has truncated (record %s). "+
 					"Set truncate.enabled to true or false, and %s.", records[i].Mark, repairAdvice))
 			}
@@ -286,6 +290,7 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 			return err
 		}
 		if st.table.noRollback && len(rows) > 1 { // write splits the batch before a part of it is stored
+			// Verdict: harmless.
 			s.warnOnce(st.row, "", oneByOne)
 			return errorf(badRecord, oneByOne)
 		}
@@ -385,6 +390,7 @@ func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 			r.change.oldExists = true
 			err = r.change.refusal
 		case inherits && st.matched > 0:
+			// Verdict: harmless.
 			s.warnUnavailable(r, inherited)
 		case lacksRow(i):
 			err = s.insertIncomplete(ctx, st.table, r)

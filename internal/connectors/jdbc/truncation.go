@@ -54,6 +54,8 @@ func (s *sink) checkTruncation(ctx context.Context, r *row, record *connect.Sink
 	r.action = ignore
 	if objection != "" {
 		r.skipped = "as a truncation could delete rows that must stay"
+		// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows that may
+		// be another's.
 		s.t.ReportLoss(tableLoss(r, "truncated", "may keep rows of a source table that was truncated or replaced (record %s). "+
 			"The sink has not emptied it, because %s. %s", record.Mark, objection, advice))
 	}

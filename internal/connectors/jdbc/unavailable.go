@@ -45,6 +45,7 @@ func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 		switch {
 		case !f.unavailable:
 		case r.filtered && mode == "skip":
+			// Verdict: harmless.
 			s.t.ReportLoss(tableLoss(r, "unavailable "+f.name, "lacks rows that began to match a filter with an update that left out "+
 				"the large value of %s; %s.", f.name, unavailable.Advice))
 			return nil
@@ -57,6 +58,7 @@ func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 				"copy the row from the source's table, and give that table REPLICA IDENTITY FULL", f.name)
 		}
 	}
+	// Verdict: harmless.
 	s.warnUnavailable(r, incomplete)
 	st, err := s.statement(t, r, "upsert")
 	if err == nil {
@@ -70,6 +72,7 @@ func (s *sink) warnUnavailable(r *row, text string) {
 	for _, f := range r.fields {
 		if f.unavailable {
 			s.warn(r, f.name, text)
+			// Verdict: harmless.
 			s.t.ReportLoss(tableLoss(r, "unavailable "+f.name, "may have wrong values in the column %s: %s.", f.name, text))
 		}
 	}

@@ -81,6 +81,7 @@ func (s *store) dropConditions(f *file, cause error) error {
 		return fmt.Errorf("%w. If the store lacks conditional writes, a task that has lost its partition can overwrite a file that has "+
 			"more records. Use a store that has them, or accept that with enable.conditional.writes=false", cause)
 	}
+	// Verdict: setting enable.conditional.writes: The default fails the task.
 	s.warn("the object store rejected a conditional write, so the sink continues with unconditional writes. After a rebalance, a late "+
 		"upload by the previous task can then overwrite an object that has more records",
 		"file", f.name, "err", cause)

@@ -54,6 +54,7 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 	case !f.closed && !f.isOfOtherTopic(kept):
 		result = postponed
 	case f.spare != "" && kept.topicID != f.topicID:
+		// Verdict: harmless: The S3 sink overwrites nothing, and may write records twice.
 		s.warn("the bucket already has objects for these offsets, possibly from a deleted topic with the same name. The sink does not "+
 			"overwrite them: it adds the topic id to the names of the new objects", "file", f.spare)
 		for _, one := range files {
@@ -64,6 +65,7 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 		for _, one := range files {
 			one.name, one.expected = one.nameByChecksum(), unconditional
 		}
+		// Verdict: harmless: The S3 sink overwrites nothing, and may write records twice.
 		s.warn("the bucket already has a different object for these offsets, written before a restart or an offset reset. The sink "+
 			"keeps that object, and writes the new one under another name, so readers may see duplicate records", "file", f.name)
 	}
@@ -122,6 +124,7 @@ func (s *store) lookUp(ctx context.Context, f *file) (*object, error) {
 	case status == http.StatusBadRequest, f.refused[f.name] != unconditional:
 		return &object{unreadable: true}, nil
 	}
+	// Verdict: harmless: The S3 sink overwrites nothing, and may write records twice.
 	s.warn("the sink cannot look at existing files in the bucket, so records that it consumes again after a restart may be written "+
 		"twice; it needs s3:GetObject and s3:ListBucket", "file", f.name, "err", err)
 	return nil, nil // the conditional write finds out

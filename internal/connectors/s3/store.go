@@ -188,6 +188,7 @@ func (s *store) finish(ctx context.Context, f *file, confirm func() error) error
 	}
 	err := s.tag(ctx, f)
 	if err != nil && !s.mustTags && !s3client.Temporary(err) {
+		// Verdict: harmless: The S3 sink overwrites nothing, and may write records twice.
 		s.log.Warn("the object store refused the tags of a file; check the permission s3:PutObjectTagging", "file", f.name, "err", err)
 		return nil
 	}

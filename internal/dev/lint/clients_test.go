@@ -2,12 +2,8 @@ package lint
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -46,25 +42,6 @@ var transactionalClients = map[string]int{
 // services are the directories of the programs that are clients.
 var services = []string{"client", "cmd", "connect", "mirror", "registry", "streams", "internal/connect", "internal/connectors",
 	"internal/schema", "internal/services/console", "internal/services/registry", "internal/services/restproxy", "internal/sql", "internal/values"}
-
-// eachFile parses the Go files under some directories, except tests.
-func eachFile(t *testing.T, dirs []string, do func(path string, file *ast.File)) {
-	for _, dir := range dirs {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-				return err
-			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-			if err == nil {
-				do(filepath.ToSlash(path), file)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
 	found := map[string]int{}

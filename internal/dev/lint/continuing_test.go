@@ -7,7 +7,6 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,16 +15,23 @@ import (
 	"testing"
 )
 
-const continuingTable = "internal/dev/lint/testdata/continuing.txt"
+// verdicts are the reasons for which code may know of a problem and continue.
+var verdicts = []string{
+	"setting",   // the user has written a setting or a flag that asks for the loss; its name follows
+	"elsewhere", // the loss has happened elsewhere, and this place only reports it
+	"exception", // stopping would harm more than continuing
+	"stops",     // the data is withheld, or its reader stops, before the harm
+	"harmless",  // nothing is dropped, replaced or exposed; only this verdict needs no reason
+	"open",      // none of these holds, so it is a bug, which docs/reference/known-issues.md lists
+}
 
-// verdicts are the reasons for which code may know of a problem and continue. The table explains them.
-var verdicts = []string{"setting", "elsewhere", "exception", "stops", "harmless", "open"}
+const verdictPrefix = "// Verdict: "
 
 // Where the code knows that it will drop, replace or expose data, a warning is no remedy. So each warning, finding, loss and count of
-// skipped records in the source needs a verdict in the table.
+// skipped records has a verdict in the comment above it, such as "Verdict: setting errors.tolerance: The default fails the task."
 func TestEachPlaceThatWarnsAndContinuesHasAVerdict(t *testing.T) {
 	packages, literals := map[string][]*ast.File{}, map[string]bool{}
-	eachFile(t, []string{"cmd", "config", "connect", "internal", "mirror", "registry", "server", "streams"}, func(path string, file *ast.File) {
+	eachFile(t, product, func(path string, file *ast.File) {
 		if dir := filepath.ToSlash(filepath.Dir(path)); !notProduct.MatchString(dir) {
 			packages[dir] = append(packages[dir], file)
 			for _, text := range literalsIn(file) {
@@ -33,46 +39,68 @@ func TestEachPlaceThatWarnsAndContinuesHasAVerdict(t *testing.T) {
 			}
 		}
 	})
-	open := map[string]bool{}
-	for dir, files := range packages {
-		for _, place := range reportingPlaces(files) {
-			open[dir+": "+place] = true
+	for _, dir := range slices.Sorted(maps.Keys(packages)) {
+		for _, problem := range verdictProblems(packages[dir], literals) {
+			t.Error(problem)
 		}
 	}
-	table, err := os.ReadFile(continuingTable)
-	if err != nil {
-		t.Fatal(err)
+}
+
+// A sourceLine is a line of a file.
+type sourceLine struct {
+	file string
+	line int
+}
+
+func lineOf(pos token.Pos) sourceLine {
+	position := positions.Position(pos)
+	return sourceLine{position.Filename, position.Line}
+}
+
+func (l sourceLine) String() string { return l.file + ":" + strconv.Itoa(l.line) }
+
+// verdictProblems compares the places at which a package reports something with the verdicts in its comments.
+func verdictProblems(files []*ast.File, literals map[string]bool) (problems []string) {
+	judged := map[sourceLine]bool{} // false until a verdict is found
+	for _, place := range reportingPlaces(files) {
+		judged[lineOf(place)] = false
 	}
-	judged := false
-	for line := range strings.Lines(string(table)) {
-		line = strings.TrimRight(line, "\n")
-		switch row, isRow := strings.CutPrefix(line, "\t"); {
-		case line == "" || line[0] == '#':
-			judged = false
-		case isRow && !judged:
-			t.Errorf("%s: the row %q has no verdict above it", continuingTable, row)
-		case isRow && !open[row]:
-			t.Errorf("%s: remove this row, which is repeated or no longer in the source:\n\t%s", continuingTable, row)
-		case isRow:
-			delete(open, row)
-		default:
-			judged = true
-			if err := checkVerdict(line, literals); err != nil {
-				t.Errorf("%s: %v", continuingTable, err)
+	for _, file := range files {
+		for _, group := range file.Comments {
+			below := lineOf(group.End())
+			below.line++
+			for _, comment := range group.List {
+				verdict, is := strings.CutPrefix(comment.Text, verdictPrefix)
+				if !is {
+					continue
+				}
+				if _, reports := judged[below]; !reports {
+					problems = append(problems, fmt.Sprintf("%v: this line reports nothing, so remove the verdict above it", below))
+				} else if err := checkVerdict(verdict, literals); err != nil {
+					problems = append(problems, fmt.Sprintf("%v: %v", below, err))
+				}
+				judged[below] = true
 			}
 		}
 	}
-	if len(open) > 0 {
-		t.Errorf("If one of these places drops, replaces or exposes data under the default settings, make it stop before the harm. "+
-			"Otherwise add its row below a verdict in %s:\n\t%s", continuingTable, strings.Join(slices.Sorted(maps.Keys(open)), "\n\t"))
+	for place, hasVerdict := range judged {
+		if !hasVerdict {
+			problems = append(problems, fmt.Sprintf("%v: if this place drops, replaces or exposes data under the default settings, make it "+
+				"stop before the harm; otherwise write %q and one of %v above it", place, verdictPrefix, verdicts))
+		}
 	}
+	slices.Sort(problems)
+	return problems
 }
 
 // notProduct matches the packages that only tests and generators use.
 var notProduct = regexp.MustCompile(`test(run)?(/|$)|/testdata/|/sim(/|$)|/gen(/|$)`)
 
-// checkVerdict takes a line of the form "VERDICT [SETTING…]: REASON", and the string literals of the source.
+// checkVerdict takes a line of the form "VERDICT [SETTING…]: REASON" or "harmless.", and the string literals of the source.
 func checkVerdict(line string, literals map[string]bool) error {
+	if line == "harmless." {
+		return nil
+	}
 	head, reason, _ := strings.Cut(line, ": ")
 	verdict, settings, _ := strings.Cut(head, " ")
 	if !slices.Contains(verdicts, verdict) || reason == "" || (verdict == "setting") != (settings != "") {
@@ -97,9 +125,9 @@ func literalsIn(node ast.Node) (texts []string) {
 	return texts
 }
 
-// reportingPlaces returns the first words of all that a package reports. If a function only passes a text on, its callers count instead,
+// reportingPlaces returns where a package reports something. If a function only passes a text on, its callers count instead,
 // and the function itself only if other packages may call it.
-func reportingPlaces(files []*ast.File) (places []string) {
+func reportingPlaces(files []*ast.File) (places []token.Pos) {
 	wrappers := map[string][]int{} // the indexes of the parameters with the text, in the functions of that name
 	for known := -1; known < len(wrappers); {
 		known, places = len(wrappers), nil
@@ -116,7 +144,7 @@ func reportingPlaces(files []*ast.File) (places []string) {
 						wrappers[function.Name.Name] = append(wrappers[function.Name.Name], at)
 					}
 					if at < 0 || function.Name.IsExported() {
-						places = append(places, firstWords(function, text))
+						places = append(places, n.Pos())
 					}
 					return true
 				})
@@ -197,40 +225,34 @@ func textParameter(function *ast.FuncDecl, e ast.Expr) (at int) {
 
 var word = regexp.MustCompile(`[a-zA-Z]{3}`)
 
-// firstWords names a place by its text, or else by its expression and its function.
-func firstWords(function *ast.FuncDecl, e ast.Expr) string {
-	const maxLength = 90
-	text := strings.Join(literalsIn(e), "")
-	if !word.MatchString(text) {
-		text = types.ExprString(e)
-		if function != nil {
-			text += " in " + function.Name.Name
-		}
-	}
-	runes := []rune(strings.Join(strings.Fields(text), " "))
-	return strings.TrimSpace(string(runes[:min(len(runes), maxLength)]))
-}
-
-func TestEachKindOfReportIsFound(t *testing.T) {
+func TestEachKindOfReportNeedsAVerdict(t *testing.T) {
+	const missing = "a.go:2: if this place drops"
 	for code, want := range map[string]string{
-		`func f() { s.log.Warn("a row is "+"left out", "key", k) }`:                       "a row is left out",
-		`func f() { log.ErrorContext(ctx, "a file is lost") }`:                            "a file is lost",
-		`func f() { log.Warn(text) }`:                                                     "text in f",
-		`func f() { t.Skipped(1, "as they are large") }`:                                  "as they are large",
-		`func f() { t.ReportLoss(connect.Loss{Subject: s, Cause: "cut"}) }`:               "cut",
-		`func f() { found.Add(n > 0, "The table lacks %d rows.", n) }`:                    "The table lacks %d rows.",
-		`var a = define(Kind{Code: "disk.full"})`:                                         "disk.full",
-		`const a = envelope.Caution("it wraps")`:                                          "it wraps",
-		`const Gap Cause = "gap"`:                                                         "Gap",
-		`func once(n int, text string) { log.Warn(text) }; func f() { s.once(1, "cut") }`: "cut",
+		`func f() { s.log.Warn("a row is "+"left out", "key", k) }`:                       missing,
+		`func f() { log.ErrorContext(ctx, "a file is lost") }`:                            missing,
+		`func f() { log.Warn(text) }`:                                                     missing,
+		`func f() { t.Skipped(1, "as they are large") }`:                                  missing,
+		`func f() { t.ReportLoss(connect.Loss{Subject: s, Cause: "cut"}) }`:               missing,
+		`func f() { found.Add(n > 0, "The table lacks %d rows.", n) }`:                    missing,
+		`var a = define(Kind{Code: "disk.full"})`:                                         missing,
+		`const a = envelope.Caution("it wraps")`:                                          missing,
+		`const Gap Cause = "gap"`:                                                         missing,
+		"func f() { s.once(1, `cut`) }\nfunc once(n int, text string) { log.Warn(text) }": missing,
 		`func f() { log.Info("all is well"); wg.Add(1); _ = err.Error() }`:                "",
+
+		"// Verdict: harmless.\nfunc f() { log.Warn(text) }":                                      "",
+		"// Verdict: setting known: The default\n// fails the task.\nfunc f() { log.Warn(text) }": "",
+		"// Verdict: setting other: The default fails the task.\nfunc f() { log.Warn(text) }":     "no setting or flag other",
+		"// Verdict: exception.\nfunc f() { log.Warn(text) }":                                     "a colon and the reason",
+		"// Verdict: harmless.\nfunc f() { log.Info(text) }":                                      "a.go:3: this line reports nothing",
 	} {
-		file, err := parser.ParseFile(token.NewFileSet(), "", "package p\n"+code, 0)
+		file, err := parser.ParseFile(positions, "a.go", "package p\n"+code, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(reportingPlaces([]*ast.File{file}), "|"); got != want {
-			t.Errorf("%s: got %q, want %q", code, got, want)
+		got := verdictProblems([]*ast.File{file}, map[string]bool{"known": true})
+		if len(got) != min(len(want), 1) || !strings.Contains(strings.Join(got, ""), want) {
+			t.Errorf("%s has the problems %q; want %q", code, got, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package lint checks the rules that hold for the whole repository: the import layers, the names in the write path, repeated
+// Package lint checks the rules that hold for the whole repository: the import layers, the verdicts on warnings, repeated
 // plumbing, the manual's links and commands, the fuzz targets, and the tables of CI. It has only tests.
 package lint
 

@@ -150,6 +150,7 @@ func (l *Login) authenticate(c Config, w http.ResponseWriter, r *http.Request) (
 		total, pause := l.wrong.add(by)
 		countFailure(c.Name)
 		if c.Log != nil {
+			// Verdict: harmless.
 			c.Log.Warn("a login failed: an HTTP client sent wrong credentials",
 				"server", c.Name, "user", fmt.Sprintf("%.100q", name), "client", client, "failures", total, "err", err)
 		}

@@ -41,8 +41,10 @@ var warned sync.Map
 func (r Reader) warn(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if r.Log != nil {
+		// Verdict: harmless.
 		r.Log.Warn(text)
 	} else if _, before := warned.LoadOrStore(text, true); !before {
+		// Verdict: harmless.
 		slog.Warn(text)
 	}
 }

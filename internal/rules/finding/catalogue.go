@@ -68,6 +68,7 @@ func (c Code) Kind() Kind {
 		kind.Delay = c.hastened(kind.Delay)
 		return kind
 	}
+	// Verdict: harmless.
 	return Kind{Code: c, Severity: Unknown}
 }
 
@@ -95,6 +96,7 @@ func (k Kind) RemedyFor(subject string) string {
 func unsafeToPaste(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("'`\\", r) }
 
 // CheckUnknown is the finding of a check that could not be made.
+// Verdict: harmless.
 var CheckUnknown = define(Kind{
 	Code:     "check.unknown",
 	Severity: Unknown,

@@ -3,6 +3,7 @@ package finding
 // The findings that a client raises. internal/admin/health has their checks, and the console those about groups.
 
 var (
+	// Verdict: harmless.
 	NodeUnreachable = define(Kind{
 		Code:     "node.unreachable",
 		Severity: Error,
@@ -11,6 +12,7 @@ var (
 			"can reach, or let them reach this one.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	NodeAddressShared = define(Kind{
 		Code:        "node.address_shared",
 		Severity:    Warning,
@@ -18,6 +20,7 @@ var (
 		Remedy:      "Give each broker its own address in advertised.listeners, unless a proxy there routes the requests.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	AccessUsersDiffer = define(Kind{
 		Code:     "access.users_differ",
 		Severity: Warning,
@@ -26,6 +29,7 @@ var (
 			"If the user is unwanted, then run `millrace user remove {user}`.",
 		OnlyClients: true,
 	})
+	// Verdict: exception: A listener keeps its address, because loopback would cut its clients off while local probes pass.
 	AccessNoLogin = define(Kind{
 		Code:     "access.no_login",
 		Severity: Warning,
@@ -34,6 +38,7 @@ var (
 			"Otherwise let only trusted machines reach the broker.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	AccessCertificateExpires = define(Kind{
 		Code:     "access.certificate_expires",
 		Severity: Warning,
@@ -42,6 +47,7 @@ var (
 		Remedy: "Put a new certificate into the keystore or truststore that the finding names, or remove a CA that is unused. " +
 			"Nodes, services and connectors load both without a restart. If the finding stays, their log says why the new file is not used.",
 	})
+	// Verdict: harmless.
 	SettingsReplicationFactor = define(Kind{
 		Code:     "settings.replication_factor",
 		Severity: Error,
@@ -50,6 +56,7 @@ var (
 		Remedy:      "Start the other brokers. If the cluster is meant to have no more, set {setting} to the number of brokers.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	SettingsOffsetsReplicas = define(Kind{
 		Code:     "settings.offsets_replicas",
 		Severity: Warning,
@@ -58,6 +65,7 @@ var (
 		Remedy:      "`millrace cluster balance --mode needed` adds the replicas. On Apache Kafka, add them with kafka-reassign-partitions.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	SettingsMinISR = define(Kind{
 		Code:     "settings.min_isr",
 		Severity: Warning,
@@ -66,6 +74,7 @@ var (
 		Remedy:      "Set default.replication.factor above min.insync.replicas.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	TopicSingleReplica = define(Kind{
 		Code:     "topic.single_replica",
 		Severity: Warning,
@@ -74,6 +83,7 @@ var (
 		Remedy:      "`millrace topic alter {topic} --replication-factor 2` adds a replica. With three brokers or more, choose 3.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	GroupRebalancing = define(Kind{
 		Code:     "group.rebalancing",
 		Severity: Note,
@@ -82,6 +92,7 @@ var (
 			"look in their application logs for a crash or an exceeded max.poll.interval.ms.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	GroupFallingBehind = define(Kind{
 		Code:        "group.falling_behind",
 		Severity:    Note,
@@ -89,6 +100,7 @@ var (
 		Remedy:      "Add members, or make them faster; `millrace group describe {group}` shows the lag of each partition.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	GroupNotRead = define(Kind{
 		Code:        "group.not_read",
 		Severity:    Note,

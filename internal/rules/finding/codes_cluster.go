@@ -11,6 +11,7 @@ const removeVoter = "`millrace kafka-metadata-quorum --bootstrap-server ADDRESS 
 	"--controller-directory-id {directory}`"
 
 var (
+	// Verdict: harmless.
 	NodeDown = define(Kind{
 		Code:     "node.down",
 		Severity: Warning,
@@ -24,6 +25,7 @@ var (
 			Metric: "max by (job, namespace) (kafka_controller_kafkacontroller_fencedbrokercount) > 0",
 		},
 	})
+	// Verdict: harmless.
 	QuorumNoLeader = define(Kind{
 		Code:     "quorum.no_leader",
 		Severity: Error,
@@ -36,6 +38,7 @@ var (
 			Metric: "sum by (job, namespace) (kafka_controller_kafkacontroller_activecontrollercount) == 0",
 		},
 	})
+	// Verdict: harmless.
 	QuorumVoterLost = define(Kind{
 		Code:     "quorum.voter_lost",
 		Severity: Error,
@@ -45,6 +48,7 @@ var (
 		Remedy: "Restart node {node} with controller.quorum.auto.join.enable=true, and replace no other controller until then. Or run " + removeVoter +
 			", and then on that node `millrace kafka-metadata-quorum --bootstrap-server ADDRESS --command-config FILE add-controller`.",
 	})
+	// Verdict: harmless.
 	QuorumNoMargin = define(Kind{
 		Code:     "quorum.no_margin",
 		Severity: Warning,
@@ -53,6 +57,7 @@ var (
 			"would let the quorum survive one more failure.",
 		Remedy: "Start node {node}. If it has been decommissioned, remove it from the voter set: " + removeVoter + ".",
 	})
+	// Verdict: harmless.
 	PartitionNoLeader = define(Kind{
 		Code:     "partition.no_leader",
 		Severity: Error,
@@ -64,6 +69,7 @@ var (
 			Metric: "max by (job, namespace) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0",
 		},
 	})
+	// Verdict: harmless.
 	PartitionBelowMinISR = define(Kind{
 		Code:     "partition.below_min_isr",
 		Severity: Error,
@@ -77,6 +83,7 @@ var (
 			Metric: "kafka_server_replicamanager_underminisrpartitioncount > 0",
 		},
 	})
+	// Verdict: harmless.
 	PartitionUnderReplicated = define(Kind{
 		Code:     "partition.under_replicated",
 		Severity: Warning,
@@ -88,6 +95,7 @@ var (
 			Metric: "sum by (job, namespace) (kafka_server_replicamanager_underreplicatedpartitions) > 0",
 		},
 	})
+	// Verdict: setting unclean.leader.election.enable: By default, a partition without an in-sync or eligible replica waits.
 	PartitionUncleanElection = define(Kind{
 		Code:     "partition.unclean_election",
 		Severity: Error,
@@ -96,6 +104,7 @@ var (
 			"`millrace cluster mute partition.unclean_election topic/{topic} --for 1h`.",
 		Alert: Alert{Name: "MillraceUncleanElection"},
 	})
+	// Verdict: harmless.
 	BalanceBlocked = define(Kind{
 		Code:     "balance.blocked",
 		Severity: Warning,
@@ -104,6 +113,7 @@ var (
 			"for a temporary cause, such as a lagging replica, an unavailable broker or another reassignment.",
 		Remedy: "Fix the reported cause. `millrace cluster balance` lists all pending reassignments.",
 	})
+	// Verdict: harmless.
 	BalanceOff = define(Kind{
 		Code:     "balance.off",
 		Severity: Note,
@@ -111,6 +121,7 @@ var (
 		Remedy: "`millrace cluster balance --plan` shows how well balanced the cluster is, and `millrace cluster balance --mode needed` turns " +
 			"balancing on.",
 	})
+	// Verdict: harmless.
 	ClusterMixedReleases = define(Kind{
 		Code:     "cluster.mixed_releases",
 		Severity: Warning,
@@ -119,6 +130,7 @@ var (
 			"shuts down or starts, the severity is only a note.",
 		Remedy: "Finish the upgrade: restart the remaining nodes with the new release, one at a time.",
 	})
+	// Verdict: harmless.
 	ServiceSilent = define(Kind{
 		Code:     "service.silent",
 		Severity: Error,

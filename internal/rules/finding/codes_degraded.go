@@ -13,6 +13,7 @@ const demoteThenStop = "`millrace cluster demote {node}` moves its leaderships t
 
 // The findings about a broker that runs, but works badly.
 var (
+	// Verdict: harmless.
 	NodeResigned = define(Kind{
 		Code:     "node.resigned",
 		Severity: Warning,
@@ -20,6 +21,7 @@ var (
 			"last resort.",
 		Remedy: "Check the advertised address of node {node}, and the network and firewalls between the brokers.",
 	})
+	// Verdict: harmless.
 	NodeSlow = define(Kind{
 		Code:     "node.slow",
 		Severity: Warning,
@@ -28,12 +30,14 @@ var (
 			"acks=all wait for it.",
 		Remedy: "Check its disk, CPU and network. " + demoteThenStop,
 	})
+	// Verdict: harmless.
 	NodeFlapping = define(Kind{
 		Code:     "node.flapping",
 		Severity: Warning,
 		Meaning:  "A running broker was fenced at least 3 times in 5 minutes. Each time, writes to its partitions pause.",
 		Remedy:   "Check its network, and whether its machine pauses. " + demoteThenStop,
 	})
+	// Verdict: harmless.
 	NodeDemoted = define(Kind{
 		Code:     "node.demoted",
 		Severity: Note,

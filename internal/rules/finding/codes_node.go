@@ -4,6 +4,7 @@ import "time"
 
 // What a node sees of itself.
 var (
+	// Verdict: harmless.
 	NodeStartStalled = define(Kind{
 		Code:     "node.start_stalled",
 		Severity: Error,
@@ -12,6 +13,7 @@ var (
 		Remedy: "Resolve what the node is waiting for: start the other controllers, terminate an earlier process with its id, or repair its " +
 			"disk. For a node that rejects the cluster's metadata, see \"Two histories\" in docs/operate/cluster.md.",
 	})
+	// Verdict: harmless.
 	NodeMetadataStalled = define(Kind{
 		Code:     "node.metadata_stalled",
 		Severity: Error,
@@ -20,6 +22,7 @@ var (
 		Remedy: "Repair the disk of its metadata log, or its connection to the controllers. For a node that rejects the cluster's metadata, see " +
 			"\"Two histories\" in docs/operate/cluster.md.",
 	})
+	// Verdict: harmless.
 	NodeMemoryUsedUp = define(Kind{
 		Code:     "node.memory_used_up",
 		Severity: Warning,
@@ -28,6 +31,7 @@ var (
 		Remedy:   "Raise memory.budget.bytes, or stop the clients that send or fetch the largest requests.",
 		Alert:    Alert{Name: "MillraceMemoryUsedUp"},
 	})
+	// Verdict: harmless.
 	NodeTLSUnusable = define(Kind{
 		Code:     "node.tls_unusable",
 		Severity: Warning,
@@ -35,6 +39,7 @@ var (
 		Meaning:  "New TLS files or settings cannot be used. The node keeps using the previous ones, but would fail to restart.",
 		Remedy:   "Correct the files or the ssl.* settings; the node reads them again without a restart.",
 	})
+	// Verdict: harmless.
 	NodeErrorLogged = define(Kind{
 		Code:     "node.error_logged",
 		Severity: Warning,
@@ -45,6 +50,7 @@ var (
 
 // Disks.
 var (
+	// Verdict: harmless.
 	DiskFailed = define(Kind{
 		Code:     "disk.failed",
 		Severity: Error,
@@ -52,6 +58,7 @@ var (
 		Remedy:   "Repair or replace the disk of {dir}, and restart node {node}.",
 		Alert:    Alert{Name: "MillraceDiskFailed"},
 	})
+	// Verdict: harmless.
 	DiskFull = define(Kind{
 		Code:     "disk.full",
 		Severity: Error,
@@ -59,6 +66,7 @@ var (
 		Remedy:   "Enlarge the disk, shorten retention.ms, or run `millrace topic delete TOPIC`. Writing resumes by itself.",
 		Alert:    Alert{Name: "MillraceDiskFull"},
 	})
+	// Verdict: harmless.
 	DiskNearlyFull = define(Kind{
 		Code:     "disk.nearly_full",
 		Severity: Warning,
@@ -66,12 +74,14 @@ var (
 		Remedy:   "Enlarge the disk, add a broker, shorten retention.ms, or run `millrace topic delete TOPIC`.",
 		Alert:    Alert{Name: "MillraceDiskNearlyFull", Pending: 5 * time.Minute},
 	})
+	// Verdict: harmless.
 	DiskStalled = define(Kind{
 		Code:     "disk.stalled",
 		Severity: Error,
 		Meaning:  "An fsync or a write has taken longer than log.sync.stall.timeout.ms. Nothing that waits for it is acknowledged.",
 		Remedy:   "Repair the disk of {dir}. The node resumes when the disk answers.",
 	})
+	// Verdict: harmless.
 	DiskSlow = define(Kind{
 		Code:     "disk.slow",
 		Severity: Warning,
@@ -80,6 +90,7 @@ var (
 		Remedy:   "Take other load off the disk of {dir}, or use a faster one.",
 		Alert:    Alert{Name: "MillraceDiskSlow"},
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	DiskDamageFound = define(Kind{
 		Code:     "disk.damage_found",
 		Severity: Error,
@@ -87,6 +98,7 @@ var (
 		Remedy:   "Check the disk of {dir}, and replace it if this repeats. The finding clears an hour after the last corruption was found.",
 		Alert:    Alert{Name: "MillraceRecordsDamaged"},
 	})
+	// Verdict: harmless.
 	DiskWorkStalled = define(Kind{
 		Code:     "disk.work_stalled",
 		Severity: Warning,
@@ -98,6 +110,7 @@ var (
 
 // Partitions and their replicas.
 var (
+	// Verdict: harmless.
 	PartitionStalled = define(Kind{
 		Code:     "partition.stalled",
 		Severity: Error,
@@ -105,6 +118,7 @@ var (
 		Meaning:  "The leader of a partition is stalled, and requests wait for it.",
 		Remedy:   "Repair the disk or the follower that it waits for. If these are healthy, restart the leader's node.",
 	})
+	// Verdict: harmless.
 	PartitionCompactionStalled = define(Kind{
 		Code:     "partition.compaction_stalled",
 		Severity: Warning,
@@ -113,6 +127,7 @@ var (
 		Remedy:   "Repair the disk of node {node}, or restore the file that the finding names.",
 		Alert:    Alert{Name: "MillraceCompactionFails", Pending: 10 * time.Minute},
 	})
+	// Verdict: harmless.
 	PartitionCompactionLate = define(Kind{
 		Code:     "partition.compaction_late",
 		Severity: Warning,
@@ -122,6 +137,7 @@ var (
 			"log.cleaner.io.max.bytes.per.second or log.cleaner.threads.",
 		Alert: Alert{Name: "MillraceCompactionLate"},
 	})
+	// Verdict: harmless.
 	PartitionTransactionHangs = define(Kind{
 		Code:     "partition.transaction_hangs",
 		Severity: Error,
@@ -130,6 +146,7 @@ var (
 			"run `millrace txn abort {topic}/{partition} {offset}`.",
 		Alert: Alert{Name: "MillraceTransactionHangs", Pending: 5 * time.Minute},
 	})
+	// Verdict: harmless.
 	ReplicaStalled = define(Kind{
 		Code:     "replica.stalled",
 		Severity: Warning,
@@ -138,6 +155,7 @@ var (
 		Remedy: "Repair the disk of node {node} or its connection to the leader, or raise the replication throttle. If these are healthy, " +
 			"restart that node.",
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	ReplicaDamaged = define(Kind{
 		Code:     "replica.damaged",
 		Severity: Error,
@@ -147,12 +165,14 @@ var (
 			"`millrace log accept-loss DIR`. If the whole topic is expendable and not internal, run `millrace topic delete {topic}`.",
 		Alert: Alert{Name: "MillraceReplicasOffline", Pending: 5 * time.Minute},
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	ReplicaRecordsCut = define(Kind{
 		Code:     "replica.records_cut",
 		Severity: Warning,
 		Meaning:  "Within the last hour, a follower has truncated committed records to match its leader. They are kept in a separate directory for a day.",
 		Remedy:   "If the leader lacks these records and you need them, copy the directory that the finding names within a day.",
 	})
+	// Verdict: harmless.
 	CoordinatorStalled = define(Kind{
 		Code:     "coordinator.stalled",
 		Severity: Error,
@@ -164,6 +184,7 @@ var (
 
 // Tiered storage.
 var (
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	TierHole = define(Kind{
 		Code:     "tier.hole",
 		Severity: Error,
@@ -172,6 +193,7 @@ var (
 			"put the objects back, and exempt them from the store's lifecycle rules. A minute later, run `millrace cluster verify {topic}` " +
 			"again. To accept the loss, run kafka-delete-records with the first offset after the gap; this also deletes all earlier records.",
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	TierStartMissing = define(Kind{
 		Code:     "tier.start_missing",
 		Severity: Warning,
@@ -180,6 +202,7 @@ var (
 			"topic is tiered again.",
 		Remedy: "If objects were deleted, exempt them from the store's lifecycle rules. The partition now starts after them.",
 	})
+	// Verdict: harmless.
 	TierLocationsDiffer = define(Kind{
 		Code:     "tier.locations_differ",
 		Severity: Warning,
@@ -187,6 +210,7 @@ var (
 		Remedy: "Give all brokers the same object storage settings, and restart those that change. " +
 			"First copy any objects from the wrong location to the right one.",
 	})
+	// Verdict: harmless.
 	TierUploadStalled = define(Kind{
 		Code:     "tier.upload_stalled",
 		Severity: Warning,
@@ -194,6 +218,7 @@ var (
 		Meaning:  "A partition's uploads or other object storage operations are failing or stalled, so its local log grows.",
 		Remedy:   "Repair object storage or the leader's access to it, or restore a damaged segment. The partition's leader logs the error.",
 	})
+	// Verdict: harmless.
 	TierNotConfigured = define(Kind{
 		Code:     "tier.not_configured",
 		Severity: Error,
@@ -204,6 +229,7 @@ var (
 
 // Links.
 var (
+	// Verdict: harmless.
 	LinkStalled = define(Kind{
 		Code:     "link.stalled",
 		Severity: Error,
@@ -211,6 +237,7 @@ var (
 		Meaning:  "A cluster link that is not paused has stopped replicating records, topics or consumer offsets from its source.",
 		Remedy:   "Repair the source or the link's access to it. During planned downtime of the source, run `millrace link pause {link}`.",
 	})
+	// Verdict: stops: The copy is withheld or paused, and the status says so.
 	LinkStopped = define(Kind{
 		Code:     "link.stopped",
 		Severity: Error,
@@ -219,6 +246,7 @@ var (
 		Remedy: "The linked topic may have records that the source has lost. `millrace link status {link} {topic}` shows the choices; " +
 			"`millrace link restart {link} {topic}` deletes its records and re-replicates it.",
 	})
+	// Verdict: stops: The copy is withheld or paused, and the status says so.
 	LinkIncomplete = define(Kind{
 		Code:     "link.incomplete",
 		Severity: Warning,
@@ -226,6 +254,7 @@ var (
 		Meaning:  "A link cannot create a topic that it should replicate, or cannot keep its partitions and settings up to date.",
 		Remedy:   "Fix the reported cause, or exclude the topic with `millrace link alter {link} --topics PATTERNS`.",
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	LinkMissedRecords = define(Kind{
 		Code:     "link.missed_records",
 		Severity: Warning,
@@ -236,6 +265,7 @@ var (
 
 // Groups. Their causes lie in applications, so none is an error.
 var (
+	// Verdict: harmless.
 	GroupStuck = define(Kind{
 		Code:     "group.stuck",
 		Severity: Warning,
@@ -243,6 +273,7 @@ var (
 		Meaning:  "A partition has lag, and the member that it is assigned to commits no offsets.",
 		Remedy:   "`millrace group describe {group}` shows the member. Repair or restart that application, or end the transaction that it waits for.",
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	GroupLosingRecords = define(Kind{
 		Code:     "group.losing_records",
 		Severity: Warning,
@@ -251,6 +282,7 @@ var (
 			"It is a note if the coordinator has not seen a member of the share group within a day.",
 		Remedy: "Add members or make them faster, and keep records longer: `millrace config set topic TOPIC retention.ms=TIME`.",
 	})
+	// Verdict: harmless.
 	GroupBehind = define(Kind{
 		Code:     "group.behind",
 		Severity: Warning,
@@ -259,6 +291,7 @@ var (
 		Remedy:   "Start the application, or add members. If the group is no longer needed, run `millrace group delete {group}`.",
 		Alert:    Alert{Name: "MillraceGroupBehind"},
 	})
+	// Verdict: harmless.
 	GroupLocksExpire = define(Kind{
 		Code:     "group.locks_expire",
 		Severity: Warning,
@@ -267,6 +300,8 @@ var (
 		Remedy:   "Make the members faster, or give them more time: `millrace config set group {group} share.record.lock.duration.ms=TIME`.",
 		Alert:    Alert{Name: "MillraceShareLocksExpire"},
 	})
+	// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+	// themselves stay.
 	GroupDeadLettersFailing = define(Kind{
 		Code:     "group.dead_letters_failing",
 		Severity: Warning,
@@ -274,6 +309,7 @@ var (
 		Remedy: "Create the topic if it is missing. Its name must begin with errors.deadletterqueue.topic.name.prefix (dlq. by default). Then run " +
 			"`millrace config set topic TOPIC errors.deadletterqueue.group.enable=true`.",
 	})
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	GroupDeadLettersLost = define(Kind{
 		Code:     "group.dead_letters_lost",
 		Severity: Warning,

@@ -2,6 +2,7 @@ package finding
 
 // The codes of the comparison of replicas.
 var (
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	ReplicaDiffers = define(Kind{
 		Code:     "replica.differs",
 		Severity: Error,
@@ -11,6 +12,7 @@ var (
 			"`millrace kafka-dump-log`, because the majority can be wrong. If this replica is the wrong one, " +
 			"`millrace cluster recopy {topic} {partition} --node {node}` re-replicates it.",
 	})
+	// Verdict: harmless.
 	ReplicaNotCompared = define(Kind{
 		Code:     "replica.not_compared",
 		Severity: Note,

@@ -2,6 +2,7 @@ package finding
 
 // The findings about the requests of clients.
 
+// Verdict: harmless.
 var NodeClientRefused = define(Kind{
 	Code:     "node.client_refused",
 	Severity: Warning,

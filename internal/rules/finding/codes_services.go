@@ -4,6 +4,7 @@ import "time"
 
 // The findings of any service.
 var (
+	// Verdict: harmless.
 	ServiceStartStalled = define(Kind{
 		Code:     "service.start_stalled",
 		Severity: Error,
@@ -12,6 +13,7 @@ var (
 		Remedy: "Bring back what the service waits for; `millrace cluster status` shows missing brokers and leaders. The service's log has the " +
 			"cause. If its startup has failed, start it again.",
 	})
+	// Verdict: harmless.
 	ServiceRequestsTimeOut = define(Kind{
 		Code:     "service.requests_time_out",
 		Severity: Warning,
@@ -23,6 +25,7 @@ var (
 
 // The findings of a backup.
 var (
+	// Verdict: harmless.
 	BackupStalled = define(Kind{
 		Code:     "backup.stalled",
 		Severity: Error,
@@ -32,6 +35,7 @@ var (
 			"`millrace backup status {backup}` shows what can be restored.",
 		Alert: Alert{Name: "MillraceBackupOld", Pending: 5 * time.Minute, Metric: unwatchedBackup},
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	BackupUnrestorable = define(Kind{
 		Code:     "backup.unrestorable",
 		Severity: Error,
@@ -40,6 +44,7 @@ var (
 			"partitions are down, bring them back. Do not start a second backup. " +
 			"`millrace backup status {backup}` shows when a restore point is complete again.",
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	BackupDamaged = define(Kind{
 		Code:     "backup.damaged",
 		Severity: Warning,
@@ -47,6 +52,7 @@ var (
 		Remedy: "Check the store and its lifecycle rules. `millrace backup verify {backup}` names the earlier restore points that are affected. " +
 			"The finding clears an hour after the last repair.",
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	BackupMissedRecords = define(Kind{
 		Code:     "backup.missed_records",
 		Severity: Warning,
@@ -58,6 +64,7 @@ var (
 				"instance) (max_over_time(millrace_backup_missed_offsets_total[1w] offset 15m))",
 		},
 	})
+	// Verdict: harmless.
 	BackupNotExact = define(Kind{
 		Code:     "backup.not_exact",
 		Severity: Warning,
@@ -71,6 +78,7 @@ var (
 				`millrace_backup_last_point_timestamp_seconds{kind="exact"} > 300`,
 		},
 	})
+	// Verdict: harmless.
 	BackupIncomplete = define(Kind{
 		Code:     "backup.incomplete",
 		Severity: Warning,
@@ -86,6 +94,7 @@ var (
 
 // The findings of a mirror.
 var (
+	// Verdict: harmless.
 	MirrorStalled = define(Kind{
 		Code:     "mirror.stalled",
 		Severity: Error,
@@ -93,6 +102,7 @@ var (
 		Meaning:  "A replication flow copies nothing although the source has more records, cannot reach a cluster, or has a connector that does not run.",
 		Remedy:   "Bring back what the flow waits for; the mirror's log has the cause. `millrace mirror status FILE` shows how far behind it is.",
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	MirrorLostRecords = define(Kind{
 		Code:     "mirror.lost_records",
 		Severity: Warning,
@@ -100,6 +110,7 @@ var (
 		Remedy: "`millrace mirror status FILE` lists the offsets. If the source has deleted the records, raise the retention of its topics. " +
 			"The finding clears an hour after the mirror has found the last loss.",
 	})
+	// Verdict: harmless.
 	MirrorRegionsDiffer = define(Kind{
 		Code:     "mirror.regions_differ",
 		Severity: Warning,
@@ -107,6 +118,7 @@ var (
 		Meaning:  "The target of a flow is not ready for a failover: schemas, topic configurations, ACLs or retained records differ from the source.",
 		Remedy:   "`millrace mirror status FILE` lists the differences. Correct each in the region that is wrong.",
 	})
+	// Verdict: stops: The copy is withheld or paused, and the status says so.
 	MirrorTopicsHidden = define(Kind{
 		Code:     "mirror.topics_hidden",
 		Severity: Error,
@@ -118,6 +130,7 @@ var (
 
 // The findings of Connect.
 var (
+	// Verdict: harmless.
 	ConnectorFailed = define(Kind{
 		Code:     "connector.failed",
 		Severity: Error,
@@ -125,6 +138,7 @@ var (
 		Meaning:  "A connector or one of its tasks has failed, and restarts have not helped.",
 		Remedy:   "`millrace connect explain {connector}` shows the error. Remove its cause, and run `millrace connect restart {connector}`.",
 	})
+	// Verdict: harmless.
 	ConnectorStalled = define(Kind{
 		Code:     "connector.stalled",
 		Severity: Error,
@@ -132,12 +146,14 @@ var (
 		Meaning:  "A task is retrying, is unassigned, or is stalled while it has records or changes to process.",
 		Remedy:   "Bring back what the task waits for. `millrace connect explain {connector}` shows the cause.",
 	})
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	ConnectorMissedRecords = define(Kind{
 		Code:     "connector.missed_records",
 		Severity: Warning,
 		Meaning:  "The cluster has deleted records before a sink read them.",
 		Remedy:   "Raise the retention of the topics, or give the sink more tasks. The finding clears an hour after the last loss.",
 	})
+	// Verdict: harmless.
 	ConnectorNeedsAttention = define(Kind{
 		Code:     "connector.needs_attention",
 		Severity: Warning,
@@ -145,12 +161,14 @@ var (
 		Meaning:  "A connector reports a problem in the external system, such as a table whose changes are not captured.",
 		Remedy:   "Do what `millrace connect explain {connector}` says.",
 	})
+	// Verdict: harmless.
 	ConnectorViewStale = define(Kind{
 		Code:     "connector.view_stale",
 		Severity: Error,
 		Meaning:  "A materialized view has missed three refreshes, so its topic has an older result.",
 		Remedy:   "`millrace view status {connector}` shows why the last refresh wrote nothing, and the remedy.",
 	})
+	// Verdict: harmless.
 	CaptureLogAtRisk = define(Kind{
 		Code:     "capture.log_at_risk",
 		Severity: Error,
@@ -159,6 +177,7 @@ var (
 		Remedy: "Get the connector running, or raise binlog_expire_logs_seconds. `millrace connect explain {connector}` shows its state, and how " +
 			"to recover after a loss.",
 	})
+	// Verdict: harmless.
 	CaptureSlotGrows = define(Kind{
 		Code:     "capture.slot_grows",
 		Severity: Warning,
@@ -170,6 +189,7 @@ var (
 			Metric: "kafka_connect_capture_slot_retained_bytes > 5e9",
 		},
 	})
+	// Verdict: harmless.
 	CaptureSlotAtRisk = define(Kind{
 		Code:     "capture.slot_at_risk",
 		Severity: Error,
@@ -187,6 +207,7 @@ var (
 
 // The findings of a schema registry.
 var (
+	// Verdict: harmless.
 	RegistryStalled = define(Kind{
 		Code:     "registry.stalled",
 		Severity: Error,
@@ -195,6 +216,7 @@ var (
 		Remedy: "Keep the registry running, and bring back what it waits for. If its topic was deleted, run " +
 			"`millrace topic create {registry} --partitions 1 --config cleanup.policy=compact`; the registry writes its schemas back.",
 	})
+	// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 	RegistryUnreadableSchema = define(Kind{
 		Code:     "registry.unreadable_schema",
 		Severity: Warning,

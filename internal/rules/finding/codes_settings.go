@@ -1,6 +1,7 @@
 package finding
 
 // NodeSettingOverridden is the finding of a value in a properties file that has no effect, because the cluster's metadata has another.
+// Verdict: harmless.
 var NodeSettingOverridden = define(Kind{
 	Code:     "node.setting_overridden",
 	Severity: Warning,

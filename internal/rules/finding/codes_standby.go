@@ -5,6 +5,7 @@ import (
 )
 
 // LinkStandbyNotReady is raised only by links in standby mode.
+// Verdict: harmless.
 var LinkStandbyNotReady = define(Kind{
 	Code:     "link.standby_not_ready",
 	Severity: Warning,
@@ -14,6 +15,7 @@ var LinkStandbyNotReady = define(Kind{
 })
 
 // LinkUnverified announces what the checks of a later promotion cannot decide.
+// Verdict: harmless.
 var LinkUnverified = define(Kind{
 	Code:     "link.unverified",
 	Severity: Note,
@@ -23,6 +25,7 @@ var LinkUnverified = define(Kind{
 })
 
 // ConnectorPositionAhead is raised by the coordinator of a link, because a worker cannot tell that records are missing.
+// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 var ConnectorPositionAhead = define(Kind{
 	Code:     "connector.position_ahead",
 	Severity: Warning,

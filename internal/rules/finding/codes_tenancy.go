@@ -2,6 +2,7 @@ package finding
 
 // The findings about a cluster that several teams share.
 var (
+	// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without authentication.
 	ConnectInheritsCredentials = define(Kind{
 		Code:     "connect.inherits_credentials",
 		Severity: Warning,
@@ -10,12 +11,14 @@ var (
 		Remedy: "Give each connector its credentials, and set connector.client.credentials.inherit=false in the worker's file. " +
 			"Set it to true if connectors are meant to act as the worker.",
 	})
+	// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without authentication.
 	ConnectUnsignedRequests = define(Kind{
 		Code:     "connect.unsigned_requests",
 		Severity: Warning,
 		Meaning:  "A worker's REST API requires authentication, but anyone who reaches it can write task configurations, because workers do not sign them.",
 		Remedy:   "Set connect.protocol=sessioned on all workers of the group.",
 	})
+	// Verdict: exception: A listener keeps its address, because loopback would cut its clients off while local probes pass.
 	AccessWildcardACL = define(Kind{
 		Code:     "access.wildcard_acl",
 		Severity: Warning,
@@ -23,6 +26,7 @@ var (
 			"secrets. It is a note if the ACL names one user and all topics or groups.",
 		Remedy: "Replace the ACL with ACLs for single users and prefixes, unless it belongs to a backup or a standby, which must read all topics.",
 	})
+	// Verdict: harmless.
 	TopicPolicyViolated = define(Kind{
 		Code:        "topic.policy_violated",
 		Severity:    Warning,
@@ -30,6 +34,7 @@ var (
 		Remedy:      "Change the topic or the policy. The topic keeps working meanwhile.",
 		OnlyClients: true,
 	})
+	// Verdict: harmless.
 	TopicNoRegistry = define(Kind{
 		Code:        "topic.no_registry",
 		Severity:    Error,

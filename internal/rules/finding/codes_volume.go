@@ -3,6 +3,7 @@ package finding
 import "time"
 
 // DiskSaturated is the finding of a volume at its limit. DiskSlow is about rare long fsyncs, which an idle disk can have too.
+// Verdict: harmless.
 var DiskSaturated = define(Kind{
 	Code:     "disk.saturated",
 	Severity: Warning,

@@ -151,6 +151,7 @@ func (w *writer) beginCopies(ctx context.Context) {
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			w.Log.Warn("the backup of a partition cannot continue from its last offset, and starts again at the log start offset "+
 				"(missed is the number of offsets in between that were not backed up)",
 				"partition", p.name().String(), "reason", old.err, "missed", missed)
@@ -183,6 +184,7 @@ func (p *partition) purgedBelow(start int64, groups func() []format.Group) bool 
 func (w *writer) noteStart(p *partition, groupsErr error) {
 	start := p.current.First
 	if p.origin == afterDamage && start > p.copiedTo {
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		w.Log.Warn("the source has deleted records that are not in the backup: retention or DeleteRecords removed them before they "+
 			"were backed up; raise the topic's retention", "partition", p.name().String(), "missed", start-p.copiedTo)
 		w.noteGap(p, start-p.copiedTo, groupsErr)
@@ -190,6 +192,7 @@ func (w *writer) noteStart(p *partition, groupsErr error) {
 	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked {
 		return
 	}
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	w.Log.Warn("the first records of a new partition are not in the backup, because they were deleted before the backup found the partition",
 		"partition", p.name().String(), "start", start)
 	if p.origin == added {

@@ -227,6 +227,7 @@ func (w *writer) insist(ctx context.Context, request func() error) error {
 		if !store.Temporary(err) || format.Unavailable(err) || w.Once && try == onceTries {
 			return err
 		}
+		// Verdict: harmless.
 		w.Log.Warn("a request to the backup's object store failed; retrying", "error", err)
 		if err := backoff.Wait(ctx); err != nil {
 			return err

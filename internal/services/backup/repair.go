@@ -118,6 +118,7 @@ func (w *writer) repaired(cause error, how string) {
 	w.repairs++
 	w.repairing = true
 	w.Metrics.repairs.Add(1)
+	// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 	w.Log.Warn("the backup's object store has lost or damaged an object; "+how, "error", cause)
 	w.Watchdog.repaired(cause, how)
 }

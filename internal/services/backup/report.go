@@ -80,6 +80,7 @@ func (w *writer) report(p *format.Point) {
 	}
 	for _, warning := range p.Warnings {
 		if !slices.Contains(w.last.Warnings, warning) {
+			// Verdict: harmless.
 			w.Log.Warn(warning)
 		}
 	}

@@ -122,6 +122,7 @@ func runSenior(ctx context.Context, o Options, run func(*writer) error) error {
 		} else if !senior {
 			return fmt.Errorf("%w; that one started first, and continues", err)
 		}
+		// Verdict: harmless.
 		w.Log.Warn("a second backup process has written to this location; this one continues, and the other one exits", "error", err)
 		o = w.Options
 		o.Existing, o.Narrow, o.RenewNow = true, true, nil

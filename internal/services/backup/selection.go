@@ -32,6 +32,7 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 		switch deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID }); {
 		case deleted || w.patterns.selects(t.Name):
 		case !w.Narrow && w.patterns.onlyFormerly(t.Name):
+			// Verdict: setting --topics --exclude: The user has changed what the backup has.
 			w.Log.Warn("--topics no longer matches a topic in this backup, because a dot in a name now matches only a dot. The topic is "+
 				"still backed up. Add its name to --topics to keep it, or use --narrow to stop backing it up", "topic", t.Name)
 			w.Topics = append(slices.Clip(w.Topics), t.Name)
@@ -47,6 +48,7 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 			"name another location for this run, or give --narrow to end their backup", w.Store, kafka.SomeOf(names))
 	}
 	if len(names) > 0 {
+		// Verdict: setting --topics --exclude: The user has changed what the backup has.
 		w.Log.Warn("some topics are no longer backed up, because --topics or --exclude now leaves them out. Their records leave the "+
 			"backup when the older restore points expire. If that is not intended, correct those flags",
 			"topics", kafka.SomeOf(names))

@@ -62,6 +62,7 @@ func (w *writer) keepUp(ctx context.Context) {
 func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string) {
 	inv, s, err := w.inspect(ctx)
 	if err != nil {
+		// Verdict: harmless.
 		w.failed(ctx, "the backup's store could not be inspected", err)
 		return nil, []string{"the backup cannot be read back: " + err.Error()}
 	}
@@ -83,6 +84,7 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 			"`millrace backup expire` with credentials that have it",
 			"error", err)
 	case err != nil:
+		// Verdict: harmless.
 		w.failed(ctx, "old points could not be expired", err)
 		obstacles = []string{err.Error()}
 	default:
@@ -170,6 +172,7 @@ func (w *writer) keepProving(ctx context.Context) {
 		}
 		err := w.prove(ctx)
 		if err != nil {
+			// Verdict: harmless.
 			w.failed(ctx, "the newest point could not be read for its proof", err)
 		}
 		w.Watchdog.proved(err)

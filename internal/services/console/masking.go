@@ -34,6 +34,7 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 			mu.Lock()
 			defer mu.Unlock()
 			for _, u := range fields.Unmatched(records) {
+				// Verdict: harmless: A mask of the user's matches nothing, which may be a mistake in its name.
 				c.cfg.Log.Warn("a field of a mask has matched in no record so far, so the console may show sensitive data unmasked; "+
 					"check the field's spelling and path", "mask", u.Mask, "field", u.Text, "topic", topic, "records", u.Records)
 			}
@@ -77,6 +78,7 @@ func (c *Console) checkMasks(topics []string) {
 		return
 	}
 	for _, u := range c.site.policy.Current(c.cfg.Log).UnmatchedTopics(c.id, topics) {
+		// Verdict: harmless: A mask of the user's matches nothing, which may be a mistake in its name.
 		c.cfg.Log.Warn("a topic pattern of a mask matches no topic of a cluster, so the console may show sensitive data unmasked; "+
 			"check its spelling", "mask", u.Mask, "topics", u.Text, "cluster", c.id)
 	}

@@ -137,6 +137,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	p := c.problem(err)
 	if p.status >= http.StatusInternalServerError {
+		// Verdict: harmless.
 		c.cfg.Log.Warn("an HTTP request to the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
 	if p.status == http.StatusServiceUnavailable {
@@ -148,6 +149,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 func (c *Console) respond(w http.ResponseWriter, r *http.Request, status int, response any) {
 	text, err := httpserver.Encode(response)
 	if err != nil {
+		// Verdict: harmless.
 		c.cfg.Log.Error("cannot encode an HTTP response of the console", "path", r.URL.Path, "err", err)
 		http.Error(w, "the answer cannot be written", http.StatusInternalServerError)
 		return

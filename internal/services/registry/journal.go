@@ -151,9 +151,11 @@ func (j *journal) read(ctx context.Context) {
 			case n.Kind == live.Replaced:
 				j.beginAgain(true)
 			case n.Kind == live.Failing && errors.Is(n.Err, kerr.UnknownTopicID) && j.position() > 0:
+				// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 				j.log.Error("the registry's schemas topic was deleted, and the schemas are only in memory; keep the registry running, "+
 					"and it writes them back when the topic is created again with cleanup.policy=compact", "topic", n.Topic)
 			case n.Kind == live.Failing && !kerr.IsRetriable(n.Err):
+				// Verdict: harmless.
 				j.log.Warn("cannot read the schemas topic; will retry", "topic", n.Topic, "err", n.Err)
 			}
 		}
@@ -174,6 +176,7 @@ func (j *journal) apply(records []*kgo.Record) {
 		err := j.machine.Apply(r)
 		j.noteKey(r, errors.Is(err, state.ErrFenced))
 		if err != nil {
+			// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 			j.log.Warn("skipping an invalid record of the schemas topic", "offset", record.Offset, "err", err)
 			if r.Leader.Instance == j.mine {
 				j.refused[record.Offset] = err
@@ -366,6 +369,7 @@ func (j *journal) repairBatch(ctx context.Context, term state.Leader) (repaired 
 func (j *journal) repairFitting(ctx context.Context, records []state.Record) error {
 	for _, r := range records {
 		if err := j.append(ctx, []state.Record{r}); errors.Is(err, kerr.MessageTooLarge) {
+			// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 			j.log.Error("cannot overwrite a stale record that a former registry leader wrote to the schemas topic after it lost the "+
 				"leadership, so compaction may keep it in place of the valid record with that key", "key", string(r.Key), "err", err)
 		} else if err != nil {

@@ -257,6 +257,7 @@ func (r *Registry) respond(w http.ResponseWriter, request *http.Request, respons
 	if err != nil {
 		var apiErr *apiError
 		if !errors.As(err, &apiErr) {
+			// Verdict: harmless.
 			r.cfg.Log.Error("an HTTP request to the schema registry failed", "method", request.Method, "path", request.URL.Path, "err", err)
 			apiErr = errStore.with("%v", err)
 		}
@@ -273,6 +274,7 @@ func (r *Registry) respond(w http.ResponseWriter, request *http.Request, respons
 		return
 	}
 	if err := httpserver.WriteJSON(w, status, response); err != nil {
+		// Verdict: harmless.
 		r.cfg.Log.Error("cannot encode an HTTP response", "err", err)
 	}
 }

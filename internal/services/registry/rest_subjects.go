@@ -90,6 +90,7 @@ func (r *Registry) warnOfIndexes(c *call, v *state.Version) {
 	}
 	parsed, _ := r.schemas.parse(c.s, v.Subject, &v.Schema, parseOptions{}) // without a result there is nothing to warn of
 	if file, parses := parsed.(*protobuf.Schema); parses && file.FirstAmbiguous() != "" {
+		// Verdict: stops: A reader refuses a record whose message index is ambiguous.
 		r.cfg.Log.Warn("a Protobuf schema has a map before nested messages. Serializers differ in whether a map counts in a record's "+
 			"message index, so a record can be decoded as the wrong message type; "+
 			"declare nested messages before maps, or use top-level messages as records",

@@ -85,6 +85,7 @@ func (r *Registry) restore(ctx context.Context) error {
 		return fmt.Errorf("writing back the schemas of the deleted topic: %w", err)
 	}
 	for _, v := range displaced {
+		// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 		j.log.Error("a schema could not be restored after the schemas topic was deleted and recreated, because another schema now has "+
 			"its id or version. If the schema is still needed, register it again with the text in this log line",
 			"subject", v.Subject, "version", v.Version, "id", v.ID, "schema", v.Text)
@@ -95,9 +96,11 @@ func (r *Registry) restore(ctx context.Context) error {
 		j.snapshot.Store(machine.Snapshot())
 	}
 	j.mu.Unlock()
+	// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 	j.log.Warn("the schemas topic was deleted and recreated. The registry now uses the new topic, and has written back any of its "+
 		"in-memory schemas that it could restore", "topic", j.topic, "records written back", len(records))
 	if _, err := prepare(ctx, &r.cfg); err != nil {
+		// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 		j.log.Error("the recreated schemas topic failed the registry's startup check, so the next start of the registry may fail; see "+
 			"the error, and check the topic's configuration",
 			"topic", j.topic, "err", err)

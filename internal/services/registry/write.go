@@ -43,6 +43,7 @@ func (r *Registry) write(ctx context.Context) {
 		defer cancel()
 		err := r.restore(ctx)
 		if err != nil && again == nil && !errors.Is(err, state.ErrFenced) {
+			// Verdict: elsewhere: Another client has written, deleted or recreated what the registry stores.
 			r.cfg.Log.Error("the schemas are only in memory, because they cannot be written back to the recreated schemas topic; keep "+
 				"the registry running while it retries", "topic", r.cfg.Topic, "err", err)
 		}

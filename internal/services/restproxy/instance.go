@@ -82,6 +82,7 @@ func (i *instance) show(consumer *live.Consumer, joined *subscription) {
 
 func (i *instance) warn(notices []live.Notice) {
 	for _, n := range notices {
+		// Verdict: harmless.
 		i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
 	}
 }

@@ -282,6 +282,7 @@ func (p *Proxy) respond(w http.ResponseWriter, r *http.Request, response any, er
 		}
 		apiErr := problem(err)
 		if response, status = apiErr, apiErr.status; status >= http.StatusInternalServerError {
+			// Verdict: harmless.
 			p.cfg.Log.Warn("an HTTP request to the REST proxy failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		}
 		if status == http.StatusServiceUnavailable {
@@ -303,6 +304,7 @@ func (p *Proxy) respond(w http.ResponseWriter, r *http.Request, response any, er
 	}
 	text, err := httpserver.Encode(response)
 	if err != nil {
+		// Verdict: harmless.
 		p.cfg.Log.Error("cannot encode an HTTP response", "path", r.URL.Path, "err", err)
 		http.Error(w, "the answer cannot be written", http.StatusInternalServerError)
 		return

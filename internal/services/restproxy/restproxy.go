@@ -155,6 +155,7 @@ func (p *Proxy) open() error {
 		p.client.Close()
 		return err
 	}
+	// Verdict: harmless.
 	p.writer = p.writer.For(live.Owner{Notify: func(n live.Notice) { cfg.Log.Warn(n.String()) }})
 	p.api = p.routes()
 	return nil

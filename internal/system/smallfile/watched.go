@@ -128,6 +128,7 @@ func (w *Watched[T]) Current(log *slog.Logger) T {
 	files := strings.Join(w.paths, ", ")
 	if err != nil {
 		if !version.Equal(s.refused) {
+			// Verdict: harmless.
 			log.Error("a changed file cannot be used; its last valid content still applies until you correct it", "file", files, "err", err)
 		}
 		w.state.Store(&watchedState[T]{value: s.value, version: s.version, refused: version, refusedAt: time.Now()})

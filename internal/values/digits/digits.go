@@ -150,6 +150,7 @@ func (w *Watch) CheckValue(r *connect.SinkRecord) {
 			w.reported = map[[2]string]bool{}
 		}
 		w.reported[[2]string{topic, name}] = true
+		// Verdict: exception: A value that is finer than the column, the type or the unit which the user has chosen is cut, with a finding.
 		w.Task.ReportLoss(connect.Loss{Subject: topic, Cause: "digits " + name, Expected: p.isTime, Text: fmt.Sprintf(
 			"The field %s of %s has values with more than %s, which is all that the sink keeps. "+
 				"To keep all digits, make the field a string with the Cast transform.", name, topic, p.kept)})

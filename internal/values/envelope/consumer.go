@@ -68,6 +68,7 @@ func LacksCascades(r *connect.Record) bool {
 // DroppedTruncation describes a truncate event that did not take effect. It has the time, so that a verification that began earlier does
 // not clear it.
 func DroppedTruncation(who, topic string) connect.Loss {
+	// Verdict: setting skipped.operations: The user has asked for truncate events, and a transform or a sink cannot apply them. Rows are kept.
 	return connect.Loss{Subject: topic, Cause: "truncated", Text: fmt.Sprintf("%s has dropped a truncate event of %s at %s, "+
 		"so copies keep rows that the source has removed. Empty each copy, and run `millrace capture copy`. For a JDBC sink without "+
 		"the transform Sql, `millrace capture verify --repair` is enough.", who, topic, time.Now().UTC().Format(time.RFC3339))}
@@ -87,6 +88,7 @@ func MarkResent(chunk []connect.SourceRecord) {
 func CheckAppended(task *connect.SinkContext, r *connect.SinkRecord) {
 	if slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Key == resentHeader }) {
 		topic := r.Mark.TopicPartition().Topic
+		// Verdict: setting schema.change.handling.mode: The user has asked for snapshots after DDL, which repeat rows.
 		task.ReportLoss(connect.Loss{Subject: topic, Cause: "resent", Text: "The source has sent the rows of " + topic + " again after " +
 			"a schema change. This sink appends, so it may have them twice. Remove the duplicates; " +
 			"schema.change.handling.mode=warn on the source prevents further ones.", Expected: true})

@@ -175,6 +175,7 @@ func (f *Frame) KeyOf(t Table) (names []string, err error) {
 		return names, nil
 	}
 	if len(wanted) > 0 {
+		// Verdict: setting message.key.columns: It names no column of this table.
 		f.log.Warn("message.key.columns names no column of the table; its primary key applies", "table", t.id())
 	}
 	return t.Key, nil

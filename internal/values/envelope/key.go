@@ -23,6 +23,7 @@ func (w *Writer) oldKey(before Row) connect.Datum {
 	}
 	if !w.warnedOfKey && !slices.Contains(w.frame.skipped, opDelete) {
 		w.warnedOfKey = true // an outbox deletes each of its rows
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		w.frame.log.Warn("deletions have null in their key, because the database does not log all key columns of a deleted row; "+
 			"sinks cannot find the rows to delete, and keep them; "+w.wholeRows, "table", w.id)
 	}

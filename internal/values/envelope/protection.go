@@ -118,5 +118,6 @@ func (w *Writer) Withheld() []string { return w.withheld }
 
 func (w *Writer) warnOfFormerName(c *Column) {
 	w.withheld = append(w.withheld, c.Name)
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
 	w.frame.log.Warn(FormerNameWarning, "table", w.id, "column", c.Name, "former", strings.Join(c.Former, ", "))
 }

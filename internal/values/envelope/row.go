@@ -30,11 +30,14 @@ type Caution string
 func (c Caution) Error() string { return string(c) }
 
 // ErrZeroDate is the Caution for MySQL's usual way to store no date. Where the record can have null, it raises only a note.
+// Verdict: harmless: A zero date is MySQL's way to store no date, and null says the same.
 const ErrZeroDate = Caution("a zero date is captured as null")
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errReplacedZeroDate = Caution("a zero date in a NOT NULL column is captured as the default or 1970-01-01, so sinks stop at it; " +
 	"let the column allow NULL, or give the sinks lost.values.handling.mode=write")
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errUnknownType = Caution("a column of an unknown type has a value, which the change event lacks, so sinks stop at it. " +
 	"Set include.unknown.datatypes=true to capture it as bytes. To leave it out, add it to column.exclude.list, or set that to false")
 
@@ -92,6 +95,7 @@ func (w *Writer) noteZeroDate(at int) {
 	w.noted = append(w.noted, at)
 	name := w.columns[at].Name
 	if w.frame.ReportLoss != nil {
+		// Verdict: harmless: A zero date is MySQL's way to store no date, and null says the same.
 		w.frame.ReportLoss(connect.Loss{Subject: w.id, Cause: "zero date " + name, Expected: true,
 			Text: fmt.Sprintf("In the column %s of %s, %s.", name, w.id, ErrZeroDate)})
 	}
@@ -105,6 +109,7 @@ func (w *Writer) report(cells []Cell, at int, err error) error {
 			w.noteZeroDate(at)
 		} else if !slices.Contains(w.cautioned, at) {
 			w.cautioned = append(w.cautioned, at)
+			// Verdict: stops: The record names the column in a header, and sinks stop at it.
 			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name, "key", w.KeyText(cells))
 		}
 		return nil
@@ -115,12 +120,14 @@ func (w *Writer) report(cells []Cell, at int, err error) error {
 	}
 	w.lost = append(w.lost, c.Name)
 	if cells[at].Unchanged {
+		// Verdict: stops: The record names the column in a header, and sinks stop at it.
 		w.frame.log.Warn("an update lacks a large value (TOAST) that it did not change, so a sink stops at it unless it keeps its stored "+
 			"value. The WAL omits the value, and the column's type has no placeholder for it. To send the value again, snapshot the table with "+
 			"`millrace capture copy`. Advice for this table: "+w.wholeRows,
 			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}
+	// Verdict: stops: The record names the column in a header, and sinks stop at it.
 	w.frame.log.Warn("a value cannot be converted, so the change event is sent without the value of this column, and sinks stop at it",
 		"table", w.id, "column", c.Name, "key", key, "error", err)
 	return nil

@@ -148,6 +148,7 @@ func (w *Writer) projectValue(t Table) error {
 			}
 			w.value.fields = append(w.value.fields, f)
 		case ok && c.TypeName != "":
+			// Verdict: stops: The record names the column in a header, and sinks stop at it.
 			w.frame.log.Warn("leaving out a column of an unknown type; include.unknown.datatypes=true captures it as bytes",
 				"table", w.id, "column", c.Name, "type", c.TypeName)
 			if t.WantsUnknown && !w.frame.ProtectsAny(slices.Concat([]string{w.id + "." + c.Name}, c.Related, c.Former)...) {

@@ -45,6 +45,8 @@ func Check(task *connect.SinkContext, r *connect.SinkRecord, written []byte, use
 	}
 	if Replaced(written, r.Value.Value) {
 		topic := r.Mark.TopicPartition().Topic
+		// Verdict: exception: One stray byte would stop a stream of logs. StringConverter replaces it only for Pipeline, or if its setting
+		// says so.
 		task.ReportLoss(connect.Loss{Subject: topic, Cause: "invalid UTF-8", Text: "Records of " + topic + " have strings that are " +
 			"not valid UTF-8, and the sink has replaced the invalid bytes by U+FFFD. Have the producer write UTF-8, or bytes."})
 	}

@@ -49,8 +49,10 @@ func (w *Watch) Check(records []connect.SinkRecord) {
 		if path := w.find(r.Value.Value); path != "" {
 			w.next[topic] = now.Add(warningPause)
 			args := []any{"record", r.Mark.String(), "field", path[1:]}
+			// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 			w.task.Log.Warn(text, args...)
 			w.task.Event(text, args...)
+			// Verdict: elsewhere: Kafka has deleted the records, or their producer has changed or left out something.
 			w.task.ReportLoss(connect.Loss{Subject: topic, Cause: "placeholder", Text: "The sink has stored placeholders for large values " +
 				"that change events of " + topic + " lack; " + Advice + "."})
 		}

@@ -130,6 +130,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
 			if creation.refused.shouldLog(err.Error(), time.Now()) {
+				// Verdict: harmless.
 				t.o.Log.Warn("an internal topic could not be created; will retry at the next client request. Check that the active "+
 					"controller is reachable", logged.InternalTopicNotCreated, "topic", topic.name, "err", err)
 			}
@@ -140,6 +141,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 			case kafka.None:
 				t.o.Log.Info("created the "+topic.what, "topic", topic.name, "partitions", one.NumPartitions, "replicas", one.ReplicationFactor)
 				if int64(replicas) < wanted {
+					// Verdict: harmless.
 					t.o.Log.Warn("an internal topic has fewer replicas than its configured replication factor, because there are too "+
 						"few brokers; when more join, the balancer adds replicas unless balance.mode is off",
 						"topic", topic.name, "setting", topic.prefix+"replication.factor", "wanted", wanted, "replicas", replicas)
@@ -153,6 +155,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 				if !creation.refused.shouldLog(message, time.Now()) {
 					continue
 				}
+				// Verdict: harmless.
 				t.o.Log.Error("an internal topic could not be created; is "+topic.prefix+"replication.factor larger than the number of brokers?",
 					logged.InternalTopicRefused, "topic", topic.name, "replicas", one.ReplicationFactor, "err", message)
 			}

@@ -126,6 +126,7 @@ func (r *reach) sawMetadata(c *listener.Conn, clientID, advertised string) {
 	if waited := now.Sub(seen.first); seen.requests >= reachMinRequests && waited >= reachAfter {
 		delete(r.waiting, v)
 		r.settled.add(v)
+		// Verdict: harmless.
 		r.log.Warn("a client asks for metadata again and again but never connects to the advertised address, which is in the attribute "+
 			"`told`. Check that the client can resolve and reach that address, or correct advertised.listeners", logged.AdvertisedAddressUnused,
 			"client", host(c.Remote), "client id", clientID, "told", advertised, "for", waited.Round(time.Second))

@@ -231,6 +231,7 @@ func blocking[M any, P interface {
 // failOnPanic is deferred by a goroutine that runs a request, so that a panic costs the connection and not the node.
 func (t *Table) failOnPanic(r *listener.Request) {
 	if p := recover(); p != nil {
+		// Verdict: harmless.
 		t.o.Log.Error("a request ended in a panic; its connection is closed. Report this as a bug", logged.RequestPanicked,
 			"api", r.Header.Key, "version", r.Header.Version, "panic", p)
 		r.Fail(fmt.Errorf("%s version %d ended in a panic: %v", r.Header.Key, r.Header.Version, p))

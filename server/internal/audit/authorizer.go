@@ -42,6 +42,7 @@ func NewAuthorizer(static map[string]string, log *slog.Logger) (*Authorizer, err
 		return nil, fmt.Errorf("%s is true, which needs an audit topic: set %s", auth.LearningKey, auth.AuditKey)
 	}
 	if a.learning {
+		// Verdict: setting authorizer.learning: The user has turned the enforcement of ACLs off.
 		log.Warn("ACLs are not enforced, because authorizer.learning is set: everything is allowed, to learn what clients do from "+
 			"the audit log. Unset it to enforce the ACLs", logged.AuthorizerLearning, "setting", auth.LearningKey)
 	}

@@ -117,6 +117,8 @@ func (n *notes) logUnwritten(log *slog.Logger) {
 		}
 	}
 	if missing > 0 {
+		// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+		// themselves stay.
 		log.Warn("the audit log lacks authorization decisions made during shutdown, because the audit topic did not accept them in "+
 			"time; no action can recover them", "topic", n.topic, "missing", missing)
 	}

@@ -69,9 +69,13 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	settle := func(batch []byte, records int) bool {
 		err := write(batch)
 		if code, is := errors.AsType[kafka.ErrorCode](err); is && !code.Retriable() {
+			// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+			// themselves stay.
 			w.Log.Error("cannot write authorization decisions to the audit log, so they are lost; check the configuration of the audit "+
 				"topic", logged.AuditWriteFailed, "topic", notes.topic, "decisions", records, "err", err)
 		} else if err != nil {
+			// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+			// themselves stay.
 			w.Log.Warn("the audit topic is unavailable, so authorization decisions are buffered; will retry. Check that its partitions "+
 				"have leaders and enough in-sync replicas", logged.AuditTopicUnavailable, "topic", notes.topic, "err", err)
 			return false
@@ -81,6 +85,8 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	due, dropped := notes.due(now, all)
 	defer notes.putBack(due)
 	if dropped > 0 {
+		// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+		// themselves stay.
 		w.Log.Warn("authorization decisions were dropped from the audit log, because its buffer is full; check that the audit topic is "+
 			"available", logged.AuditDecisionsDropped, "missing", dropped)
 	}

@@ -256,6 +256,7 @@ func (b *Broker) handleResponse(response wire.Message, err error) {
 	case failure != nil:
 		b.o.Failed(failure)
 	case before == Running && (state == Recovering || state == Starting):
+		// Verdict: harmless.
 		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again; check its disks and "+
 			"its network to the active controller", "epoch", epoch)
 	}

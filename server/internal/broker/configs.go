@@ -103,6 +103,7 @@ func (c *Configs) value(topic, key string, layers []config.Layer) string {
 		if err == nil {
 			return value
 		}
+		// Verdict: harmless.
 		c.Log.Error("ignoring an invalid topic setting; correct it with kafka-configs",
 			logged.TopicSettingInvalid, "topic", topic, "setting", key, "err", err)
 		if kept, deletes := keeping[key]; deletes {

@@ -117,6 +117,7 @@ func assignmentRequest(pending map[kafka.TopicIDPartition]kafka.DirectoryID) (*w
 // DirFailed implements replica.Cluster: the next heartbeat, sent at once, tells the controller. A broker without a
 // directory left cannot serve, nor can one whose metadata log lies in the directory that failed, and the node stops.
 func (b *Broker) DirFailed(dir replica.Dir, remaining int, cause error) {
+	// Verdict: harmless.
 	b.log.Error("a log directory is offline, so its replicas are unavailable; repair the disk, and restart the node", logged.HasOwnFinding,
 		"dir", dir.Path, "remaining", remaining, "err", cause)
 	b.mu.Lock()
@@ -137,12 +138,15 @@ func (b *Broker) DirFailed(dir replica.Dir, remaining int, cause error) {
 func (b *Broker) SyncStalled(dir replica.Dir, stalled time.Duration) {
 	switch {
 	case !b.othersServe():
+		// Verdict: harmless.
 		b.log.Error("no other broker can take over the partitions of a log directory whose fsync is stalled; reads continue, and writes "+
 			"wait. Check the disk", logged.HasOwnFinding, "dir", dir.Path, "hanging", stalled)
 	case dir.ID == b.o.MetadataDir:
+		// Verdict: harmless.
 		b.log.Error("resigning all partition leaderships, because fsync is stalled; check the disk",
 			logged.HasOwnFinding, "dir", dir.Path, "hanging", stalled)
 	default:
+		// Verdict: harmless.
 		b.log.Error("resigning the partition leaderships of a log directory, because fsync is stalled; check the disk", logged.HasOwnFinding,
 			"dir", dir.Path, "hanging", stalled)
 	}
@@ -167,6 +171,7 @@ func (b *Broker) reportStalls() {
 
 // SyncResumed implements replica.Cluster.
 func (b *Broker) SyncResumed(dir replica.Dir, stalled time.Duration) {
+	// Verdict: harmless.
 	b.log.Warn("the stalled disk of a log directory has recovered", "dir", dir.Path, "after", stalled)
 	b.mu.Lock()
 	delete(b.stalls, dir.ID)

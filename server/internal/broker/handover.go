@@ -52,6 +52,7 @@ func (b *Broker) awaitFollowers(ctx context.Context) {
 	for reached := leaders.HandOverAll(); !reached(); {
 		select {
 		case <-ctx.Done():
+			// Verdict: harmless.
 			b.log.Warn("some followers are behind while this broker stops: the controlled shutdown has timed out waiting for the "+
 				"partitions that it leads to be replicated. Records that were acknowledged with acks=1 may be lost", "timeout", followersTimeout)
 			return

@@ -110,6 +110,7 @@ func (h *Hanging) Check(now time.Time) {
 		key := keyOf(t)
 		if !open[key].logged {
 			open[key] = sighting{since: open[key].since, logged: true}
+			// Verdict: harmless.
 			h.Log.Warn("a transaction hangs, and blocks read_committed consumers at this offset; confirm it with `millrace txn list "+
 				"--hanging`, and abort it with `millrace txn abort`",
 				"partition", t.Partition, "offset", t.FirstOffset, "producer", t.ProducerID, "epoch", t.Epoch, "last write", t.Last)

@@ -262,5 +262,6 @@ func (l *Log) correctEpochs(h *hotState, generation uint32, batchEpochs []EpochE
 	all.changed = true
 	h.epochs = all
 	l.lastEpoch.Store(all.latest())
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", l.tp, "dir", l.dir)
 }

@@ -58,6 +58,7 @@ func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, t
 // rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is about a bad batch (segment.IsBadBatch), the
 // indexes are still usable, and cover the batches as far as their headers can be followed. The caller holds mu.
 func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) error {
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
 	var badCRC error
 	err := seg.BeginIndexRebuild()
@@ -75,6 +76,8 @@ func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) err
 	}
 	h.noteUnsyncedIndexes(seg)
 	if err = cmp.Or(err, badCRC); err != nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Error("cannot rebuild the index of a segment; check the disk",
 			logged.IndexNotRebuilt, "partition", l.tp, "segment", seg.Base, "err", err)
 	}
@@ -208,6 +211,8 @@ func (l *Log) rebuildTxnIndex(h *hotState, seg *segment.Segment, below int64, ca
 	before = slices.DeleteFunc(before, func(t AbortedTxn) bool { return t.LastOffset >= below })
 	err := l.rebuildTxns(h, []*segment.Segment{seg}, below)
 	if after, _ := seg.Txns.All(); err != nil || !errors.Is(cause, segment.ErrTxnChecksum) || !slices.Equal(before, after) {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
 	}
 	return err

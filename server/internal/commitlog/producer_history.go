@@ -123,6 +123,8 @@ func (l *Log) checkWithHistory(h *hotState, b *record.Header, m txnMarker, a *Ap
 		err := loadEarlierBatches(h, p.firstKnownOffset(), window)
 		window = min(4*window, maxHistoryBytes)
 		if segment.IsBadBatch(err) { // a bad batch is reported when it is fetched
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because nearby batches in the "+
 				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check`", logged.DuplicateCheckImpossible,
 				"partition", l.tp, "producer", p.id, "err", err)

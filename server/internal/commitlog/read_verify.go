@@ -127,6 +127,7 @@ func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
 		}
 	}
 	l.setDamage(all, segs)
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Error("a log segment is corrupt: fetches of the affected offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
 		"is served. Check the disk, and run `millrace doctor`", logged.HasOwnFinding, "partition", l.tp, "err", d)
 }

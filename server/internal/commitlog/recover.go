@@ -67,6 +67,8 @@ func (l *Log) open(o *Options, now time.Time) error {
 		if s.durableFloor > end {
 			return &Damage{Partition: l.tp, From: end, To: s.durableFloor, File: h.active().Log.Path(), Position: h.active().Size(), Cause: errors.New("the log ends below its start offset")}
 		}
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Warn("the log end offset is below the log start offset; truncating the log fully to its start offset",
 			"partition", l.tp, "start", start, "end", end)
 		h.snapshots = dir.snapshots // remove them too: the marker of an open transaction in one may lie in the skipped offsets
@@ -271,6 +273,8 @@ func (l *Log) RefuseReadsOfHoles() bool {
 func (l *Log) refuseReadsOfHoles(h *hotState, found []error) {
 	if len(found) > 0 {
 		l.setDamage(found, h.segs)
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Error("log segments are missing: fetches of their offsets fail with CORRUPT_MESSAGE, and the rest of the partition is "+
 			"served. "+DamageAdvice, logged.HasOwnFinding,
 			"partition", l.tp, "dir", l.Dir(), "err", errors.Join(found...))
@@ -590,6 +594,8 @@ func (sc *recoveryScan) resolveEpochMismatch() ([]EpochEntry, bool) {
 	batchEpochs, fileIsWrong := compareEpochFileWithBatches(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
 	if fileIsWrong {
 		sc.h.epochs = epochCache{entries: batchEpochs, changed: true, saved: -1}
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		sc.log.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", sc.log.tp, "dir", sc.log.Dir())
 	}
 	return batchEpochs, fileIsWrong
@@ -640,6 +646,7 @@ func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 			return err
 		}
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("log recovery truncated incomplete writes at the end of a log, as is expected after a crash or a power loss; no "+
 		"action is needed", "partition", l.tp, "offset", r.Next,
 		"file", seg.Log.Path(), "position", r.Size, "bytes", r.FileSize-r.Size, "segments_behind", len(sc.segs)-1-i, "why", r.Bad)
@@ -803,6 +810,7 @@ func (l *Log) ResolveGap() error {
 	if compacted {
 		return nil
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("log recovery truncated incomplete writes at the end of a log, as is expected after a crash or a power loss; no "+
 		"action is needed", "partition", l.tp, "offset", d.from,
 		"file", d.seg.Log.Path(), "position", d.position, "why", d.cause)

@@ -26,6 +26,8 @@ func (l *Log) readEpochs(h *hotState, s recoveryScope) (file []EpochEntry, err e
 		return nil, err
 	}
 	if err != nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Warn("the leader epoch checkpoint cannot be read; rebuilding it", "partition", l.tp, "err", err)
 		entries = nil
 	}
@@ -220,6 +222,8 @@ func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now
 	}
 	switch err := l.replay(h, from, end, validUpTo); {
 	case s.clean && !known && isUnreadable(err): // the rest of the log is served, and a reader or the scrubber reports the batch
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
 			"retried batches may be duplicated; check the log with `millrace log check`",
 			logged.ProducerSnapshotMissing, "partition", l.tp, "err", err)
@@ -248,6 +252,8 @@ func (l *Log) restoreProducers(h *hotState, now time.Time) (from int64, err erro
 		if !errors.Is(err, ErrSnapshotCorrupt) {
 			return 0, ioError(fmt.Errorf("%s: %w", l.tp, err))
 		}
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.logger.Warn("deleting an invalid producer snapshot; the producer state is rebuilt from the log", "partition", l.tp, "err", err)
 		h.producers.close()
 		h.producers = l.newProducers()

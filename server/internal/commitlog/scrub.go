@@ -179,6 +179,8 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			if l.Err() != nil {
 				return err
 			}
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			l.logger.Error("a transaction index cannot be checked or rebuilt, so read_committed consumers may get wrong results; fix "+
 				"the cause, and run `millrace cluster verify`",
 				logged.TransactionIndexUnchecked, "partition", l.tp, "segment", seg.Base, "err", err)

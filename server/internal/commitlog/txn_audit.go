@@ -224,6 +224,7 @@ func (a *txnAudit) rebuild() error {
 		h.noteUnsyncedIndexes(a.seg)
 		return nil
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have received aborted "+
 		"records or missed committed ones. Check the disk", logged.TransactionIndexRebuilt,
 		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)

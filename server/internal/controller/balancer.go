@@ -177,6 +177,7 @@ func (c *Controller) endRound(r *balancerRound, now time.Time) (made *balance.De
 	}
 	s.lastOutcome, s.pausedUntil = r.outcome, now.Add(pauseFactor*now.Sub(r.startedAt))
 	if s.unreachableNote == "" && r.unreachableNote != "" {
+		// Verdict: harmless.
 		c.log.Warn(r.unreachableNote)
 	}
 	s.unreachableNote = r.unreachableNote

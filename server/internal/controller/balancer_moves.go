@@ -37,6 +37,7 @@ func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Deci
 		return made
 	}
 	if err := c.propose("a move of the balancer", records, nil); err != nil {
+		// Verdict: harmless.
 		c.log.Warn("the balancer could not begin its moves (replica reassignments); will retry. See `millrace cluster balance`",
 			logged.BalancerMovesNotStarted, "err", err)
 		return nil

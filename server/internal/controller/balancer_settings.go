@@ -123,6 +123,7 @@ func (v *view) initialBalanceModeRecords() []record {
 	file, inFile := v.static[BalanceModeKey]
 	if _, stored := v.image.Config(kafka.ResourceBroker, "")[BalanceModeKey]; stored {
 		if inFile && strings.TrimSpace(file) != mode.String() {
+			// Verdict: harmless.
 			v.log.Warn("the dynamic cluster-wide "+BalanceModeKey+" overrides the one in this node's file (server.properties); "+
 				"change it with `millrace cluster balance --mode`", logged.BalanceModeOverridden, "cluster", mode.String(), "file", file)
 		}

@@ -306,6 +306,7 @@ func (c *Controller) logMoves(r *balancerRound, made *balance.Decision) {
 				"partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes,
 				"why", move.Why.String())
 		case balance.Cancel:
+			// Verdict: harmless.
 			c.log.Warn("the balancer is cancelling a replica reassignment; the replica stays on its current broker. See `millrace "+
 				"cluster balance`", "partition", r.partitionOf(move.At), "why", move.Why.String())
 		case balance.Lead:

@@ -46,6 +46,7 @@ const (
 // (restored_dirs.go), unless it is the only replica of its partition. distrusted.go describes unclean.shutdown.trust.enable=false.
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
 	fail := func(err error) (decision, error) {
+		// Verdict: harmless.
 		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
 			"previous process has stopped", logged.RegistrationRejected, "broker", r.BrokerID, "reason", err)
 		return respond(&wire.BrokerRegistrationResponse{ErrorCode: kafka.CodeOf(err), BrokerEpoch: -1})

@@ -93,6 +93,7 @@ func (c *Controller) demote(l *activeState, now time.Time) {
 		d.idleOffset = v.image.Offset()
 	}
 	if err := c.propose("the leader is demoted", records, nil); err != nil {
+		// Verdict: harmless.
 		c.log.Warn("the leaderships of a demoted broker could not be moved; retrying", logged.DemotionFailed, "err", err)
 	}
 }

@@ -82,14 +82,18 @@ func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	case s.newProcessWaiting || !s.hadHeartbeat && c.formerLeader == kafka.NoNode: // normal after a restart of the whole cluster, so no warning is logged
 		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
 	case c.refusedConnections[broker]:
+		// Verdict: harmless.
 		c.log.Warn("fencing a broker whose port refuses connections; check whether its process is running", "broker", broker)
 	case silent >= c.sessionTimeout:
+		// Verdict: harmless.
 		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller within the session timeout; "+
 			"check its process and its network", "broker", broker, "timeout", c.sessionTimeout)
 	case !s.hadHeartbeat && broker == c.formerLeader:
+		// Verdict: harmless.
 		c.log.Warn("fencing a broker that stopped responding together with the previous active controller, which ran on the same node; "+
 			"check that node", "broker", broker)
 	default:
+		// Verdict: harmless.
 		c.log.Warn("fencing a broker that has sent no heartbeat since its connection closed; check its process and its network",
 			"broker", broker, "silent", silent.Round(time.Millisecond))
 	}

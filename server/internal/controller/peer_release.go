@@ -52,6 +52,7 @@ func (c *Controller) RefuseOldBroker(request wire.Message) wire.Message {
 			}
 		}
 		if err := checkPeerLevel(level); err != nil {
+			// Verdict: harmless.
 			c.log.Warn("the controller rejected a broker registration, because the broker's release is not supported", logged.RegistrationRejected,
 				"broker", r.BrokerID, "reason", err)
 			return &wire.BrokerRegistrationResponse{ErrorCode: kafka.UnsupportedVersion, BrokerEpoch: -1}

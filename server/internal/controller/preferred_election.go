@@ -31,6 +31,7 @@ func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
 		return
 	}
 	if err := c.propose("automatic preferred election", records, nil); err != nil {
+		// Verdict: harmless.
 		c.log.Warn("the preferred leader election failed; will retry", logged.PreferredElectionFailed, "err", err)
 		return
 	}
@@ -45,6 +46,7 @@ func (v *view) preferredLeaders(maxElections int) (records []record, requested i
 	skipped, reason := 0, ""
 	defer func() {
 		if skipped > 0 {
+			// Verdict: harmless.
 			v.log.Warn("preferred elections are skipped for some partitions, because the preferred replica's broker is configured "+
 				"differently from the current leader. Make the broker settings match, or move the leaders with kafka-leader-election",
 				logged.PreferredElectionSkipped, "partitions", skipped, "example", reason)

@@ -137,6 +137,8 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 		return nil
 	}
 	if r.PreviousBrokerEpoch == replication.UntrustedBrokerEpoch {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		v.log.Warn("a broker may have lost records: it has started without its metadata log, or with an earlier release after an "+
 			"unclean shutdown with unclean.shutdown.trust.enable=false. "+
 			"Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
@@ -145,6 +147,8 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 		return r.LogDirs
 	}
 	warn := func(evidence ...any) {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		v.log.Warn("a broker has started on an older copy of a log directory, such as a disk snapshot; its replicas leave the ISR and "+
 			"the eligible leader replicas (ELR). If a partition now has an empty ISR and ELR, start all brokers that host the "+
 			"partition, so that the replica with the longest log can be elected",
@@ -252,6 +256,8 @@ func (v *view) electLongestLogs(r *wire.BrokerHeartbeatRequest, response *wire.B
 		}
 	}
 	if len(records) > 0 {
+		// Verdict: exception: After all replicas have crashed, the election stays as it is, because each other rule loses acknowledged records
+		// too.
 		v.log.Warn("elected the longest logs in an unclean recovery, because these partitions had neither in-sync nor eligible leader "+
 			"replicas; records that only a replaced disk had are lost", logged.UncleanRecovery, "partitions", len(records))
 	}
@@ -277,6 +283,8 @@ func (v *view) replaceIncompleteLeaders(r *wire.BrokerHeartbeatRequest) (records
 		records = append(records, changed)
 	}
 	if len(records) > 0 {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		v.log.Warn("replacing partition leaders that lack records which an eligible follower has, as after a leader's disk was rolled "+
 			"back; that follower becomes the leader. Check the former leader's disk, unless it was restored on purpose",
 			"follower", r.BrokerID, "partitions", len(records))

@@ -37,6 +37,8 @@ func (v *view) raiseLeaderEpochs(r *wire.BrokerHeartbeatRequest) (records []reco
 		}
 	}
 	if len(records) > 0 {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		v.log.Warn("a broker's logs have later leader epochs than the metadata, as after a restore of the controllers from a backup; "+
 			"raising the leader epochs of these partitions. Check that recent topic and ACL changes still exist", logged.LeaderEpochsRaised,
 			"broker", r.BrokerID, "partitions", len(records))

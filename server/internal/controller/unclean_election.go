@@ -49,9 +49,11 @@ func (c *Controller) electUnclean(l *activeState, now time.Time) {
 	}
 	if len(records) > 0 {
 		if err := c.propose("unclean election", records, nil); err != nil {
+			// Verdict: harmless.
 			c.log.Warn("an unclean leader election failed; will retry", "err", err)
 			return
 		}
+		// Verdict: setting unclean.leader.election.enable: By default, a partition without an in-sync or eligible replica waits.
 		c.log.Warn("elected leaders uncleanly, from outside the ISR, because unclean.leader.election.enable was set to true; "+
 			"acknowledged records may be lost", "partitions", len(records))
 	}

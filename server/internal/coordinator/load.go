@@ -50,6 +50,7 @@ func (s *shard[M]) load() {
 		return
 	case vfs.IsOutOfFiles(err):
 		if s.openPause == 0 {
+			// Verdict: harmless.
 			s.runtime.o.Log.Warn("a coordinator has no file descriptor to load its partition of an internal topic, so its groups or "+
 				"transactions are unavailable; will retry. Raise ulimit -n",
 				"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
@@ -57,6 +58,7 @@ func (s *shard[M]) load() {
 		s.loadLater()
 		return
 	default:
+		// Verdict: harmless.
 		s.runtime.o.Log.Error("a coordinator could not load its partition of an internal topic, so its groups or transactions get "+
 			"NOT_COORDINATOR; check that log with `millrace log check`, or move the partition's leadership", logged.HasOwnFinding,
 			"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
@@ -198,6 +200,8 @@ func (s *shard[M]) replayBatch(b record.Batch, d *record.Decompressor, reader *w
 // a newer version wrote them, and a newer version will read them.
 func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire.CoordinatorReader) error {
 	if r.Key == nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		s.runtime.o.Log.Warn("skipping a record without a key in a coordinator's partition of an internal topic; check that no client "+
 			"produces to that topic", "partition", s.partition, "offset", r.Offset)
 		return nil
@@ -209,6 +213,8 @@ func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire
 		if !errors.As(err, &unknown) {
 			return err
 		}
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		s.runtime.o.Log.Warn("skipping a record of an unknown type in a coordinator's partition of an internal topic; a newer version "+
 			"may have written it", logged.CoordinatorRecordUnknown, "partition", s.partition, "offset", r.Offset, "type", unknown.Type)
 		return nil

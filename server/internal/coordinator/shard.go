@@ -102,6 +102,7 @@ func (s *shard[M]) checkFlights() {
 func (s *shard[M]) guard(f func()) (whole bool) {
 	defer func() {
 		if p := recover(); p != nil {
+			// Verdict: harmless.
 			s.runtime.o.Log.Error("a coordinator panicked; its partition is loaded again from the internal topic. Report this as a bug",
 				logged.CoordinatorPanicked, "partition", s.partition, "panic", p, "stack", string(debug.Stack()))
 			s.stop(kafka.NotCoordinator.Errorf("partition %d is being loaded again", s.partition))

@@ -299,6 +299,7 @@ func (s *shard[M]) append(bytes []byte, start int64, then []func(error)) error {
 	s.after = append(s.after, s.flights.began(f, err)...)
 	if err == nil && base != start {
 		// The log has another writer, so the offsets that were replayed are wrong. The log is read again.
+		// Verdict: harmless.
 		s.runtime.o.Log.Error("a coordinator's batch was appended at an unexpected offset of its internal topic, so it reloads the "+
 			"partition; check that no client produces to that topic",
 			logged.CoordinatorOffsetUnexpected, "partition", s.partition, "offset", base, "expected", start)

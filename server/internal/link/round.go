@@ -113,6 +113,7 @@ func (r *runner) publish(report *Report) {
 			report.Groups = before.Groups
 		}
 		if before.Problem == "" {
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			r.log.Warn("a cluster link cannot synchronize with its source cluster; see `millrace link status`", "err", report.Problem)
 		}
 	case before.Problem != "":
@@ -124,6 +125,7 @@ func (r *runner) publish(report *Report) {
 	}
 	for _, t := range report.Topics {
 		if t.Note != "" && t.Note != noted[t.Name] {
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			r.log.Warn("a cluster link cannot synchronize a topic; see `millrace link status`", "topic", t.Name, "reason", t.Note)
 		}
 	}

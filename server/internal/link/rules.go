@@ -126,6 +126,7 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step, began *met
 			r.log.Info("a cluster link has changed an ACL or a quota to match its source cluster", "change", text)
 		}
 		for _, text := range outcome.Refused {
+			// Verdict: stops: The copy is withheld or paused, and the status says so.
 			r.log.Warn("a link cannot copy an ACL or a quota from its source cluster; see `millrace link status`",
 				logged.LinkRuleNotCopied, "reason", text)
 		}

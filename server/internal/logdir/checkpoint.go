@@ -425,6 +425,7 @@ func (d *Dir) save(c *checkpoint, extraLogs []*Log, value func(l *Log) (offset i
 func (d *Dir) handleSaveError(c *checkpoint, err error) {
 	if isFull(err) || vfs.IsOutOfFiles(err) {
 		if !c.warned.Swap(true) {
+			// Verdict: harmless.
 			d.log.Warn("a checkpoint could not be written; the old one stays, and the write will be retried. Check the disk and its "+
 				"free space", logged.CheckpointNotWritten, "file", d.File(c.name), "err", err)
 		}
@@ -443,6 +444,8 @@ func (d *Dir) handleSaveError(c *checkpoint, err error) {
 func (d *Dir) readCheckpoint(name, consequence string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("ignoring an unreadable checkpoint file, "+name+"; "+consequence, "dir", d.Path, "file", d.File(name), "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}

@@ -169,6 +169,8 @@ func (d *Dir) saveCompactionBasesNow() error {
 func (d *Dir) loadCompactionBases() error {
 	text, err := readCheckedFile(d.fs, d.File(basisFile))
 	if errors.Is(err, errChecksum) {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("ignoring an unreadable checkpoint file, "+basisFile+"; followers of compacted partitions may be re-replicated",
 			"dir", d.Path, "file", d.File(basisFile), "err", err)
 		return nil
@@ -180,6 +182,8 @@ func (d *Dir) loadCompactionBases() error {
 	for line := range strings.Lines(string(text)) {
 		log, basis, ok := parseBasis(line)
 		if !ok {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Warn("ignoring a malformed line of a compaction checkpoint; no action is needed unless this repeats",
 				"file", d.File(basisFile), "line", line)
 			continue

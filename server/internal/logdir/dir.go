@@ -141,6 +141,7 @@ type Dir struct {
 func New(o Options) *Dir {
 	d := &Dir{Path: o.Path, host: o.Host, config: o.Config, fs: o.Handles.FS(), log: o.Log, handles: o.Handles, locked: o.Locked, createdAt: time.Now()}
 	d.handles.OnDescriptorShortage(func(err error) {
+		// Verdict: harmless.
 		d.log.Error("no file descriptor is left: operations that need one fail or wait, and no data is lost. Raise ulimit -n, or "+
 			"fs.file-max if the error is \"too many open files in system\"", logged.LogFileDescriptorsExhausted, "dir", d.Path, "err", err)
 	})
@@ -201,6 +202,7 @@ func (d *Dir) Fail(cause error) {
 		return
 	}
 	d.failure.Store(&cause)
+	// Verdict: harmless.
 	d.log.Error("log directory failed and is offline; its partitions are not available on this node until it is repaired and the node restarted",
 		logged.HasOwnFinding, "dir", d.Path, "err", cause)
 	d.host.Failed(cause)

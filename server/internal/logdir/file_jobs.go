@@ -189,6 +189,7 @@ func (d *Dir) create(l *Log, subdirectory string, config commitlog.Config) (log 
 // handleCreateError logs that the log could not be created. Unless the disk is just full, it also takes the directory offline.
 func (l *Log) handleCreateError(err error) {
 	d := l.dir
+	// Verdict: harmless.
 	d.log.Error("a replica could not be created and is offline; check the disk and the free space of its log directory", logged.HasOwnFinding,
 		"partition", l.name, "dir", d.Path, "err", err)
 	if !isFull(err) {

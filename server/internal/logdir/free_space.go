@@ -133,6 +133,7 @@ func (r *spaceMonitor) declareFull(free int64, err error) {
 		return
 	}
 	d := r.dir
+	// Verdict: harmless.
 	d.log.Error("disk full: writes to this log directory are refused until space is free; reads and deletion continue", logged.HasOwnFinding,
 		"dir", d.Path, "free", free, "margin", r.margin(), "err", err)
 	r.probeLater()
@@ -257,6 +258,7 @@ func (d *Dir) WithReserve(f func() error) error {
 	r.declareFull(0, err)
 	if !r.reserveReleased {
 		if giveErr := r.releaseReserve(); giveErr == nil {
+			// Verdict: harmless.
 			r.dir.log.Warn("a full log directory is using its reserved space (log.reserve.bytes); free some space", "dir", r.dir.Path)
 		}
 		r.probeLater()

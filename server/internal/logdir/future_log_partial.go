@@ -29,6 +29,8 @@ func (c *FutureLog) KeepAsStray() {
 	renamed, err := c.Records().CloseAndRename(commitlog.StrayDirName(c.from.name))
 	if c.check(err) == nil && renamed != "" {
 		d.sync.dirChanged()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn(keptCopyWarning, logged.StrayDirectory, "partition", c.from.name, "dir", renamed)
 	}
 }

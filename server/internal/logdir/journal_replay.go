@@ -57,6 +57,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, err
 	}
 	if bad > 0 {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		log.Warn("ignoring corrupt frames of the write-ahead journal during log recovery; if a partition loses flushed records as a "+
 			"result, a separate error names it. Check the disk", "dir", dir, "frames", bad)
 	}
@@ -426,6 +428,8 @@ func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 		return f, nil
 	}
 	if err == nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		r.log.Warn(segmentMismatchWarning, logged.SegmentReplaced, "file", r.name(file))
 	}
 	return nil, cmp.Or(err, f.Close())

@@ -70,6 +70,8 @@ func (d *Dir) readLoadState() (*loadState, error) {
 	}
 	if bad > 0 {
 		d.damageCount.Add(int64(bad))
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("ignoring corrupt entries of the flushed-offset checkpoint, so log recovery may mistake corruption in those logs for "+
 			"an incomplete write; check the disk, and run `millrace cluster verify`", "dir", d.Path, "entries", bad)
 	}
@@ -386,6 +388,8 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 	}
 	if l.id = id; err != nil && !errors.Is(err, fs.ErrNotExist) && !d.tornMetadata(tp) {
 		l.unreadableID = true
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Error("the topic id of a log cannot be read from partition.metadata, so its directory will be renamed as a stray log; "+
 			"check the disk", logged.TopicIDUnreadable, "partition", tp, "err", err)
 	}
@@ -410,6 +414,8 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 	case errors.Is(err, commitlog.ErrDamaged):
 		l.log = nil
 		d.damageCount.Add(1)
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Error(damageAdvice, logged.HasOwnFinding, "partition", tp, "dir", o.Dir, "floor", o.DurableFloor, "err", err)
 		return l, nil
 	}

@@ -206,6 +206,7 @@ func (l *Log) RetentionFailed(err error) {
 	case l.dir.affectsOneLog(err) && l.log.Err() != nil:
 		l.markFilesLostAndNotify(err)
 	default:
+		// Verdict: harmless.
 		l.dir.log.Warn("retention of a log failed to delete old segments; will retry. Check the disk",
 			logged.RetentionFailed, "partition", l.name, "err", err)
 	}
@@ -215,6 +216,8 @@ func (l *Log) RetentionFailed(err error) {
 func (l *Log) ReportDamage(err error) {
 	if errors.Is(err, commitlog.ErrDamaged) && l.damage.CompareAndSwap(damageNone, damageReported) {
 		l.dir.CountDamage()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.dir.log.Error(damageAdvice, logged.HasOwnFinding, "partition", l.name, "dir", l.log.Dir(), "err", err)
 		l.dir.host.Damaged(l)
 	}
@@ -227,6 +230,8 @@ func (l *Log) markFilesLost(err error, notices Notices) {
 		return
 	case damageNone:
 		l.dir.CountDamage()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.dir.log.Error(lostAdvice, logged.HasOwnFinding, "partition", l.name, "dir", l.log.Dir(), "err", err)
 	}
 	notices.Lost(l)

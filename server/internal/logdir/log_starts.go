@@ -128,6 +128,7 @@ func (d *Dir) writeStarts(entries []savedOffset) error {
 			return err
 		}
 		// Retention must continue on a full disk, so the checkpoint is written without startsFile.
+		// Verdict: harmless.
 		d.log.Warn("cannot write the checksummed checkpoint of log start offsets; will retry. Check the disk and its free space",
 			logged.LogStartOffsetsNotWritten, "dir", d.Path, "err", err)
 		if err := d.fs.Remove(d.File(startsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {

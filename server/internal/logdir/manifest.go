@@ -170,8 +170,12 @@ func (d *Dir) closeLogs(now time.Time) error {
 		e := &entries[i]
 		switch {
 		case err != nil && d.affectsOneLog(err):
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Error(lostAdvice, logged.HasOwnFinding, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
 		case errors.Is(err, commitlog.ErrDamaged):
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Error(damageAdvice, logged.HasOwnFinding, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
 		default:
 			continue
@@ -191,6 +195,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return err
 	}
 	if n := d.countUnopened() + len(d.missing); n > 0 {
+		// Verdict: harmless.
 		d.log.Warn("the broker does not mark this log directory as cleanly shut down, because some of its logs could not be opened. "+
 			"The next start runs log recovery. See the earlier errors about those logs (the stop does not count as clean)",
 			"dir", d.Path, "logs", n)

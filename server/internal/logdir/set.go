@@ -97,6 +97,8 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 			if older.isNewer(newer) {
 				older, newer = newer, older
 			}
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Warn("a partition has a log in two directories; the one that is damaged, or else has the newer records, is kept. The "+
 				"other is renamed as a stray log, and may be the only intact copy; delete it only when all replicas are in sync",
 				logged.LogInTwoDirectories, "partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
@@ -121,10 +123,13 @@ func (s Set) cleanUpPartialCopies() {
 			}
 			to := d.File(commitlog.StrayDirName(c.partition))
 			if err := d.fs.Rename(d.File(c.name), to); err != nil {
+				// Verdict: harmless.
 				d.log.Warn("the incomplete future log of a replica could not be renamed after an interrupted move between log "+
 					"directories; the next start tries again. Check the disk", logged.StrayDirectory, "dir", d.File(c.name), "err", err)
 				continue
 			}
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Warn(keptCopyWarning, logged.StrayDirectory, "partition", c.partition, "dir", to)
 		}
 		d.partialCopies = nil
@@ -229,6 +234,7 @@ func (l *Log) assignTopicID(id kafka.TopicID) {
 	}
 	write := func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }
 	if err := d.RetryOnFDLimit(func() error { return d.WithReserve(write) }); err != nil {
+		// Verdict: harmless.
 		d.log.Error("cannot write the topic id to partition.metadata; check the disk and its free space",
 			logged.TopicIDNotWritten, "partition", l.name, "err", err)
 		return
@@ -253,6 +259,7 @@ func (d *Dir) offlineMissingLog(tp kafka.TopicPartition, id kafka.TopicID, floor
 		d.logStarts.keep(tp, id, start)
 	}
 	d.CountDamage()
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	d.log.Error(lostAdvice, logged.HasOwnFinding, "partition", tp, "dir", d.File(tp.String()), "acknowledged_to", floor)
 	return l
 }
@@ -287,6 +294,8 @@ func (l *Log) validateGaps() {
 	err := l.log.ResolveGap()
 	if errors.Is(err, commitlog.ErrDamaged) {
 		d.CountDamage()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Error(damageAdvice, logged.HasOwnFinding, "partition", l.name, "dir", l.log.Dir(), "floor", l.log.Flushed(), "err", err)
 		d.noteUnopened(l.key(), l.log.Flushed())
 		if start := l.log.StartOffset(); start > 0 {
@@ -340,6 +349,7 @@ const never = 100 * 365 * 24 * time.Hour
 // to be deleted, and compares the segment files of each log with the manifest.
 func (d *Dir) runSkippedStartupWork() {
 	if _, err := d.list(); err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the log directory could not be listed; check the disk and the directory's permissions",
 			logged.LogDirectoryNotListed, "dir", d.Path, "err", err)
 	}
@@ -377,6 +387,7 @@ func (l *Log) renameAsStray() {
 	}
 	if l.log != nil {
 		if _, err := l.log.Close(time.Now()); err != nil {
+			// Verdict: harmless.
 			d.log.Warn("a stray log did not close cleanly. The broker does not serve this log, and still renames its directory as a "+
 				"stray directory. Check the disk", "partition", l.name, "err", err)
 		}
@@ -395,6 +406,7 @@ func (l *Log) renameAsStray() {
 		l.dropCompactionBasis(true)
 	}
 	d.sync.dirChanged()
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	d.log.Warn("renamed a stray log, whose partition is not assigned to this broker; delete the directory when nothing in it is needed",
 		logged.StrayDirectory, "partition", l.name, "topic_id", l.id, "dir", to)
 }

@@ -96,6 +96,7 @@ func (w *syncWatch) report() {
 		return
 	}
 	w.state = watchHanging
+	// Verdict: harmless.
 	d.log.Error("a sync of the disk hangs: produce requests are not acknowledged until fsync returns; check the disk", logged.HasOwnFinding,
 		"dir", d.Path, "limit", limit)
 	w.stall.hangBegan()
@@ -107,6 +108,7 @@ func (w *syncWatch) stop() {
 	w.timer.Stop()
 	if w.state == watchHanging {
 		d, took := w.stall.dir, time.Since(w.begun)
+		// Verdict: harmless.
 		d.log.Warn("the sync that hung has returned: fsync works again, and the log directory accepts writes", "dir", d.Path, "took", took)
 		w.stall.hangEnded(took)
 	}
@@ -195,11 +197,13 @@ func (w *stallWatch) checkWrites() {
 	case stalled && !x.reported:
 		x.reported, x.since = true, seen[oldest].since
 		x.partition = oldest.name
+		// Verdict: harmless.
 		d.log.Error("a write to a log hangs: the partition accepts and acknowledges no records until it returns; check the disk",
 			logged.HasOwnFinding, "partition", oldest.name, "dir", d.Path, "limit", limit)
 		w.hangBegan()
 	case !stalled && x.reported:
 		x.reported = false
+		// Verdict: harmless.
 		d.log.Warn("the write that hung has returned, and the partition accepts records again",
 			"partition", x.partition, "dir", d.Path, "took", now.Sub(x.since))
 		w.hangEnded(now.Sub(x.since))

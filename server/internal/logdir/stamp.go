@@ -44,6 +44,8 @@ func (d *Dir) loadLastUsedTimestamp() error {
 	}
 	ms, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil || ms < 0 {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("the timestamp file of a log directory is corrupt. The broker cannot rule out that the directory was restored from "+
 			"an older disk snapshot. Its replicas must catch up before they rejoin the ISR. Check the disk", "file", d.File(lastUsedTimestampFile))
 		return nil

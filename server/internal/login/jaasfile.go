@@ -17,6 +17,7 @@ func WithFile(get Get, listener string, file jaas.File, log *slog.Logger) Get {
 	}
 	for _, m := range section {
 		if !m.Known() {
+			// Verdict: harmless.
 			log.Warn("ignoring a login module that is Java code, which this broker cannot load; use one of Kafka's standard login "+
 				"modules in the JAAS file", logged.LoginModuleIgnored, "file", file.Path, "listener", listener, "class", m.Class)
 		}

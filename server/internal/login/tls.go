@@ -125,6 +125,7 @@ func (t *TLS) refresh() {
 	if err != nil {
 		if sign != t.refused {
 			t.refused, t.refusal = sign, err
+			// Verdict: harmless.
 			t.log.Error("the new TLS settings cannot be used, so the previous ones stay in effect; correct the keystore, the truststore "+
 				"or the ssl.* settings", logged.HasOwnFinding, "err", err)
 		}

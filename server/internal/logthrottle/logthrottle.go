@@ -23,6 +23,7 @@ func (s *Streak) Fail(log *slog.Logger, gracePeriod time.Duration, message strin
 	}
 	if !s.logged && time.Since(s.since) >= gracePeriod {
 		s.logged = true
+		// Verdict: harmless.
 		log.Warn(message, args...)
 	}
 }

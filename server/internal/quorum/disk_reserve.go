@@ -54,6 +54,7 @@ func (r *diskReserve) prepare() error {
 		if err := r.fs.Remove(r.filePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+		// Verdict: harmless.
 		r.log.Warn("the disk of the metadata log is full; releasing its reserved space so that the node can start",
 			"dir", r.dir, "free", usage.Free)
 		return nil
@@ -80,11 +81,13 @@ func (r *diskReserve) release() bool {
 	}
 	r.released = true
 	if err := r.fs.Remove(r.filePath()); err != nil {
+		// Verdict: harmless.
 		r.log.Error("cannot release the reserved disk space of the metadata log: the disk is full, and the node cannot delete the "+
 			"placeholder file that reserves space for this case. Free some space on that disk",
 			logged.DiskReserveNotReleased, "dir", r.dir, "err", err)
 		return false
 	}
+	// Verdict: harmless.
 	r.log.Warn("the disk of the metadata log is full. The node now writes metadata to the space that it had reserved for this case. "+
 		"Free some space on that disk", "dir", r.dir)
 	return true
@@ -110,6 +113,7 @@ func (r *diskReserve) admit(bytes int) error {
 		}
 		if !r.full {
 			r.full = true
+			// Verdict: harmless.
 			r.log.Error("disk full: the metadata log refuses changes, such as new topics, until you free some space", logged.HasOwnFinding,
 				"dir", r.dir, "free", usage.Free)
 		}
@@ -165,6 +169,7 @@ func (r *diskReserve) releaseForWrite(err error) bool {
 	released := r.release()
 	if !released && !r.full {
 		r.full = true
+		// Verdict: harmless.
 		r.log.Error("disk full: a write to the metadata log waits until you free some space", logged.HasOwnFinding, "dir", r.dir, "err", err)
 	}
 	return released

@@ -159,6 +159,7 @@ func (s *Step) mayCountEmptyVoters() bool {
 		wait, then = bootstrapWait, "a new cluster, which lacks any metadata that they have,"
 	}
 	if s.now-s.waitingSince >= quietWait {
+		// Verdict: harmless.
 		s.noteObstacle(fmt.Sprintf("waiting for the voters %v; start them, or %s begins after %v", absent, then, wait))
 	}
 	return s.now-s.waitingSince >= wait
@@ -197,6 +198,7 @@ func (s *Step) formerVotersAgree() bool {
 func (s *Step) mayCampaign() bool {
 	for _, former := range s.formerVoters() {
 		if RisksSplitBrain(s.voters, former) {
+			// Verdict: harmless.
 			s.noteObstacle(fmt.Sprintf("the cluster has the voters %v, but controller.quorum.voters has %v, which could elect a second "+
 				"leader; this node does not ask for votes", former, s.voters))
 			return false

@@ -159,6 +159,7 @@ func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	from := Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	switch {
 	case differ(s.history, sender.History) && !s.o.PlantedBugs.has(IgnoresHistories):
+		// Verdict: harmless.
 		s.noteObstacle(otherHistoryError(from.Node, sender.History, s.history).Error())
 		return true
 	case s.o.PlantedBugs.has(IgnoresForks):
@@ -187,6 +188,7 @@ func (s *Step) refuseLeader(m Message) {
 	if _, leader, _ := s.state(); leader == m.GetFrom() {
 		s.forgetLeader()
 	}
+	// Verdict: harmless.
 	s.noteObstacle(forkError(s.refused.Node).Error())
 }
 

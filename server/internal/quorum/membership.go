@@ -54,6 +54,7 @@ func (n *Node) saveElectors() {
 	}
 	n.electorsSaved = n.electors
 	if err := writeElectors(n.store.fs, n.store.dir, n.electors); err != nil {
+		// Verdict: harmless.
 		n.log.Warn("this controller cannot store the voters of the last election on disk. A later start may not detect an unsafe "+
 			"change of controller.quorum.voters. Check the disk of metadata.log.dir", logged.VotersNotStored, "err", err)
 	}

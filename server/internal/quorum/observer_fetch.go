@@ -270,6 +270,7 @@ func (n *Node) fetchLoop() {
 		// Report a divergence only if it lasts: a leader that was deposed a moment ago also lacks the newest batches.
 		if errors.As(err, new(historyError)) && time.Since(lastSuccess) > 2*timeouts.Fetch {
 			n.mu.Lock()
+			// Verdict: harmless.
 			n.step.noteObstacle(err.Error())
 			n.mu.Unlock()
 		}

@@ -28,6 +28,7 @@ const retainInterval = time.Minute
 func (s *Store) Retain(now time.Time) error {
 	snapshots, err := s.storedSnapshots()
 	if err != nil {
+		// Verdict: harmless.
 		s.log.Warn("cannot scan the metadata snapshots; old snapshots are not deleted yet. Check the disk",
 			logged.MetadataSnapshotsNotScanned, "dir", s.dir, "err", err)
 		return nil
@@ -35,6 +36,8 @@ func (s *Store) Retain(now time.Time) error {
 	for len(snapshots) >= 2 && s.expired(snapshots, now) {
 		old, next := snapshots[0], snapshots[1]
 		if _, err := readSnapshot(s.fs, s.dir, next.id.String()); err != nil {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			s.log.Error("a metadata snapshot is corrupt; the earlier snapshot and segments are retained. Check the disk",
 				logged.MetadataSnapshotCorrupt, "file", next.id.String(), "err", err)
 			return nil
@@ -43,6 +46,7 @@ func (s *Store) Retain(now time.Time) error {
 			return err
 		}
 		if err := s.fs.Remove(path.Join(s.dir, old.id.String())); err != nil {
+			// Verdict: harmless.
 			s.log.Warn("removing an old snapshot of the metadata failed; the node retries",
 				logged.MetadataSnapshotNotRemoved, "file", old.id.String(), "err", err)
 			return nil
@@ -92,6 +96,7 @@ func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 	}
 	stamp, err := snapshotTime(s.fs, path.Join(s.dir, snapshots[0].id.String()))
 	if err != nil {
+		// Verdict: harmless.
 		s.log.Warn("cannot determine the age of a metadata snapshot; it is retained. Check the disk", logged.MetadataSnapshotAgeUnknown,
 			"file", snapshots[0].id.String(), "err", err)
 		return false

@@ -542,6 +542,7 @@ func (n *Node) fail(err error) {
 	n.inFlight = nil
 	n.changed.Broadcast()
 	n.mu.Unlock()
+	// Verdict: harmless.
 	n.log.Error("the metadata quorum failed; the node must stop, because it cannot use its metadata log. Check the disk of "+
 		"metadata.log.dir, and restart the node", logged.QuorumFailed, "err", err)
 	for _, p := range pending {

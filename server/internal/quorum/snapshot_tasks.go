@@ -136,6 +136,7 @@ func (n *Node) takeSnapshot() {
 		if err := n.store.WriteSnapshot(SnapshotPosition{id, covered.index}, head, records); err != nil {
 			n.covered.Store(-1)
 			n.failedBytes.Add(size) // the next call of housekeep retries
+			// Verdict: harmless.
 			n.log.Error("writing a snapshot of the metadata failed; the node retries. Check the disk of metadata.log.dir and its free "+
 				"space", logged.MetadataSnapshotNotWritten, "in", retainInterval, "err", err)
 			return
@@ -174,6 +175,7 @@ func (n *Node) install(i SnapshotInstall) {
 	switch {
 	case errors.As(err, new(historyError)): // the Step logs this error
 	case err != nil:
+		// Verdict: harmless.
 		n.log.Warn("fetching a snapshot of the metadata failed; the node retries",
 			logged.MetadataSnapshotNotFetched, "from", i.From, "snapshot", i.ID.String(), "err", err)
 	default:

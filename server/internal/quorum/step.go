@@ -396,6 +396,7 @@ func (s *Step) handOverIfHung() {
 	}
 	if !s.handingOver {
 		s.handingOver = true
+		// Verdict: harmless.
 		s.o.Log.Error("the disk of the metadata log hangs; transferring the quorum leadership to another controller. Check the disk",
 			logged.MetadataDiskStalled, "for", s.now-s.wroteAt)
 	}
@@ -410,6 +411,7 @@ const fullHandOverPause = 30 * time.Second
 func (s *Step) HandOverForFullDisk() {
 	if s.now >= s.nextFullHandOver && s.Transfer() {
 		s.nextFullHandOver = s.now + fullHandOverPause
+		// Verdict: harmless.
 		s.o.Log.Warn("the disk of the metadata log is full; transferring the quorum leadership to another controller. Free some space")
 	}
 }
@@ -471,6 +473,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 		return
 	}
 	if s.alone() && !s.dynamic() { // the sender belongs to another quorum, whose leader would overwrite this log
+		// Verdict: harmless.
 		s.noteObstacle(fmt.Sprintf("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters: node %d", from))
 		return
 	}
@@ -555,6 +558,8 @@ func (s *Step) detectWipedVoter(m Message) {
 	}
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		if id == m.GetFrom() && m.GetRejectHint() < p.Match && m.GetIndex() >= p.Match && !slices.Contains(s.wiped, id) {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			s.o.Log.Warn("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost fsynced data. It catches up "+
 				"from the next quorum leader; check its disk unless it was replaced on purpose", logged.VoterLostMetadata, "node", nodeOf(id))
 			s.wiped = append(s.wiped, id)

@@ -61,6 +61,7 @@ func OpenStore(o StoreOptions) (*Store, RecoveredState, error) {
 	}
 	s := &Store{o: o, log: o.Log, dir: Dir(o.Dir), handles: segment.NewHandles(o.FS, 16)}
 	s.handles.OnDescriptorShortage(func(err error) {
+		// Verdict: harmless.
 		s.log.Error("no file descriptor is left: changes of the metadata wait until the process closes other files or connections. "+
 			"Raise the open file limit (ulimit -n)", logged.MetadataFileDescriptorsExhausted, "dir", s.dir, "err", err)
 	})
@@ -88,6 +89,8 @@ func (s *Store) open() (*snapshotContent, error) {
 		return nil, errors.New("there is no snapshot to begin with: the directory is not formatted; run `millrace storage format`")
 	}
 	if content.skippedErr != nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		s.log.Error("the newest metadata snapshot is unreadable; loading an older snapshot and replaying the log. Check the disk",
 			logged.MetadataSnapshotUnreadable, "snapshot", content.id.String(), "err", content.skippedErr)
 	}
@@ -133,6 +136,8 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	case s.commitLog.EndOffset() < end:
 		// The log ends before the snapshot, as after an import, so it restarts after the snapshot.
 		if s.commitLog.EndOffset() > start {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			s.log.Warn("the metadata log ends before its newest snapshot; truncating it fully to the snapshot's end offset",
 				"log end", s.commitLog.EndOffset(), "snapshot", content.id.String())
 		}
@@ -143,6 +148,8 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	case end > start && s.commitLog.EpochAt(end-1) >= 0 && s.commitLog.EpochAt(end-1) != content.id.epoch:
 		// The node crashed after it had installed the leader's snapshot, and before it had emptied the log. The divergent part of
 		// the log was never committed.
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		s.log.Warn("the metadata log diverges from its newest snapshot; truncating it fully to the snapshot's end offset",
 			"snapshot", content.id.String(), "epoch in the log", s.commitLog.EpochAt(end-1))
 		known = true
@@ -395,6 +402,7 @@ func (s *Store) Close() error {
 	if s.commitLog != nil {
 		if _, err := s.commitLog.Close(s.o.Now()); commitlog.IsFull(err) {
 			// Only index entries are missing, which the next start rebuilds.
+			// Verdict: harmless.
 			s.log.Warn("the disk of the metadata log is full, so the node could not write the log's indexes during shutdown. The next "+
 				"start rebuilds the indexes. Free some space on that disk",
 				"dir", s.dir, "err", err)

@@ -68,6 +68,7 @@ func (t Timeouts) logRaised(log *slog.Logger) {
 	effective := t.Effective()
 	for _, k := range timeoutKeys {
 		if set, used := *k.field(&t), *k.field(&effective); set != used && set != *k.field(&defaultTimeouts) {
+			// Verdict: harmless.
 			log.Warn("a timeout is set below its lowest value: the metadata quorum uses "+used.String()+" for "+k.name+"; raise or remove the setting",
 				logged.TimeoutTooLow, "key", k.name, "set", set, "applies", used)
 		}

@@ -146,6 +146,7 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 		s.log.RetentionMs, s.log.RetentionBytes, s.Tier = -1, -1, s.Tier.OfCopy()
 	}
 	if m.tiers == nil && s.Tier.Enabled {
+		// Verdict: harmless.
 		m.log.Error("this broker has no object storage configured, but leads a tiered topic, so fetches of its remote records fail; set "+
 			"remote.log.storage.system.enable=true, as on the other brokers", logged.HasOwnFinding, "topic", name)
 	}

@@ -210,6 +210,7 @@ func (x *dirMove) run(ctx context.Context) {
 		}
 		return
 	case ctx.Err() == nil && !p.currentRole().removed:
+		// Verdict: harmless.
 		m.log.Error("a replica could not be moved to another log directory, and stays where it is; fix the cause, and request the move "+
 			"again", logged.ReplicaNotMoved, "partition", p.tp(), "to", x.to.Path, "err", err)
 	}

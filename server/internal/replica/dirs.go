@@ -98,6 +98,7 @@ func (d *logDir) expireProducers() {
 			return
 		}
 		if err := l.Records().ExpireProducers(now); err != nil && !l.Removed() {
+			// Verdict: harmless.
 			d.log.Warn("cannot expire idle producer ids; will retry", logged.ProducerIDsNotExpired, "partition", l.Name(), "err", err)
 		}
 	}

@@ -65,6 +65,7 @@ func (m *Manager) WatchFencing(ctx context.Context, describe DescribeCluster, di
 		m.setFencingState(state, disconnect)
 		hung := m.countHungUnregisteredDirs()
 		if hung > hungBefore {
+			// Verdict: harmless.
 			m.log.Warn("disconnecting clients, because their requests may be blocked by a hung log directory; check the disk",
 				"connections", disconnect())
 		}
@@ -80,9 +81,11 @@ func (m *Manager) setFencingState(s replication.FencingState, disconnect func() 
 	}
 	switch {
 	case s == replication.Replaced:
+		// Verdict: harmless.
 		m.log.Warn("disconnecting clients, because other brokers report this one as fenced; check its disks and its network to the "+
 			"active controller", "broker", m.nodeID, "connections", disconnect())
 	case s == replication.Isolated:
+		// Verdict: harmless.
 		m.log.Warn("disconnecting clients, because this broker reaches neither a controller nor another broker; check its network",
 			"broker", m.nodeID, "connections", disconnect())
 	case !m.hasLease():

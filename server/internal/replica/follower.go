@@ -165,6 +165,7 @@ func (p follower) storeFailed(a *fetcher.PartitionResponse, err error) {
 	case errors.Is(err, commitlog.ErrDamaged):
 		p.disk.ReportDamage(err)
 	case !p.dir.Full(): // the log directory has already logged that it is full
+		// Verdict: harmless.
 		p.dir.log.Warn("a follower cannot append the records fetched from its leader; will retry. Check this broker's disk",
 			"partition", p.tp(), "leader", p.currentRole().leader, "err", err)
 	}
@@ -326,6 +327,7 @@ func (p *Partition) advanceLogStart(start int64) bool {
 		return false
 	}
 	if err := p.log.AdvanceStart(start); err != nil {
+		// Verdict: harmless.
 		p.dir.log.Warn("a follower cannot advance its log start offset to the leader's; will retry",
 			logged.LogStartOffsetNotAdvanced, "partition", p.tp(), "err", err)
 		return false

@@ -107,6 +107,7 @@ func (p *Partition) warnAboutStuckFollowers(nodes []int32, now time.Duration) {
 			}
 		})
 		if shouldWarn {
+			// Verdict: harmless.
 			m.log.Warn("a follower keeps fetching the same offset, so it either does not receive the records or cannot store them; if "+
 				"its log shows fetch timeouts, check this broker's network for the loss of large packets (MTU)",
 				"follower", node, "partition", p.tp())

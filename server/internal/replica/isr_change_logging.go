@@ -64,6 +64,7 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 		case move.removal == replication.NotRemoved:
 			log.Info("expanded the ISR", "reason", "the follower has caught up", partitions)
 		case move.belowMin:
+			// Verdict: harmless.
 			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused; check the follower",
 				"reason", reason, partitions)
 		default:
@@ -71,10 +72,12 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 		}
 	}
 	for successor, partitions := range resignations.All() {
+		// Verdict: harmless.
 		m.log.Warn("resigned as the leader of partitions, because no follower reaches this broker although they are running; check "+
 			"its inter-broker listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
 	}
 	for code, partitions := range refusals.All() {
+		// Verdict: harmless.
 		m.log.Warn("no follower reaches this broker, but the controller has refused its resignation, so the ISR will shrink; check "+
 			"that the followers are running, and this broker's inter-broker listener and firewall", "broker", m.nodeID, "err", code, partitions)
 	}

@@ -225,6 +225,7 @@ func (k *link) logReachability(err error) {
 	switch m := k.manager; {
 	case m.ctx.Err() != nil:
 	case err != nil && !was:
+		// Verdict: harmless.
 		m.log.Warn("the source cluster of a link is unreachable, so replication of its topics is stalled; check the source cluster and "+
 			"the network, and see `millrace link status`", "link", k.name, "err", err)
 	case err == nil && was:

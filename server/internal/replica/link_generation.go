@@ -81,6 +81,8 @@ func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition 
 	}
 	m.removeLog(p, func() {
 		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			m.log.Warn("the broker has moved a replica's log to a stray directory, because `millrace link restart` copies the "+
 				"partition from the source cluster again. The directory may hold records that the source no longer has. Keep the "+
 				"directory until you have checked that the partition has every record you need", logged.StrayDirectory, "partition", p.tp(), "dir", dir)
@@ -100,6 +102,7 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkLinkGeneration(generation) }); err != nil {
+			// Verdict: harmless.
 			p.dir.log.Warn("the broker cannot write a checkpoint file of a linked partition (a partition that a cluster link copies "+
 				"from another cluster). After its next start, the broker may treat this replica as outdated and re-replicate it. Check "+
 				"the disk", "partition", p.tp(), "err", err)

@@ -91,6 +91,7 @@ func (c *linkLeader) handleEvent(event func(now time.Time) linklead.Action) link
 	switch link := p.topic.settings.Load().link.name; {
 	case stop.Cause == was.Cause:
 	case stop.Cause > linklead.Waiting:
+		// Verdict: stops: The copy is withheld or paused, and the status says so.
 		p.dir.log.Warn("a linked partition has stopped replicating from its source cluster; see `millrace link status`",
 			"partition", p.tp(), "link", link, "why", stop.Reason)
 	case stop.Cause == linklead.Running && was.Cause > linklead.Waiting && link != "":
@@ -260,6 +261,7 @@ func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeL
 		err = c.store(&a, wake)
 	case linklead.StepSkip:
 		if err = c.restartAt(&a, wake); err == nil && a.From > 0 {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			c.p.dir.log.Warn("the source of a linked partition has deleted records before they were copied, so this cluster lacks those "+
 				"offsets; raise the retention in the source cluster",
 				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
@@ -358,6 +360,7 @@ func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
 		err = p.truncateLog(p.log.LinkWriter(a.Role.Epoch), a.Offset, func() { p.afterLeaderTruncation(wake) })
 	}
 	if err == nil {
+		// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 		p.dir.log.Warn("truncated records of a linked partition that its source lacks, as after an unclean election in the source "+
 			"cluster; delete the saved copy when it is not needed", logged.LinkedRecordsTruncated,
 			"partition", p.tp(), "from", was, "to", min(a.Offset, p.log.EndOffset()), "saved", saved)

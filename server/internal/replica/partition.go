@@ -212,6 +212,7 @@ func (p *Partition) setRole(r role, w *wakeList) {
 		r.leading, r.laterLogEpoch = false, p.log.LastEpoch()
 	}
 	if r.laterLogEpoch > 0 && !r.removed {
+		// Verdict: harmless.
 		p.dir.log.Warn("this replica cannot become leader: the controller assigned a leader epoch that is lower than the last epoch in "+
 			"the replica's log, as after a restore of the controllers from a backup. The replica waits for the controller to raise the "+
 			"epoch. If this persists, upgrade the controllers (a leader epoch was used before)",

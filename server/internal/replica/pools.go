@@ -14,6 +14,7 @@ func (m *Manager) resizePools(image *metadata.Image) {
 	}
 	c, err := m.dynamicBroker(image)
 	if err != nil { // a client that talks to the controller directly can store any value
+		// Verdict: harmless.
 		m.log.Error("keeping the present numbers of threads, because a dynamic broker setting is invalid; correct it with kafka-configs",
 			logged.ThreadSettingInvalid, "err", err)
 		return

@@ -131,6 +131,8 @@ func (m *Manager) reportCorrupt(p *Partition, part *metadata.Partition, partlyRe
 		return do
 	}
 	if do == repairReport {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		m.log.Warn("a corrupt replica leaves the ISR, to be re-replicated from its leader; check the disk",
 			"partition", p.tp(), "dir", p.dir.Path)
 		p.reportLost(part.PartitionEpoch)

@@ -86,6 +86,7 @@ func (d *logDir) loadDifferences() {
 		list, err = parseDifferences(text)
 	}
 	if err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the broker cannot read the file in which `millrace cluster verify` saved its results. Replicas whose records "+
 			"differ from other replicas are no longer reported. Run `millrace cluster verify` again", logged.DivergentReplicasUnreadable,
 			"file", d.File(differencesFile), "err", err)
@@ -126,6 +127,7 @@ func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add .
 func (d *logDir) pruneDifferences() {
 	image := d.manager.image.Load()
 	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hostsReplica(image, key) }); err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the list of divergent replicas could not be written, so a restart forgets the results of `millrace cluster verify`; "+
 			"check the disk and its free space", logged.DivergentReplicasNotWritten, "file", d.File(differencesFile), "err", err)
 	}
@@ -156,6 +158,8 @@ func (p *Partition) recordVerifyResult(query *verifyproto.MarkRequest) error {
 		d.incompleteComparisons.set(p.key(), "")
 		switch {
 		case d == p.dir && query.Differs != "":
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			m.log.Warn("a replica differs from the others of its partition: a comparison found different records, described in the "+
 				"attribute `it`. Run `millrace cluster verify` to see which replica to re-replicate",
 				"partition", p.tp(), "it", query.Differs)

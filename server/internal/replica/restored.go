@@ -84,6 +84,8 @@ func (p *Partition) raiseObjection(epoch int32, divergesAt int64) {
 	s.objections[p.key()] = objection{epoch: epoch}
 	s.mu.Unlock()
 	if !repeated || known.epoch != epoch {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		p.dir.log.Warn("the leader lacks records that may be committed, as after a rollback of its disk; this follower does not "+
 			"truncate them, and asks the controller to elect another leader. Check the leader's disk",
 			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", divergesAt, "committed", p.highWatermark.Load())

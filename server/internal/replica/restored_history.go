@@ -133,6 +133,7 @@ func (d *logDir) watchHistory() {
 		}
 	}
 	if err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the broker cannot rename or remove the marker file "+uncomparedFile+" in a log directory. After its next start, "+
 			"the broker may needlessly repeat a check of its replicas against their leaders. Check the disk", "dir", d.Path, "err", err)
 	}

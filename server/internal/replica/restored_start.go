@@ -35,6 +35,8 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if !shared {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		p.dir.log.Warn("deleted records may reappear after an unclean recovery. Another replica had a higher log start offset "+
 			"(other_start), but its log has diverged, so the replica chosen by unclean recovery keeps its log start offset (start). "+
 			"Read the records between the two offsets before you delete any: they may differ from the records that were deleted",
@@ -49,6 +51,7 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	}
 	p.dir.SaveLogStartOffsetsAsync(func(err error) {
 		if err != nil {
+			// Verdict: harmless.
 			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying. "+
 				"Check the disk", logged.RecoveryLogStartOffsetNotSaved, "partition", p.tp(), "err", err)
 		}

@@ -126,6 +126,7 @@ func readStrayList(fsys vfs.FS, dir string) ([]strayLog, error) {
 func (d *logDir) loadStrayList() {
 	found, err := readStrayList(d.FS(), d.Path)
 	if err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the list of quarantined logs cannot be read, so these copies of corrupt or truncated logs are not deleted "+
 			"automatically; delete the directories that end with "+commitlog.StrayDirSuffix+" when nothing in them is needed",
 			logged.QuarantineListUnreadable, "file", d.File(strayListFile), "err", err)
@@ -165,6 +166,7 @@ func (d *logDir) forgetStray(directory string) {
 		return slices.DeleteFunc(logs, func(a strayLog) bool { return a.Directory == directory })
 	})
 	if err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the broker cannot write the file that tracks stray directories, which hold saved copies of corrupt or truncated "+
 			"logs. Those directories may not be removed automatically. Check the disk and its free space", logged.QuarantineListNotWritten, "file", d.File(strayListFile), "err", err)
 	}
@@ -183,6 +185,7 @@ func (d *logDir) updateStray(directory string, change func(*strayLog)) {
 		return logs
 	})
 	if err != nil {
+		// Verdict: harmless.
 		d.log.Warn("the broker cannot write the file that tracks stray directories, which hold saved copies of corrupt or truncated "+
 			"logs. Those directories may not be removed automatically. Check the disk and its free space", logged.QuarantineListNotWritten, "file", d.File(strayListFile), "err", err)
 	}
@@ -199,6 +202,7 @@ func (p *Partition) strayEntry() strayLog {
 // renamed.
 func (d *logDir) renameToStray(p *Partition, a strayLog) bool {
 	if err := d.addStray(a); err != nil {
+		// Verdict: harmless.
 		d.log.Warn("a quarantined log could not be recorded for cleanup, so its directory is not deleted automatically. It is the "+
 			"saved copy of a corrupt or truncated replica. Check the disk, and delete the directory only when all replicas are in "+
 			"sync and none of its records is needed", logged.StrayDirectory,
@@ -214,6 +218,8 @@ func (d *logDir) renameToStray(p *Partition, a strayLog) bool {
 // quarantineCorruptLog turns a corrupt log into a stray log, which is kept until the rebuilt replica is in sync.
 func (d *logDir) quarantineCorruptLog(p *Partition) {
 	if a := p.strayEntry(); d.renameToStray(p, a) {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("a corrupt log was quarantined in a stray directory, and the replica is re-replicated from its leader; the directory "+
 			"is deleted once the replica is in sync. Check the disk", "partition", p.tp(), "dir", d.File(a.Directory))
 	}
@@ -305,6 +311,7 @@ func (d *logDir) cleanUpStrays() {
 		case strayDelete:
 			doomed := d.File(commitlog.DeleteDirName(tp)) // rename first, because a crash may interrupt the deletion
 			if err := d.FS().Rename(d.File(a.Directory), doomed); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				// Verdict: harmless.
 				d.log.Warn(what+" could not be deleted; will retry",
 					logged.DeletionFailed, "partition", tp, "dir", d.File(a.Directory), "err", err)
 				continue
@@ -313,6 +320,8 @@ func (d *logDir) cleanUpStrays() {
 			d.Discard(doomed, 0)
 			d.forgetStray(a.Directory)
 		case strayLeaveToOperator:
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			d.log.Warn(what+" may have records that its partition lacks. The broker keeps this stray directory, does not serve it, and "+
 				"will not remove it. The directory may be the only copy of those records. Inspect the records first, and only delete "+
 				"the directory when nothing in it is needed", logged.StrayDirectory,

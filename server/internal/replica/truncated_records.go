@@ -72,6 +72,7 @@ func (p *Partition) saveUncommittedTail(from int64) {
 		kept = p.saveTailAsStray(from)
 	}
 	p.dir.strays.truncations.Add(1)
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	p.dir.log.Warn("truncated the log to follow a leader that had just restarted. The removed records were above the high watermark. "+
 		"No action is needed, unless the leader's disk was restored from a snapshot: in that case the records may have been "+
 		"acknowledged. The attribute set_aside names the directory with a copy of the records, or says why there is none",
@@ -111,6 +112,7 @@ func (p *Partition) reportTruncation(do replication.FollowerAction, from, high i
 	if report := p.dir.manager.onTruncation; report != nil {
 		report(Truncation{Partition: p.tp(), From: from, To: high, Why: do.Cause.String(), Kept: kept})
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	p.dir.log.Warn(what, "partition", p.tp(), "leader", p.currentRole().leader, "why", do.Cause.String(), "from", from, "committed", high,
 		"set_aside", kept)
 }
@@ -182,6 +184,7 @@ func (m *Manager) changeReplicaSet(change func(*wakeList)) {
 func (p *Partition) closeAsStray(a strayLog, start, firstDirty int64) {
 	s, err := p.disk.CloseAsStray(firstDirty)
 	if err != nil {
+		// Verdict: harmless.
 		p.dir.log.Warn("the broker could not close a replica's old log before re-replicating the partition. If the leader fails before "+
 			"the replica has caught up, the broker cannot fall back to the old log. Check the disk (a quarantined log did not close "+
 			"cleanly)", "partition", p.tp(), "err", err)
@@ -280,12 +283,16 @@ func (d *logDir) reopenStray(p *Partition, directory string, saved logdir.StrayS
 	switch {
 	case err == nil:
 		d.forgetStray(directory)
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Warn("a replica became leader before its re-replication finished. The broker has restored the log that the replica had "+
 			"before the re-replication. Check the partition with `millrace cluster verify`", "partition", p.tp(), "end", saved.End)
 	case !d.Active(): // the next start of the node restores the log
 	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
 		d.Fail(err)
 	default:
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		d.log.Error("a replica became leader before its re-replication finished, and its previous log cannot be opened, so it starts "+
 			"empty and records may be lost; keep a copy of the directory, and check the disk", logged.LeaderBeforeReplication,
 			"partition", p.tp(), "dir", d.File(directory), "err", err)
@@ -343,6 +350,7 @@ func (d *logDir) strayExpiryReason(a *strayLog) string {
 // trimStray deletes the segments of a stray log that lie below the offset start.
 func (d *logDir) trimStray(a *strayLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
+		// Verdict: harmless.
 		d.log.Warn("deleted records could not be removed from a stray directory, which holds a saved copy of a corrupt or truncated "+
 			"log. Segments below the log start offset stay on disk until a retry succeeds. Check the disk", logged.StrayRecordsNotDeleted,
 			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)

@@ -87,6 +87,8 @@ func (p *partition) sendAll() {
 		}
 		p.countDeadLetters(records, err)
 		if err != nil {
+			// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+			// themselves stay.
 			p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed, so they are archived without a "+
 				"dead-letter record; check that topic and the group's errors.deadletterqueue.* settings", logged.HasOwnFinding,
 				"group", p.group, "topic", p.topicName(), "partition", p.partition,

@@ -332,6 +332,8 @@ func (p *partition) dropDeleted(then *calls) {
 	p.state.due = true
 	p.write(then)
 	then.add(func() {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		p.m.o.Log.Warn("a share group skips offsets that were deleted before it acknowledged them; unless they were deleted on purpose, "+
 			"raise the topic's retention or add consumers", "group", p.group, "topic", p.topicName(),
 			"partition", p.partition, "first", start, "last", logStart-1)

@@ -155,6 +155,7 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 		if !kafka.CodeOf(err).Retriable() {
 			p.loadError, p.failedAt = err, p.m.fetchCount.Load()
 		}
+		// Verdict: harmless.
 		p.m.o.Log.Warn("reading the state of a share partition failed at the share coordinator; will retry. Check that "+
 			"__share_group_state is available",
 			logged.ShareStateUnreadable, "group", p.group, "topic", p.topicName(), "partition", p.partition, "err", err)

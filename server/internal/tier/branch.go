@@ -112,6 +112,8 @@ func (l *loader) witness(ctx context.Context, at int64, known []Epoch) (*segment
 		}
 	}
 	if len(fitting) > 1 && l.before == nil {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.t.options.Log.Warn("object storage has divergent histories of a partition after unclean elections: different leaders "+
 			"uploaded different records for the same offsets. Consumers get the tiered segments of the history with the latest leader "+
 			"epoch", logged.TieredHistoriesDiverge,

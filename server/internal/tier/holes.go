@@ -52,6 +52,8 @@ func (p *Partition) noteDamage(offset, next int64, err error) {
 		f.damaged = slices.DeleteFunc(f.damaged, func(damaged int64) bool { return offset <= damaged && damaged < next })
 	case !known && len(f.damaged) < maxDamaged:
 		f.damaged = slices.Insert(f.damaged, at, offset)
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		p.t.options.Log.Error("a tiered segment is corrupt; consumers get an error at this offset until you restore the object",
 			logged.HasOwnFinding, "partition", p.tp, "offset", offset, "directory", p.dir, "err", err)
 	}
@@ -150,6 +152,8 @@ func (p *Partition) publish(v *view) {
 	}
 	for _, h := range holes {
 		if !slices.Contains(before, h) {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			p.t.options.Log.Error("object storage lacks records above the log start offset: tiered segments are missing from the "+
 				"bucket. Consumers get an error at those offsets. Restore the missing objects to the bucket, or correct this "+
 				"broker's bucket and prefix", logged.HasOwnFinding,

@@ -143,6 +143,8 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	}
 	// The gap need not show yet: the first leader's start may still be on its way.
 	if v.floor.offset < l.local.Start && l.trimmedHere() {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		l.t.options.Log.Warn("local retention deleted records before they were uploaded to object storage; advancing the log start "+
 			"offset past them. Those records are lost; check for earlier upload errors", "partition", l.tp, "start", l.local.Start)
 		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
@@ -150,6 +152,8 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	}
 	if end := l.trimmedGapEnd(v); end > 0 {
 		if l.before == nil {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			l.t.options.Log.Warn("the broker is advancing the log start offset past a gap in the tiered log. Retention on a replica "+
 				"had deleted records before the topic was tiered, so those records were never uploaded. No action is needed",
 				"partition", l.tp, "start", end)
@@ -182,6 +186,7 @@ func (l *loader) warnOfGuessedStart(v *view, local Local) {
 	if start < 0 || neverMoved || confirmed {
 		return
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.t.options.Log.Warn("object storage has no .start object, which stores a tiered partition's log start offset, so the oldest tiered "+
 		"record becomes the start. This is expected after an upgrade or after re-enabling tiering; otherwise check whether objects were "+
 		"deleted from the bucket", "partition", l.tp, "start", start, "directory", l.dir)
@@ -289,6 +294,8 @@ func (l *loader) firstOffset(row []piece, minOffset int64) int64 {
 		case s.indexSize != absent:
 			at, first = s.base, s.base
 		case s.end == at && at > minOffset:
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			l.t.options.Log.Warn("the index object of a tiered segment is missing from the bucket. Consumers cannot read the segment, "+
 				"and retention does not delete it. Unless its records were deleted on purpose, restore the index object", logged.TieredIndexMissing,
 				"partition", l.tp, "object", s.key(logSuffix))

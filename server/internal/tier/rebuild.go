@@ -44,6 +44,8 @@ func (p *Partition) RebuildIndexes(ctx context.Context, local Local) error {
 	for _, s := range v.rebuildable {
 		switch err := p.rebuildIndex(ctx, s, &v, local); {
 		case unreadable(err):
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			p.t.options.Log.Error("cannot rebuild the index of a tiered segment; restore the segment's objects in the bucket",
 				logged.HasOwnFinding, "partition", p.tp,
 				"object", s.key(logSuffix), "err", err)
@@ -91,6 +93,7 @@ func (p *Partition) rebuildIndex(ctx context.Context, s *segment, v *view, local
 	if err := p.t.put(ctx, s.key(indexSuffix), bytes.NewReader(entries), int64(len(entries))); err != nil {
 		return err
 	}
+	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	p.t.options.Log.Warn("rebuilt the index of a tiered segment, which was missing or corrupt in object storage; no action is needed",
 		"partition", p.tp, "object", s.key(indexSuffix))
 	return nil

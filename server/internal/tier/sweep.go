@@ -65,6 +65,8 @@ func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicI
 		}
 		dir := t.root + dirs[id] + "/"
 		if !marked[dirs[id]] {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			t.options.Log.Warn("object storage has a topic that this cluster lacks and has no record of deleting, so its objects are "+
 				"kept. After a loss or a restore of the metadata, they may be the topic's only copy; delete the directory only if "+
 				"nobody needs its records", logged.TieredTopicUnknown, "directory", dir)

@@ -128,6 +128,8 @@ func (p *Partition) surveyLocal(ctx context.Context, s *Segment) (x *index, newe
 		return nil, 0, err
 	}
 	if wrong {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		p.t.options.Log.Warn("the transaction index of a segment contradicts its markers, so the segment is uploaded to object storage "+
 			"with an index built from the markers; check the disk, and run `millrace cluster verify`", logged.TieredTransactionIndexRebuilt,
 			"partition", p.tp, "segment", s.Base)

@@ -65,6 +65,7 @@ func (t *Partition) round() {
 	case errors.As(err, &local):
 		t.logFailed(local.error)
 	case errors.Is(err, tier.ErrDamaged) && t.ctx.Err() == nil: // every CRC is checked on the way
+		// Verdict: harmless.
 		t.tiers.log.Error("a corrupt segment cannot be uploaded to object storage; it and all later segments stay on the local disk. "+
 			"Re-replicate the replica with `millrace cluster recopy`", logged.HasOwnFinding, "partition", t.name, "err", err)
 	default:
@@ -140,6 +141,7 @@ func (t *Partition) logFailed(err error) {
 	if t.ctx.Err() != nil || errors.Is(err, commitlog.ErrWriterFenced) { // the role has just changed
 		return
 	}
+	// Verdict: harmless.
 	t.tiers.log.Warn("tiered storage cannot read or update a local log; will retry. Check the disk",
 		"partition", t.name, "err", t.replica.ReadFailed(err))
 }

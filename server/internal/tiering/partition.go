@@ -112,6 +112,8 @@ func (t *Partition) restore(at int64) error {
 		return logError{err}
 	}
 	if restored {
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		t.tiers.log.Warn("a partition has lost its local log. The leader restarts the log after the last offset in tiered storage. "+
 			"Records that had not been uploaded are lost", logged.LocalLogLost,
 			"partition", t.name, "epoch", t.epoch, "from", t.stored.Start(), "at", at)
@@ -312,6 +314,7 @@ func (t *Partition) report(doing string, err error) {
 	}
 	t.replica.Counts().CopyErrors.Add(1)
 	if s.failing.CompareAndSwap(false, true) {
+		// Verdict: harmless.
 		s.log.Error("object storage fails, so segments are not uploaded and local disk usage grows; produce requests and local reads "+
 			"continue. Check the store and its credentials", logged.HasOwnFinding, "partition", t.name, "doing", doing, "err", err)
 	}

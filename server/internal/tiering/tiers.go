@@ -157,6 +157,7 @@ func (s *Tiers) Close() {
 	select {
 	case <-over:
 	case <-time.After(closeTimeout):
+		// Verdict: harmless.
 		s.log.Warn("object storage does not answer, and the broker stops without waiting for it")
 	}
 }
@@ -243,6 +244,7 @@ func (s *Tiers) logFailures(led []*Partition) {
 		s.log.Info("object storage answers again")
 		return
 	}
+	// Verdict: harmless.
 	s.log.Warn("object storage still fails, so segments are not uploaded and local disk usage grows; check the store and its credentials",
 		"partitions", failed, "bytes_waiting", bytes)
 }
@@ -281,6 +283,7 @@ func (s *Tiers) Remove(key Location, epoch int32, wanted func() bool) {
 		err := stored.Delete(s.ctx, r.epoch)
 		if err != nil && time.Since(begun) < removeTimeout {
 			if pause == removePause {
+				// Verdict: harmless.
 				s.log.Warn("the tiered segments of a partition could not be deleted; will retry. Check the object store and the "+
 					"permission to delete objects", logged.DeletionFailed, "partition", key.Name, "err", err)
 			}

@@ -178,6 +178,7 @@ func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Comman
 		}
 		if cl.Client != nil {
 			if resource := effects.Resource(cmd.Context(), cl.Client, added[0].Resource); resource.Misspelled {
+				// Verdict: harmless.
 				command.Warn(cmd, resource.Warning)
 			}
 		}

@@ -67,6 +67,7 @@ It exits with 0 when the operation is allowed and with 1 when it is denied.`,
 			return err
 		}
 		if resource := effects.Resource(cmd.Context(), cl.Client, requested[0].Resource); resource.Warning != "" {
+			// Verdict: harmless.
 			command.Warn(cmd, resource.Warning)
 		}
 		if !allowed {

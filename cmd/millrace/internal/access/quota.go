@@ -226,6 +226,7 @@ func alterQuota(cmd *cobra.Command, c *command.Connection, of kadm.ClientQuotaEn
 	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, command.DryRun(cmd)); err != nil {
 		return err
 	}
+	// Verdict: harmless.
 	command.Warn(cmd, preview.Warnings...)
 	if preview.NoChange {
 		return nil

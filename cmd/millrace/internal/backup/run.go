@@ -179,6 +179,7 @@ func warnOfUnmatched(cmd *cobra.Command, cl *command.Cluster, exclude []string) 
 	names := topics.Names()
 	for _, text := range exclude {
 		if pattern, err := format.ParseTopics(text); err == nil && !slices.ContainsFunc(names, pattern.Match) {
+			// Verdict: setting --topics --exclude: The user has changed what the backup has.
 			command.Warn(cmd, "--exclude "+text+" matches no topic")
 		}
 	}

@@ -22,8 +22,10 @@ func warnOfUnits(cmd *cobra.Command, _ []string) {
 		switch {
 		case err != nil || kind != "POSITION" && kind != "TIME":
 		case isTime && plausibleSeconds(n):
+			// Verdict: harmless.
 			command.Warn(cmd, fmt.Sprintf("--%s %s is in 1970, because times are in milliseconds; for seconds, write %[2]s000", f.Name, f.Value))
 		case !isTime && plausibleSeconds(n/1000):
+			// Verdict: harmless.
 			command.Warn(cmd, fmt.Sprintf("--%s %d is an offset; for a time, write @%[2]d", f.Name, n))
 		}
 	})

@@ -212,6 +212,7 @@ func (c *Connection) Open(cmd *cobra.Command, options func(dial.Properties) ([]k
 			return nil, err
 		}
 	}
+	// Verdict: harmless.
 	timeouts := transport.WarnOfTimeouts(func(text string) { Warn(cmd, text) })
 	client, err := dial.Open(cmd.Context(), p, append(more, timeouts)...)
 	if err != nil {

@@ -164,6 +164,7 @@ func pick(cmd *cobra.Command, c *command.Cluster, e Entity, keys []string, docs 
 	configured := slices.ContainsFunc(entries, func(entry configs.Entry) bool { return entry.Source == kmsg.ConfigSourceGroupConfig })
 	if e.Kind == configs.Group && !configured && c.Client != nil {
 		if group := effects.Group(ctx, c.Client, e.Name); group.Warning != "" {
+			// Verdict: harmless.
 			command.Warn(cmd, group.Warning)
 		}
 	}

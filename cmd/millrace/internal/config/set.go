@@ -139,6 +139,7 @@ func Alter(cmd *cobra.Command, cl *command.Cluster, e Entity, values map[string]
 	} else {
 		fmt.Fprintf(cmd.OutOrStdout(), "%s %s: %s.\n", command.Did(cmd, "Altered", "Would alter"), e, Alterations(values, unset))
 	}
+	// Verdict: harmless.
 	command.Warn(cmd, preview.Warnings...)
 	return nil
 }

@@ -31,5 +31,6 @@ func WarnOfEffects(cmd *cobra.Command, cl *command.Cluster, values map[string]st
 
 // WarnOfUnits warns of the settings of a new topic that were probably given in another unit.
 func WarnOfUnits(cmd *cobra.Command, values map[string]string) {
+	// Verdict: harmless.
 	command.Warn(cmd, effects.OfUnits(configs.Changes(values, nil))...)
 }

@@ -43,6 +43,7 @@ func (c workerClient) set() *cobra.Command {
 			case exists:
 				delete(wanted, key)
 			default:
+				// Verdict: harmless.
 				command.Warn(cmd, key+" is not set there")
 			}
 		}

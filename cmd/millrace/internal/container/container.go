@@ -123,9 +123,11 @@ func report(w io.Writer, s *variables.Settings) {
 		log.Info(choice)
 	}
 	for _, warning := range s.Warnings {
+		// Verdict: harmless.
 		log.Warn(warning)
 	}
 	if len(s.Ignored) > 0 {
+		// Verdict: harmless.
 		log.Warn("ignoring environment variables or settings that have no effect in Millrace: " + strings.Join(slices.Sorted(slices.Values(s.Ignored)), ", "))
 	}
 }

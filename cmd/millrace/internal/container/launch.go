@@ -80,6 +80,7 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	text, _ := os.ReadFile(file) // LoadConfig reports the error
 	if keys := s.OverriddenBySetup(string(text)); len(keys) > 0 {
 		always := command.NewLogger(cmd.ErrOrStderr(), 0) // the log level must not hide that revoked passwords still work
+		// Verdict: harmless.
 		always.Warn(fmt.Sprintf("the configuration file %s overrides the environment variables for these settings: %s. setup.sh "+
 			"generated that file. Unless your start script edits these settings on purpose, the file is outdated: run setup.sh at every "+
 			"start to regenerate it", file, strings.Join(keys, ", ")))
@@ -96,6 +97,7 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	stored := storedCluster(format)
 	wanted := strings.TrimRight(s.ClusterID, "=") // many files pad the id, which is base64
 	if stored != "" && wanted != "" && strings.TrimRight(stored, "=") != wanted {
+		// Verdict: harmless.
 		log.Warn(fmt.Sprintf("ignoring %s=%s, because the data directory is formatted with the cluster id %s",
 			s.ClusterVariable, s.ClusterID, stored))
 	}

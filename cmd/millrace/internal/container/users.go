@@ -115,6 +115,7 @@ func (u *scramUsers) save() error {
 func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
 	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
 		if err := u.save(); err != nil {
+			// Verdict: harmless.
 			log.Warn("cannot write the file that tracks which SCRAM users the environment variables define. This node runs normally, "+
 				"but its next start may ignore users that you add to the variables. Check that the data directory is writable and not "+
 				"full", "file", u.file, "error", err)
@@ -132,9 +133,11 @@ func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log com
 			return fmt.Errorf("cannot update the user %s of %s: %w", e.User, e.Mechanism, err)
 		case !changed:
 		case u.passwords[e.login] == "":
+			// Verdict: harmless.
 			log.Warn("removed a SCRAM user that is no longer in the environment variables", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
 		case slices.Contains(before, e.User):
+			// Verdict: harmless.
 			log.Warn("replaced a user's password with the one in the environment variables", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
 		default:
@@ -147,6 +150,7 @@ func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log com
 		}
 	}
 	if len(others) > 0 {
+		// Verdict: harmless.
 		log.Warn("these SCRAM users are in no environment variable, and can authenticate until kafka-configs removes them: " + strings.Join(others, ", "))
 	}
 	u.listed = slices.DeleteFunc(u.listed, func(e entry) bool { return u.passwords[e.login] == "" })
@@ -166,6 +170,7 @@ func (e *entry) follow(ctx context.Context, cluster node.Passwords, password str
 		return false, err
 	}
 	if bytes.Equal(last, e.Hash) {
+		// Verdict: harmless.
 		log.Warn("a SCRAM user's password differs from the environment variables, because it was changed or deleted in the cluster, as "+
 			"with kafka-configs. That change is kept, so the password in the variable does not work. To set the password from the "+
 			"variable, give the variable a new value and restart",

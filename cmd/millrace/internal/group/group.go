@@ -114,6 +114,7 @@ var groupStates = []string{"Empty", "Stable", "PreparingRebalance", "CompletingR
 func warnOfUnknown(cmd *cobra.Command, what string, words, known []string) {
 	for _, word := range words {
 		if !anyFold(known, strings.TrimSpace(word)) {
+			// Verdict: harmless.
 			command.Warn(cmd, fmt.Sprintf("there is no group %s %q; it is one of %s", what, word, strings.Join(known, ", ")))
 		}
 	}

@@ -67,6 +67,7 @@ func totalLags(ctx context.Context, cl *command.Cluster, all []*groups.Group) ma
 // warnOfUncounted says that the figures of a group are incomplete, if they are.
 func warnOfUncounted(cmd *cobra.Command, group string, total groups.Measured) {
 	if total.Uncounted > 0 {
+		// Verdict: harmless.
 		command.Warn(cmd, fmt.Sprintf("group %s may have more unread records in %s whose offsets are unavailable",
 			command.Printable(group), command.Plural(total.Uncounted, "partition")))
 	}
@@ -91,6 +92,7 @@ func warnOfUnread(cmd *cobra.Command, cl *command.Cluster, names []string) {
 	lags := totalLags(ctx, cl, all)
 	for _, name := range command.SortedKeys(lags) {
 		if total := lags[name]; total.HasLag && total.Unread() > 0 {
+			// Verdict: harmless.
 			command.Warn(cmd, fmt.Sprintf("group %s has up to %s, which consumers with auto.offset.reset=latest will skip",
 				name, command.Plural(total.Unread(), "unread record")))
 		}

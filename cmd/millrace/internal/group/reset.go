@@ -207,8 +207,10 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 		return err
 	}
 	if !o.out.JSON { // the lines of JSON have fields for these facts
+		// Verdict: harmless.
 		command.Warn(cmd, r.warnings()...)
 	}
+	// Verdict: harmless.
 	command.Warn(cmd, r.leftOutWarnings()...)
 	switch done := len(r.plan) - len(r.failed); {
 	case command.DryRun(cmd):

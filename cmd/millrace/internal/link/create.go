@@ -304,6 +304,7 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 		return withLink(cmd, &c, args[0], func(l *links.Link) error {
 			for _, key := range unset {
 				if _, set := l.Settings[key]; !set {
+					// Verdict: harmless.
 					command.Warn(cmd, key+" is not set on the link "+l.Name)
 				}
 			}

@@ -111,6 +111,7 @@ func runMirror(cmd *cobra.Command, file string, clusters []string, metrics strin
 		return err
 	}
 	for _, fault := range plan.Faults {
+		// Verdict: harmless.
 		log.Warn(fault)
 	}
 	var out sync.Mutex

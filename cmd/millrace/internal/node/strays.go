@@ -142,6 +142,7 @@ func (o *straysOptions) delete(cmd *cobra.Command, names, logDirs []string) erro
 		failures.Add("nothing was deleted")
 		return failures.Error()
 	}
+	// Verdict: harmless.
 	command.Warn(cmd, "A stray log can be the only copy of some records, and its deletion cannot be undone")
 	if err := o.confirm.Confirm(cmd, "Delete %s with %s?", command.Plural(int64(len(strays)), "stray log"), command.Size(bytes)); err != nil {
 		return err

@@ -52,6 +52,7 @@ func (p *Pod) mark() string { return filepath.Join(p.Dir, markName) }
 func (p *Pod) Arrive(ctx context.Context) {
 	set, err := p.Set.read(ctx)
 	if p.Set.startRevision = set.revision; err != nil && ctx.Err() == nil {
+		// Verdict: harmless.
 		p.Log.Warn("this pod cannot read its StatefulSet, so a scale-down would not move its replicas to other brokers first; allow its "+
 			"service account to get the StatefulSet", "err", err)
 	}
@@ -69,6 +70,7 @@ func (p *Pod) cancel(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
 	if err := p.Node.CancelDrain(ctx); err != nil {
+		// Verdict: harmless.
 		p.Log.Warn("cannot cancel the decommissioning of this broker after a reverted scale-down; will retry", "err", err)
 		return err
 	}
@@ -95,6 +97,7 @@ func (p *Pod) Leave(ctx context.Context) (forGood bool) {
 		err = p.drain(ctx)
 	}
 	if err != nil {
+		// Verdict: harmless.
 		p.Log.Warn("this node stops without leaving the cluster, and keeps its replicas; if it was scaled down, scale up again, or "+
 			"decommission it with `millrace cluster drain`", "why", err)
 	}
@@ -115,6 +118,7 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		case err == nil:
 			known = time.Now()
 		case time.Since(known) >= lostAfter: // the update may be what repairs the cluster
+			// Verdict: harmless.
 			p.Log.Warn("this node stops for its rolling update although it cannot check that the other nodes are in sync; check the "+
 				"cluster with `millrace doctor`", "why", err)
 			return set, nil
@@ -123,6 +127,7 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		}
 		if time.Since(reported) >= reportEvery {
 			reported = time.Now()
+			// Verdict: harmless.
 			p.Log.Warn("this node delays its update (a rolling restart by Kubernetes), because it cannot confirm that the other nodes "+
 				"are available and in sync. It keeps serving clients while it waits. Check the cluster with `millrace doctor`",
 				"why", why)
@@ -143,6 +148,7 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 
 func (p *Pod) drain(ctx context.Context) error {
 	if err := os.WriteFile(p.mark(), nil, 0o644); err != nil {
+		// Verdict: harmless.
 		p.Log.Warn("cannot write the marker file for the scale-down of this broker. The broker is still decommissioned, but scaling up "+
 			"again will not cancel the decommissioning automatically. If you scale up again, run `millrace cluster drain --cancel`",
 			"file", p.mark(), "err", err)

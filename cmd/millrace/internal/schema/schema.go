@@ -121,6 +121,7 @@ func listCommand() *cobra.Command {
 				list.Add(s, s.Subject, s.Type, s.Version, s.ID)
 			}
 			if len(all) == 0 && len(args) > 0 {
+				// Verdict: harmless.
 				command.Warn(cmd, "no subject begins with "+args[0])
 			}
 			return list.End("")
@@ -276,6 +277,7 @@ func incompatible(file, subject string, reasons []string) error {
 func warnIfMissing(cmd *cobra.Command, client *sr.Client, subject string) bool {
 	err := callRegistry(cmd.Context(), client, http.MethodGet, subjects.Path(subject)+"/versions", nil, new([]int))
 	if notFound(err) {
+		// Verdict: harmless.
 		command.Warn(cmd, explainSubject(cmd.Context(), client, subject, err).Error())
 	}
 	return notFound(err)

@@ -127,6 +127,7 @@ func WithSignIn(server httpserver.Config, publicURL string, console http.Handler
 // serveConsole runs a console until the command ends.
 func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err error) {
 	if len(f.inert) > 0 {
+		// Verdict: harmless.
 		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.UI, f.Profiles = log, ui.Files, true
@@ -163,6 +164,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 		for _, a := range f.listeners {
 			address, open := command.Reachable(a.Listener.Addr().String())
 			if open && f.login == nil && f.SignOn == nil {
+				// Verdict: setting listeners: The console listens on loopback unless the user writes another address.
 				log.Warn("the console is open to the network without authentication, so every client has its Kafka permissions; "+
 					"set authentication.method", "listener", a.Listener.Addr())
 			}

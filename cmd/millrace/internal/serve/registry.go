@@ -177,6 +177,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 		return err
 	}
 	if len(f.inert) > 0 {
+		// Verdict: harmless.
 		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.Version = log, server.Version()

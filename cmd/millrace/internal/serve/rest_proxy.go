@@ -285,6 +285,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 		return err
 	}
 	if len(f.inert) > 0 {
+		// Verdict: harmless.
 		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	if f.localOnly != "" {

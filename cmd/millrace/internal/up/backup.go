@@ -166,6 +166,7 @@ func (b *localBackup) run(ctx context.Context) {
 	o, hadPoints, complete := b.options, !b.isNew, false
 	o.OnPoint = func(p backup.Progress) {
 		if p.Number == 1 && hadPoints {
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			o.Log.Warn("the backup location had no restore points, although a backup was expected there, so this is a new backup. If "+
 				"the location is on a separate disk, check that the disk is mounted",
 				"location", o.Store.String())
@@ -178,14 +179,17 @@ func (b *localBackup) run(ctx context.Context) {
 		case err == nil && complete:
 			return
 		case ctx.Err() != nil:
+			// Verdict: harmless.
 			o.Log.Warn("the backup could not write a final restore point at shutdown, so it may lack the newest records until the next "+
 				"start", "err", cmp.Or(err, errNoLastPoint))
 			return
 		case errors.Is(err, format.ErrNoBackup):
+			// Verdict: elsewhere: The source or the target has lost or deleted records before they were copied.
 			o.Log.Error("the existing backup has disappeared from its directory or bucket. No restore points are written while the "+
 				"backup waits for its location. If a disk is unmounted, mount it again. To begin a new backup instead, restart with "+
 				"--backup LOCATION", "location", o.Store.String(), "err", err)
 		default:
+			// Verdict: harmless.
 			o.Log.Error("the backup has failed, and will start again after a delay (in); no restore points are written until then",
 				"location", o.Store.String(), "in", backupRestartDelay, "err", err)
 		}

@@ -95,6 +95,8 @@ func connectService(all *servicePorts, d *servicePort) func(context.Context) (ho
 			return nil, err
 		}
 		if warning := openConnect(d.listener.Addr(), all.security, w); warning != "" {
+			// Verdict: exception: A written address stays open, so that its callers keep working. Other machines get no files without
+			// authentication.
 			all.log.Warn(warning)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // not that of the first request, whose client may go away
@@ -162,6 +164,7 @@ func (d *servicePort) wakeConnect(options []kgo.Opt, log command.Logger) {
 		return
 	}
 	if _, err := d.acquire(ctx); err != nil {
+		// Verdict: harmless.
 		log.Error("the Connect worker failed to start", "err", err)
 		d.reportFailedStart(options, log)
 		return

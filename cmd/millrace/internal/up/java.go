@@ -147,6 +147,7 @@ func (j *javaWorker) start(brokers []string, out io.Writer, log command.Logger) 
 		runtime.LockOSThread() // Linux kills the child when the thread that started it ends
 		defer runtime.UnlockOSThread()
 		if err := j.supervise(ctx, brokers, out, log); err != nil {
+			// Verdict: harmless.
 			log.Error("the Java Connect worker failed to start, so its connectors are not running", "err", err, "log", j.output)
 		}
 	}()
@@ -176,6 +177,7 @@ func (j *javaWorker) supervise(ctx context.Context, brokers []string, out io.Wri
 		if !responded {
 			return err
 		}
+		// Verdict: harmless.
 		log.Error("the Java Connect worker has exited; restarting it", "err", err, "log", j.output)
 		if backoff.Wait(ctx) != nil {
 			return nil

@@ -116,6 +116,7 @@ func (all *servicePorts) serve(nodes func() []*server.Server, memory *httpserver
 		go d.wakeConnect(all.clientOf("connect"), all.log)
 	}
 	if err := all.backup.remember(all.dir, nodes()[0].ClusterID()); err != nil {
+		// Verdict: harmless.
 		all.log.Error("cannot store the backup location in the data directory; pass --backup again at the next start", "err", err)
 	}
 	all.backup.start(all.clientOf("backup"))
@@ -242,6 +243,7 @@ func (d *servicePort) serve(log command.Logger, open func(context.Context) (host
 	var entrance http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		handler, err := d.acquire(r.Context())
 		if err != nil {
+			// Verdict: harmless.
 			log.Error("an embedded service failed to start, so `millrace up` answers a request for that service with HTTP 503; the "+
 				"next request tries again", "service", d.what, "err", err)
 			httpserver.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s failed to start: %v", d.what, err))
@@ -308,6 +310,7 @@ func (d *servicePort) stopService(log command.Logger) {
 		return
 	}
 	if err := d.running.Close(); err != nil {
+		// Verdict: harmless.
 		log.Warn("an embedded service of `millrace up` did not stop cleanly: it returned an error when it was closed, either for being "+
 			"idle or at shutdown", "service", d.what, "err", err)
 	}

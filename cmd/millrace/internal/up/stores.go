@@ -39,6 +39,7 @@ func (all *servicePorts) protected(service string, open func(context.Context) (h
 	if err == nil {
 		return open
 	}
+	// Verdict: harmless.
 	all.log.Error("the ACLs that protect the internal topic of an embedded service could not be created, so the service does not start. "+
 		"Each request for the service tries again",
 		"topic", stores[service].topic, "service", service, "err", err)

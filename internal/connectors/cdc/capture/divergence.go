@@ -28,18 +28,30 @@ type Cause string
 
 // The causes.
 const (
-	StoppedCopy    Cause = ""         // empty, so that the divergence fits into the offset in place of its job
+	// Verdict: harmless.
+	StoppedCopy Cause = "" // empty, so that the divergence fits into the offset in place of its job
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	UnloggedChange Cause = "unlogged" // rows may have been added, changed or removed
-	EqualRows      Cause = "equal"    // the snapshot of a table without a key may have skipped duplicates
-	AlteredRows    Cause = "altered"  // DDL has changed the values or the column names of existing rows
-	AlteredKey     Cause = "key"
-	LostValues     Cause = "values"   // records lack values that could not be converted
-	RemovedRows    Cause = "removed"  // no snapshot clears it, because a snapshot deletes nothing
-	ReplacedTable  Cause = "replaced" // like RemovedRows, but the next snapshot begins with a truncate event
-	ExposedColumn  Cause = "exposed"  // see exposure.go
-	SkippedCopy    Cause = "skipped"  // an ExposedColumn has prevented or cancelled a snapshot
-	HeldTable      Cause = "held"     // see hold.go
-	MaskedKey      Cause = "masked"   // see envelope.Writer.KeyError
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
+	EqualRows Cause = "equal" // the snapshot of a table without a key may have skipped duplicates
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
+	AlteredRows Cause = "altered" // DDL has changed the values or the column names of existing rows
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
+	AlteredKey Cause = "key"
+	// Verdict: stops: The record names the column in a header, and sinks stop at it.
+	LostValues Cause = "values" // records lack values that could not be converted
+	// Verdict: exception: Truncate events have no key, so compacted topics refuse them, and they stay off by default. Rows are kept, not lost.
+	RemovedRows Cause = "removed" // no snapshot clears it, because a snapshot deletes nothing
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
+	ReplacedTable Cause = "replaced" // like RemovedRows, but the next snapshot begins with a truncate event
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
+	ExposedColumn Cause = "exposed" // see exposure.go
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
+	SkippedCopy Cause = "skipped" // an ExposedColumn has prevented or cancelled a snapshot
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
+	HeldTable Cause = "held" // see hold.go
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
+	MaskedKey Cause = "masked" // see envelope.Writer.KeyError
 )
 
 func (c Cause) leavesRows() bool { return c == RemovedRows || c == ReplacedTable }
@@ -161,9 +173,13 @@ func (c *Snapshots[ID]) DivergenceFindings(connector string, name func(ID) strin
 			others = append(others, name(d.Table))
 		}
 	}
+	// Verdict: exception: A table that is only suspected of having left an exclusion keeps its changes, because no snapshot restores
+	// deletions.
 	all.Add(len(held) > 0, "Further tables are held (%d): %.4000s. Their new changes are published too, until you exclude them.",
 		len(held), strings.Join(held, ", "))
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
 	all.Add(len(silenced) > 0, "Further tables are held, and their changes are withheld (%d): %.4000s.", len(silenced), strings.Join(silenced, ", "))
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(others) > 0, "The rows of further tables may differ too (%d): %.4000s.", len(others), strings.Join(others, ", "))
 	return all
 }

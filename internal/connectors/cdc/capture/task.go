@@ -155,6 +155,7 @@ func (t *Task) Succeeded() {
 
 // Warn writes to the worker's log and to the task's events. Any goroutine may call it.
 func (t *Task) Warn(what string, args ...any) {
+	// Verdict: harmless.
 	t.Host.Log.Warn(what, args...)
 	t.Host.Event(what, args...)
 }
@@ -162,6 +163,7 @@ func (t *Task) Warn(what string, args ...any) {
 // Refuse reports that the task rejects a snapshot request. It does not fail the task, since each restart would read that request again.
 func (t *Task) Refuse(format string, args ...any) {
 	t.Refusal = fmt.Sprintf(format, args...) + "."
+	// Verdict: harmless.
 	t.Warn(t.Refusal)
 }
 
@@ -188,10 +190,13 @@ func (t *Task) Tolerate(err error) error {
 		return err
 	}
 	if OnFailure.Get(t.Config) == "warn" {
+		// Verdict: setting event.processing.failure.handling.mode: The default fails the task.
 		t.Warn("skipping a row that cannot be converted, because event.processing.failure.handling.mode=warn", "error", err)
 	}
+	// Verdict: setting event.processing.failure.handling.mode: The default fails the task.
 	t.Host.ReportLoss(connect.Loss{Subject: t.Host.Connector, Cause: "skipped rows", Text: "The connector has skipped rows that it cannot " +
 		"convert, as event.processing.failure.handling.mode says. With warn, the worker's log names them.", Expected: true})
+	// Verdict: setting event.processing.failure.handling.mode: The default fails the task.
 	t.Host.Skipped(1, "as event.processing.failure.handling.mode says")
 	return nil
 }

@@ -70,6 +70,7 @@ func (s *stream) join(tables []relation) error {
 		jobs = nil
 	}
 	if rest := withoutJobs(tables, jobs); len(rest) > 0 {
+		// Verdict: setting snapshot.mode: The user has chosen which tables get a snapshot, and what follows a gap.
 		s.outside.Warn("tables were added to the capture, but snapshot.mode or snapshot.include.collection.list excludes their "+
 			"snapshot: their topics may lack earlier changes", "tables", capture.Names(rest))
 	}

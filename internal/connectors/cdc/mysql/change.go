@@ -89,6 +89,7 @@ func (s *stream) unreadable(e *binlog.Event) error {
 	if s.feedOf(r).captured {
 		return s.gap(e.At, e.Reason, r)
 	}
+	// Verdict: harmless.
 	s.outside.Warn("cannot read a row of the signal table; send the signal again", "at", e.At.String(), "reason", e.Reason)
 	return nil
 }

@@ -154,12 +154,14 @@ func (s *session) copyFailed(err error) error {
 	case errors.Is(err, errOtherServer):
 		return err
 	case errors.Is(err, capture.ErrNotAutomatic):
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
 			"previous schema",
 			"table", j.Table.String(), "reason", err)
 		s.stream.endJob()
 		return s.sendBatch()
 	case !ofQuery && s.stream.givesUp(j, err):
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.Warn("skipping the snapshot of a table that was dropped or is not visible to the database user; it is taken if the table "+
 			"reappears", "table", j.Table.String())
 		s.stream.endJob()
@@ -182,6 +184,7 @@ func (s *session) copyFailed(err error) error {
 	}
 	if text := fmt.Sprintf("The snapshot of %s waits, and is tried again: %v.", j.Table, err); text != c.snapshotFinding {
 		c.snapshotFinding = text
+		// Verdict: harmless.
 		s.Warn(text)
 	}
 	c.resume, s.stream.window = time.Now().Add(pause), nil

@@ -68,6 +68,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		}
 		s.dropped(func(r relation) bool { return slices.Contains(tables, r) })
 	case st.Kind == statement.DropDatabase && s.capturesDatabase(st.Database):
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.outside.Warn("a captured database was dropped at this binlog position (at). The connector sends no delete events for its "+
 			"rows, so they stay in their topics", "database", st.Database, "at", e.At.String())
 		s.retireDatabase(st.Database)
@@ -95,6 +96,7 @@ func (s *stream) writeWithoutRows(e *binlog.Event, st statement.Statement, captu
 	ofUser := slices.ContainsFunc(st.Tables, func(n statement.Name) bool { return !slices.Contains(systemDatabases, n.Database) })
 	if ofUser && !s.now.Before(s.nextWarning) {
 		s.nextWarning = s.now.Add(time.Minute)
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.log.Warn("the binlog has an SQL statement instead of row events at this position (at), because a session's binlog_format was "+
 			"not ROW. The connector cannot tell whether the statement changed other tables through a view, a trigger or a function. If "+
 			"it changed captured tables that way, snapshot them with `millrace capture copy`",
@@ -121,6 +123,7 @@ func (s *stream) abandon(e *binlog.Event, tables ...relation) {
 	tables = slices.DeleteFunc(slices.Clone(tables), func(r relation) bool { return !s.captures(r) || shadow.MatchString(r.Name) })
 	s.retire(tables...)
 	if len(tables) > 0 {
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.outside.Warn("a table was dropped or renamed; its former rows stay in its topic",
 			"tables", capture.Names(tables), "at", e.At.String())
 	}

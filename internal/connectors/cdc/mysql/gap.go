@@ -44,6 +44,7 @@ func (s *stream) gap(at binlog.Position, cause string, tables ...relation) error
 	if err := s.ifItFits(func() error { return s.copyAgain(at, tables) }); err != nil {
 		return fmt.Errorf("planning the copy of %s, since %s: %w", g.subject(), cause, err)
 	}
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	s.outside.Warn("the binlog has a gap, so tables are snapshotted again; rows that were deleted meanwhile stay in their topics",
 		"tables", g.subject(), "at", at.String(), "cause", cause)
 	return nil

@@ -73,22 +73,30 @@ func (s *serverInfo) risk(ctx context.Context, stored connect.Fields) (string, e
 // findings names what makes changes go missing while the task runs without an error.
 func (s *serverInfo) findings(c connect.Config, cascading []relation) capture.Findings {
 	all := s.losses()
+	// Verdict: harmless.
 	all.Add(s.retention.warning != "", "%s", s.retention.warning)
 	for _, err := range s.server.check(c, s.channels) { // a setting that has changed since the task connected
+		// Verdict: harmless.
 		all.Add(true, "The server is not ready: %s", strings.ReplaceAll(err.Error(), "\n", " "))
 	}
+	// Verdict: harmless.
 	all.Add(len(s.tables) == 0, "No table that the user may see matches the lists of databases and tables.")
 	for _, expression := range capture.Unmatched(envelope.List(c, "table.include.list"), s.tables) {
+		// Verdict: harmless.
 		all.Add(true, "%s of table.include.list matches no captured table that the user may see; names are DATABASE.TABLE.", expression)
 	}
 	signals := capture.SignalTable.Get(c)
+	// Verdict: harmless.
 	all.Add(signals != "" && !s.signals, "The table %s of signal.data.collection does not exist, or the user may not see it.", signals)
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(cascading) > 0, "The binlog lacks the changes that foreign keys with CASCADE or SET NULL make to %s, so a sink keeps the old "+
 		"rows. Have the application change these rows first, or correct a JDBC sink at intervals with `millrace capture verify --repair`.",
 		capture.Names(cascading))
+	// Verdict: harmless.
 	all.Add(slices.ContainsFunc(s.channels, func(c channel) bool { return c.hidden }),
 		"The server is a replica whose own lag is unknown. Grant SLAVE MONITOR to the user %s.", user.Get(c))
 	queries := s.server.on("binlog_rows_query_log_events") || s.server.on("binlog_annotate_row_events")
+	// Verdict: harmless.
 	all.Add(includeQuery.Get(c) && !queries,
 		"include.query has no effect. Turn on binlog_rows_query_log_events in MySQL, or binlog_annotate_row_events in MariaDB.")
 	return all

@@ -103,6 +103,7 @@ func (s *serverInfo) read(ctx context.Context, c connect.Config) (err error) {
 // losses names the tables whose topics would be wrong from the start, and what could make them so without a sign.
 func (s *serverInfo) losses() (all capture.Findings) {
 	unlogged := s.logged.dropped(s.tables)
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(unlogged) > 0, "The log has no changes of %s. Remove binlog_do_db and binlog_ignore_db from the server's option file, "+
 		"and restart it.", capture.Names(unlogged))
 	if len(s.channels) > 0 && s.server.replicates(s.channels) {
@@ -110,9 +111,11 @@ func (s *serverInfo) losses() (all capture.Findings) {
 		for _, c := range s.channels {
 			stale = c.filter.dropped(stale)
 		}
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		all.Add(len(stale) > 0, "The server is a replica whose options replicate_* leave out the changes of %s. Name the primary.",
 			capture.Names(stale))
 	}
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(s.server.traceless() != "", "%s", s.server.traceless())
 	count := map[string]int{}
 	for _, t := range s.tables {
@@ -121,6 +124,7 @@ func (s *serverInfo) losses() (all capture.Findings) {
 	shared := slices.DeleteFunc(slices.Clone(s.tables), func(t relation) bool {
 		return count[s.format.frame.TopicOf(t.Database, t.Name)] == 1
 	})
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(shared) > 0, capture.SharedTopics, capture.Names(shared))
 	return all
 }

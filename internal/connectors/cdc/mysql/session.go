@@ -144,6 +144,7 @@ func (s *session) plan() error {
 		return err
 	}
 	if s.Handed != nil && p.Lists == nil && p.mode.Copies && !p.mode.Always && !p.Initial {
+		// Verdict: setting offset.mismatch.strategy: The task fails, unless the user has chosen this or has written the offset.
 		s.Warn("the connector takes no initial snapshot, because it resumes from an offset that was written by Debezium or set " +
 			"manually, and so all tables count as copied. If you have added tables to the connector since then, snapshot them with `millrace capture copy`")
 	}

@@ -29,6 +29,7 @@ func (s *session) definition(r relation, known *definition) (*definition, error)
 		d, err = s.link.describe(s.ctx, r, catalogLimit)
 	}
 	if s.ctx.Err() == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errLocked)) {
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.Warn("a query of information_schema timed out, so the schemas of a table's records may lack defaults", "table", r.String())
 		return known, nil
 	}

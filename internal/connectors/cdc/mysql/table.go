@@ -69,11 +69,14 @@ func (f *format) logged(m *binlog.Table, known *definition) (*table, error) {
 			a = mytypes.Attribute{}
 		case f.types.NeedsCatalog(a, known.mariaDB) && f.frame.CapturesColumn(d.Database, d.Name, a.Name):
 			if renamed, ok := known.successor(m, i); ok && a.Complete(renamed) {
+				// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it
+				// got.
 				f.log.Warn("binlog events have a column that is no longer in information_schema. The connector assumes that the column "+
 					"was renamed, and decodes it with the type of the column that is now at the same position (now)",
 					"table", d.String(), "column", a.Name, "now", renamed.Name)
 				break
 			}
+			// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 			f.log.Warn("a column of some binlog events is no longer in information_schema, so its exact type is unknown: a UUID or an "+
 				"IP address is captured as bytes, and a boolean as a number",
 				"table", d.String(), "column", a.Name)

@@ -119,6 +119,7 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 	if w.bytes > windowBytes {
 		s.interrupt()
 		if w.table != nil && w.job.After == nil {
+			// Verdict: harmless.
 			s.log.Warn("restarting the snapshot of a table from its first row, because too many rows changed while it was read", "table", t.String())
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errWraps = envelope.Caution("a BIGINT UNSIGNED of 2^63 or more becomes negative; bigint.unsigned.handling.mode=precise keeps it")
 
 var (

@@ -67,11 +67,14 @@ func (m *Mapping) instants(form logical.Instants) codec {
 	})
 }
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errAdjustedYear = envelope.Caution("a year from 1 to 99 is captured as one from 1970 to 2069; enable.time.adjuster=false keeps it")
 
 // errNoSuchDay is for dates that sql_mode=ALLOW_INVALID_DATES lets in.
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errNoSuchDay = envelope.Caution("a date that the calendar lacks, such as February 30, is captured as a zero date")
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errZeroKey = envelope.Caution("a zero date in a key is captured as the column's default or 1970-01-01, so different rows " +
 	"may share a key; message.key.columns chooses other columns")
 

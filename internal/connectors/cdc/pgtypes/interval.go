@@ -49,6 +49,7 @@ func (m *Mapping) interval() codec {
 	}}
 }
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errMonths = envelope.Caution("the months of an interval are captured as 30.4375 days each; interval.handling.mode=string keeps them")
 
 func decodeIntervalMicros(text []byte) (connect.Value, error) {

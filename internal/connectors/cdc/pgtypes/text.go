@@ -100,6 +100,7 @@ func (m *Mapping) varbit(length int32) codec {
 	return c
 }
 
+// Verdict: stops: The record names the column in a header, and sinks stop at it.
 const errBitLength = envelope.Caution("records lack the length of a bit string, so a sink gets other leading zeros; " +
 	"varbit.handling.mode=string keeps it")
 

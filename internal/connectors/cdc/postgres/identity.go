@@ -48,6 +48,7 @@ func (k *catalog) miskeyed(s serverInfo) (all capture.Findings, err error) {
 		return err
 	})
 	wrong := s.tables.where(func(t *listedTable) bool { return found[t.oid] })
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(wrong) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: message.key.columns names "+
 		"a column outside the replica identity. %s", wrong, s.fullAdvice(wrong))
 	return all, err

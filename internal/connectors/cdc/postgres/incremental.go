@@ -297,6 +297,7 @@ func (f *walReader) takeChunk(e chunkRead) error {
 	case errors.Is(e.err, errStale):
 		return f.refreshNow()
 	case errors.Is(e.err, capture.ErrNotAutomatic):
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		f.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
 			"previous schema",
 			"table", e.from.String(), "reason", e.err)
@@ -318,6 +319,7 @@ func (f *walReader) takeChunk(e chunkRead) error {
 		return f.sendBatch() // or the next task would try it again
 	case state != "" || temporary(e.err):
 		f.snapshotFinding = fmt.Sprintf("The snapshot of %s waits, and is tried again: %v.", e.from, e.err)
+		// Verdict: harmless.
 		f.Warn(f.snapshotFinding)
 		f.nextChunk = time.Now().Add(capture.RetryWait.Get(f.c))
 	default:

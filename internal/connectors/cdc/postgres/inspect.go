@@ -91,6 +91,7 @@ const onlyPartitions = "%s matches only partitions that have no topic of their o
 
 // findings names the settings that match no table, and the tables that the lists overlook.
 func (l listing) findings(c connect.Config) (all capture.Findings) {
+	// Verdict: harmless.
 	all.Add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
 	list := envelope.List(c, "table.include.list")
 	for _, expression := range l.unmatched(list) {
@@ -101,10 +102,13 @@ func (l listing) findings(c connect.Config) (all capture.Findings) {
 		}
 	}
 	heirs := l.heirs()
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
 		"Add them to the lists; each gets a topic of its own.", heirs)
 	shared := l.sharingTopics()
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(shared) > 0, capture.SharedTopics, shared)
+	// Verdict: harmless.
 	all.Add(capture.SignalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listedTable) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", capture.SignalTable.Get(c))
 	return all
@@ -114,29 +118,39 @@ func (l listing) findings(c connect.Config) (all capture.Findings) {
 func (s serverInfo) findings(c connect.Config) (all capture.Findings) {
 	p, name := s.publication, publicationName.Get(c)
 	silent := s.tables.silent()
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
 		"The connector adds only logged tables that have a replica identity and belong to its user, "+
 		"and only with publication.autocreate.mode=filtered.", silent, name)
 	published := s.tables.where(func(t *listedTable) bool { return t.published })
 	for _, text := range s.tables.conflicts(published, p.generated).sentences("UPDATE and DELETE fail on %s: %s", name) {
+		// Verdict: harmless.
 		all.Add(p.updates || p.deletes, "%s", oneLine(text))
 	}
 	plan, _ := planSetup(c, s.server, p, s.tables, nil) // the task reports its error
 	for _, text := range plan.hindered.sentences("The connector does not publish %s, because UPDATE and DELETE would fail: %s", name) {
 		all = append(all, oneLine(text))
 	}
+	// Verdict: harmless.
 	all.Add(len(plan.conflicting) > 0, notAutoset+".", plan.conflicting)
+	// Verdict: harmless.
 	all.Add(s.server.standby && !s.feedback, "The server is a standby without hot_standby_feedback, so a vacuum on the primary can "+
 		"invalidate the slot. Set hot_standby_feedback=on there.")
 	broken := s.tables.unidentified(published)
+	// Verdict: harmless.
 	all.Add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)
 	keyless := s.tables.streamed().where(func(t *listedTable) bool { return t.keyLost })
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(keyless) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: the replica identity is an index "+
 		"that lacks a column of the primary key. %s", keyless, s.fullAdvice(keyless))
 	deferrable := s.tables.streamed().deferrable()
+	// Verdict: exception: Validation refuses a deferrable key. A running connector continues, because most such keys are never shifted or
+	// swapped.
 	all.Add(len(deferrable) > 0, "Copies may lack rows of "+deferrableKeys+". `millrace capture copy` restores lost rows.", deferrable)
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
+	// Verdict: harmless.
 	all.Add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listedTable) bool { return t.partitioned }),
 		"publish.via.partition.root has no effect: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)
 	return all

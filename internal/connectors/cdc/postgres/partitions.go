@@ -115,10 +115,12 @@ func partitionSettings(roots listing, hidden map[uint32]columnNames) (found capt
 	for _, root := range roots {
 		var texts capture.Findings
 		excluded := root.excludedPartitions()
+		// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
 		texts.Add(len(excluded) > 0, "The topic of %s would get the rows of the excluded partitions %s, because they are published under the "+
 			"name of that table. A connector therefore withholds the whole table. Publish the partitions under their own names, or remove the "+
 			"exclusion.", root, excluded)
 		columns := slices.Sorted(maps.Keys(hidden[root.oid]))
+		// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
 		texts.Add(len(columns) > 0, "The settings hide columns of %s only in some of its partitions: %s. Those are published under the name "+
 			"of that table, so the columns are hidden in all its rows. Use a pattern that also matches %[1]s, or publish the partitions "+
 			"under their own names.", root, strings.Join(columns, ", "))
@@ -128,6 +130,7 @@ func partitionSettings(roots listing, hidden map[uint32]columnNames) (found capt
 			further = append(further, root)
 		}
 	}
+	// Verdict: stops: The table's records or its snapshot are withheld until the user decides.
 	found.Add(len(further) > 0, "Masks or exclusions also name only partitions of %s.", further)
 	return found
 }

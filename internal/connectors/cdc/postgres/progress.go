@@ -59,6 +59,7 @@ func (s *session) progress(jobs []job, streaming bool) connect.Report {
 	})...)
 	findings = append(findings, s.partitionFindings...)
 	findings = append(findings, s.at.Protected.findings(s.byOID, s.format.frame)...)
+	// Verdict: open: The offset has no room to follow further columns through DDL.
 	findings.Add(len(s.unwatched) > 0, "Schema changes of %s are not detected, because the offset has no room for so many columns. "+
 		"Divide the tables among several connectors, or set schema.change.handling.mode=ignore.", s.unwatched)
 	r := s.ReportOf(p)

@@ -203,7 +203,9 @@ func (all protections) findings(tables map[uint32]*listedTable, frame *envelope.
 			}
 		}
 	}
+	// Verdict: harmless.
 	found.Add(renamed != nil, "The column %.4000s: %s.", strings.Join(renamed, ", and "), envelope.FormerNameWarning)
+	// Verdict: open: The offset has no room to follow further columns through DDL.
 	found.Add(existing == maxProtections, "Only %d masked or excluded columns keep their protection if they are renamed. "+
 		"Use column.include.list, or divide the tables among several connectors.", maxProtections)
 	return found

@@ -205,6 +205,7 @@ func (u *publisher) publish(begun bool) (p *publication, tables listing, err err
 	}
 	changed, err := u.prepare(p, tables)
 	if begun && sqlState(err) == noPrivilege {
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		u.Warn(unpublished, "error", err)
 		own := tables.clone()
 		for _, t := range own.where(func(t *listedTable) bool { return !t.owned }) { // the next plan leaves them as they are
@@ -213,6 +214,7 @@ func (u *publisher) publish(begun bool) (p *publication, tables listing, err err
 		changed, err = u.prepare(p, own)
 	}
 	if begun && slices.Contains([]string{noPrivilege, lockTimedOut, noTable, readOnly}, sqlState(err)) {
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		u.Warn(unpublished, "error", err)
 		return p, tables, nil
 	}

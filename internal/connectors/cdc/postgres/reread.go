@@ -94,6 +94,7 @@ func (f *walReader) awaitOpen() (visible bool, err error) {
 }
 
 func (f *walReader) warnUnread(t *table, why string) {
+	// Verdict: stops: The record names the column in a header, and sinks stop at it.
 	f.format.log.Warn("an unchanged TOAST value cannot be read again from its table, so its change event lacks it",
 		"table", t.String(), "error", why)
 }

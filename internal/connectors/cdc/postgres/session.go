@@ -166,6 +166,7 @@ func (s *session) replaceOrphans() {
 	s.at.initial, s.at.orphaned = false, false
 	jobs = s.at.WithoutHeld(jobs)
 	s.at.state = s.with(jobs)
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	s.Warn("the PostgreSQL cluster was replaced, as by pg_upgrade, and snapshot copies were unfinished in the former database " +
 		"cluster; the connector cannot tell which tables are incomplete, so all tables get a new snapshot. " +
 		"`millrace capture cancel` cancels these snapshots")
@@ -226,12 +227,14 @@ func (s *session) admitJoined() (joined listing, err error) {
 		return nil, nil
 	}
 	if !s.mode.Copies {
+		// Verdict: setting snapshot.mode: The user has chosen which tables get a snapshot, and what follows a gap.
 		s.Warn("tables were added to the capture, but snapshot.mode excludes their snapshot: their topics may lack earlier changes",
 			"tables", joined.String())
 		return nil, nil
 	}
 	if err = s.planCopies(joined); sqlState(err) == lockTimedOut && !before.moved {
 		s.at.state = before // they join at the next listing
+		// Verdict: harmless.
 		s.Warn("a newly attached table partition is locked, which delays its snapshot", "tables", joined.String())
 		return nil, nil
 	}
@@ -265,6 +268,7 @@ func (s *session) planCopies(joined listing) error {
 	}
 	next := s.with(jobs)
 	if slices.ContainsFunc(jobs, job.Narrowed) && !next.fits() {
+		// Verdict: harmless.
 		s.Warn("partitions were attached to captured tables, and need a snapshot. The partition bounds are too long for the connector's " +
 			"offset, so their whole tables are copied. The snapshot takes longer, and sends existing rows again")
 		for i, j := range jobs {
@@ -293,6 +297,7 @@ func (s *session) with(jobs []job) state {
 func (s *session) giveUp(j job, err error) []job {
 	from := s.byOID[j.Table]
 	if j.Bounds {
+		// Verdict: harmless.
 		s.Warn("PostgreSQL refused the snapshot query for the rows of a newly attached partition, so the whole table is snapshotted",
 			"table", from.String(), "error", err)
 		return []job{{Table: j.Table}}

@@ -111,6 +111,7 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 		return exported, missed, err
 	}
 	if s.at.commit != 0 && found.confirmed > s.at.commit {
+		// Verdict: setting offset.mismatch.strategy: The task fails, unless the user has chosen this or has written the offset.
 		s.Warn("the replication slot is ahead of the stored offset; continuing from the slot's position, so the changes between them may "+
 			"be missing; check with millrace capture verify",
 			"offset", s.at.commit, "slot", found.confirmed)
@@ -124,6 +125,7 @@ func (s *session) moveOver(found *slot, h logHistory) error {
 	if s.started && found.confirmed < s.at.commit {
 		return errOtherLog
 	}
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	s.Warn("the server's system identifier has changed, as after pg_upgrade; continuing from its replication slot",
 		"from_version", s.at.Major, "to_version", h.major, "offset", s.at.commit, "slot", found.confirmed)
 	s.at.move(h.upgraded(&s.at, found))
@@ -136,6 +138,7 @@ func (s *session) acceptGap(why string, dropped bool) error {
 	if !s.mode.OnGap && !(dropped && slotDrop.Get(s.c)) {
 		return fmt.Errorf("%s. Set snapshot.mode=when_needed to copy the tables again; rows that were deleted meanwhile stay in the topics", what)
 	}
+	// Verdict: setting snapshot.mode: The user has chosen which tables get a snapshot, and what follows a gap.
 	s.Warn(what)
 	s.at = position{initial: s.at.initial, state: s.at.state}
 	s.at.Runs = runs{}
@@ -196,6 +199,7 @@ func (t *task) dropSlot(ctx context.Context) {
 		err = pglogrepl.DropReplicationSlot(ctx, conn, quote(slotName.Get(t.Config)), pglogrepl.DropReplicationSlotOptions{Wait: true})
 	}
 	if err != nil {
+		// Verdict: harmless.
 		t.Warn("the replication slot could not be dropped, and retains WAL; drop it with pg_drop_replication_slot",
 			"slot", slotName.Get(t.Config), "error", err)
 	}

@@ -103,6 +103,7 @@ type table struct {
 func (f *format) table(d definition) (*table, error) {
 	t := &table{definition: d, format: f}
 	if d.keyUnknown {
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		f.log.Warn("captured changes have no key, because the table's primary key cannot be determined: the WAL lacks a key column, or "+
 			"the table has since been dropped. Name the key columns in message.key.columns",
 			"table", d.String())

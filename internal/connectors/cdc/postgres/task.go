@@ -32,6 +32,7 @@ func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ c
 		return nil, err
 	}
 	if plugin.Get(c) != "pgoutput" {
+		// Verdict: harmless.
 		t.Warn("pgoutput is used in place of plugin.name, which is ignored; only the tables of the publication are captured",
 			"publication", publicationName.Get(c))
 	}

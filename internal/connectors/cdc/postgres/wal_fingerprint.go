@@ -66,6 +66,7 @@ func (s *session) rewritten(found *slot) (bool, error) {
 	last, err := s.lastCommit(options)
 	switch {
 	case sqlState(err) == noObject && found.confirmed < t.From: // that part was read with an earlier publication.name
+		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 		s.Warn("PostgreSQL was restarted, and the connector cannot verify that the server still has all changes that were captured. The " +
 			"WAL to compare is older than the current publication. Streaming continues. If the restart was a failover or a restore, " +
 			"compare the sinks with the source using `millrace capture verify`")

@@ -32,7 +32,9 @@ func (e Endpoint) Datagrams(ctx context.Context, t *connect.SourceContext, read 
 				return err
 			}
 			if !read(buffer[:n], from.Addr().Unmap()) {
+				// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 				t.Skipped(1, "which arrived by UDP faster than Kafka accepted them")
+				// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 				lost.add(t, "dropping UDP messages: they arrive faster than Kafka accepts them", "messages lost")
 			}
 		}

@@ -37,6 +37,7 @@ func (e *limitedListener) Accept() (net.Conn, error) {
 			const warning = "senders wait: the source accepts no more connections, because it has reached the limit of open files; raise " +
 				"ulimit -n"
 			e.warned = time.Now()
+			// Verdict: harmless.
 			e.task.Log.Warn(warning, "connections", e.slots.Used())
 			e.task.Event(warning, "connections", e.slots.Used())
 		}

@@ -84,6 +84,7 @@ func (s *server) accept(ctx context.Context, l net.Listener) error {
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil: // such as too many open files, which passes
+			// Verdict: harmless.
 			s.refused.add(s.task, "cannot accept a connection", "connections refused", "err", err)
 			select {
 			case <-time.After(100 * time.Millisecond):
@@ -91,11 +92,13 @@ func (s *server) accept(ctx context.Context, l net.Listener) error {
 			}
 		case s.MaxConnections > 0 && s.open.Load() >= int64(s.MaxConnections):
 			conn.Close()
+			// Verdict: harmless.
 			s.refused.add(s.task, "refusing a connection: max.connections are open", "connections refused", "sender", conn.RemoteAddr().String())
 		default:
 			s.open.Add(1)
 			s.task.Go("read a connection", func(ctx context.Context) error {
 				if err := s.serve(ctx, conn); err != nil && !errors.Is(err, io.EOF) && ctx.Err() == nil {
+					// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 					s.task.Log.Warn("the source connector closed an incoming connection after an error in reading from it; the sender "+
 						"must reconnect, and other connections are not affected",
 						"sender", conn.RemoteAddr().String(), "err", err)

@@ -300,6 +300,7 @@ func (s *source) expire(st *stream, now time.Time) bool {
 		st.gone, st.dirty = now, true
 		unread, unseen := st.unread || !st.packed && st.stamp.size > st.position, st.stamp == (stamp{}) && st.head.Size > 0
 		if unread || unseen && !s.passed(st) {
+			// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 			s.Skipped(1, rotation.Lost)
 		}
 		if unread || unseen {

@@ -63,6 +63,7 @@ func (s *source) list(now time.Time) *listing {
 		found := false
 		walk(g.root, g.parts, l.dir, func(path string) { found = l.addMatch(path) || found })
 		if !found {
+			// Verdict: harmless.
 			s.report("no file matches; the task waits for one", filepath.Join(g.root, filepath.Join(g.parts...)), nil)
 		}
 	}
@@ -88,6 +89,7 @@ func (l *listing) dir(name string) []fs.DirEntry {
 			entries, err = os.ReadDir(name)
 		}
 		if err != nil && !isAbsent(err) {
+			// Verdict: harmless.
 			l.source.report("cannot list a directory", name, err)
 			l.source.failure = err
 		}
@@ -217,8 +219,10 @@ func (l *listing) reportUnread() {
 		switch rotated := l.compressed[path]; {
 		case err != nil || read[path]:
 		case !rotated:
+			// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 			l.source.report("paths matches a compressed file, which is not read", path, nil)
 		case !info.ModTime().Before(l.source.since):
+			// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 			l.source.report("a rotated file is not read, because of its name or its compression; lines may be missing", path, nil)
 		}
 	}

@@ -254,6 +254,7 @@ func (s *source) report(what, path string, err error) {
 // unreadable reports an error, unless the file was renamed or deleted since the scan.
 func (s *source) unreadable(path string, err error) {
 	if !isAbsent(err) {
+		// Verdict: harmless.
 		s.report("cannot read a file; the task keeps trying", path, err)
 		s.failure = fmt.Errorf("cannot read %s: %w", path, err)
 	}

@@ -191,6 +191,7 @@ func (s *source) events(st *stream, text, start []byte, atEnd bool, now time.Tim
 	case used < len(text) && timeout > 0:
 		st.due = st.changed.Add(timeout)
 	case st.content.packed && st.content.ended != io.EOF:
+		// Verdict: elsewhere: The file was rotated away, damaged or compressed, or the sender does not wait.
 		s.report("a compressed file is damaged; its text is read up to the damage", st.path, st.content.ended)
 	}
 	return used - s.reader.Held()

@@ -105,6 +105,7 @@ func (s *Settings) watch(path string, seconds float64, load func(*openFile) erro
 			return
 		}
 		if err := poll(); err != nil {
+			// Verdict: harmless.
 			slog.Warn("a pipeline filter cannot reload a file that it uses, and continues with the content that it loaded last; will "+
 				"retry", "error", err)
 		}

@@ -66,6 +66,7 @@ func (g *Gate) renew(s *session) {
 		return
 	}
 	if err != nil {
+		// Verdict: harmless.
 		g.site.Log.Warn("the identity provider cannot confirm a console session, so the user stays signed in; check that the provider "+
 			"is reachable", "user", s.name, "err", err)
 	}

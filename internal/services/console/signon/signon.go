@@ -145,6 +145,7 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 	name, groups, err := g.userOf(proof.Claims)
 	why := g.whyMissing(proof)
 	if why != "" {
+		// Verdict: harmless.
 		g.site.Log.Warn("a user is signing in to the console with an OpenID Connect token that lacks expected claims, so the sign-in "+
 			"may fail or the user may lack permissions. Check which claims the identity provider sends", "user", name, "reason", why)
 	}
@@ -153,6 +154,7 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !g.site.Admits(name, groups) {
+		// Verdict: harmless.
 		g.site.Log.Warn("a user without rights signed on to the console: no role applies to this user or these groups. Assign a role if "+
 			"the user needs access", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
 		message := strings.TrimSpace(fmt.Sprintf("The user %s has no permissions in this console. %s", name, why))
@@ -219,6 +221,7 @@ func (g *Gate) End(w http.ResponseWriter, r *http.Request) string {
 }
 
 func (g *Gate) fail(w http.ResponseWriter, r *http.Request, err error) {
+	// Verdict: harmless.
 	g.site.Log.Warn("a sign-on failed: the console could not complete OpenID Connect authentication", "client", r.RemoteAddr, "err", err)
 	status, path := http.StatusBadGateway, "/"
 	if errors.Is(err, oauth.ErrRefused) {

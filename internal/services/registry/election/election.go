@@ -116,6 +116,7 @@ func (m *Member) Run(ctx context.Context) {
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration):
 			m.id = ""
 		default:
+			// Verdict: harmless.
 			m.Log.Warn("the registry's leader election was interrupted; will retry", "group", m.Group, "err", err)
 		}
 		m.Self.Leader = false

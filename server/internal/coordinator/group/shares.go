@@ -67,6 +67,7 @@ func initializeShare(c *Coordinator, request *share.Initialization,
 		for _, t := range response.Results {
 			for _, p := range t.Partitions {
 				if p.ErrorCode != kafka.None {
+					// Verdict: harmless.
 					c.o.Log.Warn("the share coordinator did not initialize a partition's state, so the share group is not assigned that "+
 						"partition yet; will retry. Check that __share_group_state is available", logged.ShareStateNotInitialized,
 						"group", request.GroupID, "topic id", t.TopicID, "partition", p.Partition, "error", p.ErrorCode)

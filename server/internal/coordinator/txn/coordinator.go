@@ -278,6 +278,7 @@ func (c *Coordinator) abortLate(id string, p Producer, since time.Time) {
 	}, func(t *transaction, err error) {
 		switch {
 		case err != nil:
+			// Verdict: harmless.
 			c.o.Log.Warn("aborting a transaction that timed out failed; the coordinator retries",
 				logged.TransactionAbortFailed, "transactional id", id, "producer", p.ID, "err", err)
 		case t != nil && t.state == PrepareAbort:

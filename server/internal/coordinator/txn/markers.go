@@ -71,6 +71,7 @@ func (c *Coordinator) unmarked(id string, partitions []kafka.TopicPartition, err
 		case kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced:
 			// The partition has seen a later epoch of the producer, or of its coordinator, so the transaction cannot be open there
 			// any more. To wait for this marker would hold the transactional id up for ever.
+			// Verdict: harmless.
 			c.o.Log.Warn("a partition rejected a transaction marker, because its producer or coordinator epoch is fenced; a newer "+
 				"producer or coordinator has taken over, and no action is needed",
 				"transactional id", id, "partition", partitions[i], "err", err)

@@ -331,6 +331,7 @@ func (j *job) failed(s *State, err error, now time.Time) {
 		if !vfs.IsOutOfFiles(err) {
 			s.StarvedRequest = l.Owner().LogConfig().CompactionRequested
 		}
+		// Verdict: harmless.
 		d.Logger().Warn("compaction of a log is postponed for lack of disk space or file descriptors; will retry. Free some space, or "+
 			"raise ulimit -n", logged.CompactionPostponed, "partition", l.Name(), "err", err)
 	default:
@@ -339,6 +340,7 @@ func (j *job) failed(s *State, err error, now time.Time) {
 			s.FailedAt = now
 		}
 		if s.Err == nil || s.Err.Error() != err.Error() {
+			// Verdict: harmless.
 			d.Logger().Error(uncleanableAdvice, logged.HasOwnFinding, "partition", l.Name(), "dir", log.Dir(), "err", err)
 		}
 		s.Err = err

@@ -189,6 +189,7 @@ func (j *Janitor) DeleteDue() {
 			continue
 		}
 		if err := d.Purge(x.path); err != nil {
+			// Verdict: harmless.
 			d.Logger().Warn("a deleted log's directory could not be removed; the next start tries again",
 				logged.StrayDirectory, "dir", x.path, "err", err)
 			continue

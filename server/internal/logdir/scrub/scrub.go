@@ -123,6 +123,8 @@ func (s *Scrubber) Pass() {
 		}
 		at.advance(l, s.CheckedBytes())
 		if s.readFailures.Load()-unreadBefore >= maxUnreadableLogs {
+			// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps
+			// a copy.
 			log.Error("the scrubber has aborted its checksum scan, because it cannot read the disk; check the disk",
 				logged.HasOwnFinding, "dir", d.Path)
 			break
@@ -150,11 +152,15 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 	case logdir.IsDiskFailure(err):
 		s.readFailures.Add(1)
 		d.CountDamage()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		log.Error("the scrubber cannot read a log to verify its checksums; check the disk", logged.HasOwnFinding,
 			"partition", l.Name(), "dir", d.Path, "err", err)
 	default:
 		s.damages.Add(1)
 		d.CountDamage()
+		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
+		// copy.
 		log.Error("the scrubber found damage: fetches of the corrupt offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
 			"is served. "+commitlog.DamageAdvice, logged.HasOwnFinding,
 			"partition", l.Name(), "dir", d.Path, "err", err)

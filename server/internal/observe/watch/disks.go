@@ -101,6 +101,7 @@ func (w *diskWatch) listStrays(d replica.DirWatch) {
 	paths, err := d.Strays()
 	w.listed[d.Path] = err == nil
 	for _, path := range paths[:min(len(paths), maxStrayLogs)] {
+		// Verdict: harmless.
 		w.n.Log.Warn("a stray log, which belongs to no replica of this broker, uses disk space; delete the directory when nothing in it "+
 			"is needed", logged.StrayDirectory, "dir", path)
 	}
