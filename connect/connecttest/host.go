@@ -41,9 +41,9 @@ type incarnation struct {
 	failed error
 }
 
-func newIncarnation(t testing.TB, memory *Memory) *incarnation {
+func newIncarnation(t testing.TB, memory *Memory, facts *Facts) *incarnation {
 	l := &incarnation{t: t, memory: memory}
-	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.ctx, l.cancel = context.WithCancel(connect.WithFactStore(context.Background(), facts))
 	return l
 }
 

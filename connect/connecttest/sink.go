@@ -35,6 +35,8 @@ type Sink struct {
 	Strict bool
 	// Memory limits and counts what the task reserves.
 	Memory Memory
+	// Facts holds what the task stores with [connect.Facts].
+	Facts *Facts
 
 	*incarnation
 	task connect.SinkTask
@@ -60,7 +62,8 @@ type log struct {
 // NewSink checks the configuration and makes a sink. Its task is opened by the first Put.
 func NewSink(t testing.TB, class connect.Sink, props map[string]string) *Sink {
 	t.Helper()
-	s := &Sink{t: t, class: class, logs: map[connect.TopicPartition]*log{}, config: task(t, class.Config, class.Validate, class.Plan, props)}
+	s := &Sink{t: t, class: class, Facts: &Facts{},
+		logs: map[connect.TopicPartition]*log{}, config: task(t, class.Config, class.Validate, class.Plan, props)}
 	t.Cleanup(s.Crash)
 	return s
 }
@@ -149,7 +152,7 @@ func (s *Sink) open() error {
 	if s.task != nil {
 		return nil
 	}
-	s.incarnation = newIncarnation(s.t, &s.Memory)
+	s.incarnation = newIncarnation(s.t, &s.Memory, s.Facts)
 	for _, l := range s.logs {
 		l.next, l.paused, l.done, l.rejected = l.committed, false, map[int64]bool{}, map[int64]error{}
 	}

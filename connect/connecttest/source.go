@@ -20,6 +20,8 @@ type Source struct {
 	config connect.Config
 	// Memory limits and counts what the task reserves.
 	Memory Memory
+	// Facts holds what the task stores with [connect.Facts].
+	Facts *Facts
 
 	*incarnation
 	task connect.SourceTask
@@ -37,7 +39,8 @@ type Source struct {
 // NewSource checks the configuration and makes a source. Its task is opened by the first Poll.
 func NewSource(t testing.TB, class connect.Source, props map[string]string) *Source {
 	t.Helper()
-	s := &Source{t: t, class: class, stored: map[string]connect.Fields{}, config: task(t, class.Config, class.Validate, class.Plan, props)}
+	s := &Source{t: t, class: class, Facts: &Facts{},
+		stored: map[string]connect.Fields{}, config: task(t, class.Config, class.Validate, class.Plan, props)}
 	t.Cleanup(s.Crash)
 	return s
 }
@@ -115,7 +118,7 @@ func (s *Source) open() error {
 	if s.task != nil {
 		return nil
 	}
-	s.incarnation = newIncarnation(s.t, &s.Memory)
+	s.incarnation = newIncarnation(s.t, &s.Memory, s.Facts)
 	s.parts = map[string]*connect.Partition{}
 	c := connect.NewSourceContext(logger(s.t), s.config.Name(), 0, sourceHost{s.incarnation, s})
 	return again(s.t, "Open", func() (err error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
@@ -96,6 +97,9 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	}
 	if w.shared {
 		rules.WorkerGroup, rules.Offsets = keyGroup.Get(w.settings), keyOffsetTopic.Get(w.settings)
+	}
+	if class, err := w.plugins.Connector(expanded["connector.class"]); err == nil && props["name"] != "" {
+		ctx = connect.WithFactStore(ctx, w.factsOf(props["name"], class).readOnly())
 	}
 	var infos plugin.Infos
 	err = recoverPanic(func() (err error) {

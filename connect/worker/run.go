@@ -355,6 +355,7 @@ func (r *run) runOnce(attempt context.Context, end context.CancelCauseFunc) erro
 	if err != nil {
 		return permanentError{err}
 	}
+	r.attemptCtx = connect.WithFactStore(r.attemptCtx, r.facts(class))
 	if r.unit.Task < 0 {
 		r.w.logFindings(r.w.plugins.Review(props, r.w.props), &r.secrets, "connector", r.unit.Connector)
 		return r.connector(class, c)
