@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -31,6 +32,8 @@ var storedStates = []storedState{
 	{"mirror in connector mode", "0.2.0", connectorMirror.write, connectorMirror.check, nil},
 	{"mirror in provenance mode", "0.2.0", provenanceMirror.write, provenanceMirror.check, nil},
 	{"link", "0.3.0", writeLink, checkLink, nil},
+	{"share group with unfinished records", "0.10.0", writeUnfinishedShares, checkUnfinishedShares, nil},
+	{"view", "0.10.0", writeView, checkView, nil},
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -87,6 +90,35 @@ func writeShareGroup(s *site) {
 func checkShareGroup(s *site) {
 	s.produce("jobs", kgo.NoCompression(), "3")
 	s.expectOutput("3\n", "consume jobs --share workers --count 1 -b", s.main)
+}
+
+// acknowledgeTasks receives one record for each status from a share group, and returns their values.
+func (s *site) acknowledgeTasks(statuses ...kgo.AckStatus) (received []string) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.main), kgo.ShareGroup("helpers"), kgo.ConsumeTopics("tasks"))
+	s.must(err)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
+	defer cancel()
+	for len(received) < len(statuses) && ctx.Err() == nil {
+		for _, r := range client.PollRecords(ctx, len(statuses)-len(received)).Records() {
+			r.Ack(statuses[len(received)])
+			received = append(received, string(r.Value))
+		}
+	}
+	s.must(client.FlushAcks(ctx))
+	return received
+}
+
+// writeUnfinishedShares leaves a record between finished ones, so the group's state is more than its start offset.
+func writeUnfinishedShares(s *site) {
+	s.createTopic("tasks", "1", "2", "3", "4")
+	s.run("", "config set group helpers share.auto.offset.reset=earliest -b", s.main)
+	s.must(equal(strings.Join(s.acknowledgeTasks(kgo.AckAccept, kgo.AckRelease, kgo.AckReject, kgo.AckAccept), " "), "1 2 3 4"))
+}
+
+func checkUnfinishedShares(s *site) {
+	s.produce("tasks", kgo.NoCompression(), "5")
+	s.expectOutput("2\n5\n", "consume tasks --share helpers --count 2 -b", s.main)
 }
 
 // request repeats a request to a service until it succeeds, and then requires a text in the response.
@@ -149,31 +181,59 @@ var storageSettings = []string{
 	"config.storage.replication.factor=1", "offset.storage.replication.factor=1", "status.storage.replication.factor=1",
 }
 
-func (s *site) startWorker() (url string) {
-	url = "http://" + process.FreeAddr(s.t)
+// workerURL starts the site's worker, unless it runs.
+func (s *site) workerURL() string {
+	if s.worker != "" {
+		return s.worker
+	}
+	s.worker = "http://" + process.FreeAddr(s.t)
 	s.start("connect-distributed", s.writeFile("worker.properties", append([]string{
-		"bootstrap.servers=" + s.main, "listeners=" + url, "group.id=connect", "scheduled.rebalance.max.delay.ms=0",
+		"bootstrap.servers=" + s.main, "listeners=" + s.worker, "group.id=connect", "scheduled.rebalance.max.delay.ms=0",
+		"config.providers=file", "config.providers.file.class=FileConfigProvider",
 		"config.storage.topic=connect-configs", "offset.storage.topic=connect-offsets", "status.storage.topic=connect-status",
 		"key.converter=org.apache.kafka.connect.storage.StringConverter", "value.converter=org.apache.kafka.connect.storage.StringConverter",
 	}, storageSettings...)...))
-	return url
+	return s.worker
+}
+
+// awaitSourceOffset waits until a connector has committed an offset with this text.
+func (s *site) awaitSourceOffset(text string) {
+	node.Await(s.t, "a source offset has "+text, func() error {
+		return equal(strings.Contains(s.run("", "consume connect-offsets -b", s.main), text), true)
+	})
 }
 
 func writeConnector(s *site) {
 	s.createTopic("lines")
 	file := s.writeFile("lines.txt", "1", "2")
-	url := s.startWorker() + "/connectors/lines"
+	url := s.workerURL() + "/connectors/lines"
 	s.request("PUT", url+"/config", `{"connector.class":"FileStreamSource","topic":"lines","file":"`+file+`"}`, file)
 	s.expectRecords(s.main, "lines", "1", "2")
-	node.Await(s.t, "the connector has committed its offset", func() error {
-		return equal(strings.Contains(s.run("", "consume connect-offsets -b", s.main), `"position":4`), true)
-	})
+	s.awaitSourceOffset(`"position":4`)
 }
 
 func checkConnector(s *site) {
 	s.writeFile("lines.txt", "1", "2", "3")
-	s.startWorker()
+	s.workerURL()
 	s.expectRecords(s.main, "lines", "1", "2", "3")
+}
+
+// viewRecords lists all that the view has written. An unchanged row appears again if its key or its value is encoded differently.
+const viewRecords = "select region, total from stream(turnover) order by 1, 2"
+
+func writeView(s *site) {
+	s.createTopic("takings", `{"region":"eu","amount":19.90}`, `{"region":"us","amount":5}`, `{"region":"eu","amount":0.10}`)
+	s.run("", "view create turnover --key region --every 1s --url", s.workerURL(), "-b", s.main,
+		"select region, sum(amount) as total from stream(takings) group by 1")
+	s.expectQuery(viewRecords, []string{"region,total", "eu,20.00", "us,5.00"})
+	s.awaitSourceOffset(`"end:takings":3`)
+}
+
+func checkView(s *site) {
+	s.workerURL()
+	s.produce("takings", kgo.NoCompression(), `{"region":"us","amount":2.50}`)
+	s.awaitSourceOffset(`"end:takings":4`)
+	s.expectQuery(viewRecords, []string{"region,total", "eu,20.00", "us,5.00", "us,7.50"})
 }
 
 // A mirrorFlow replicates one topic from the site's main cluster to its remote one.

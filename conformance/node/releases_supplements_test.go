@@ -17,29 +17,28 @@ import (
 )
 
 // A supplement is a further archive of a release, VERSION-NAME.tar.gz, for state that needs another program than millrace. It has the
-// log directory main/ of a killed node, and a directory NAME/ with the files of that program.
+// log directory main/ of a killed node, and a directory NAME/ with the files of that program, if it keeps any.
 type supplement struct {
-	name string
+	name  string
+	since string // the first release that has this archive
 	// write runs with the release's binary, and source is a checkout of that release. Each check runs with this commit, on a copy of its own.
 	write  func(s *site, source string)
 	checks map[string]func(*site)
 }
 
-const (
-	firstWithSupplements = "0.9.0"
-	thisCheckout         = "../.."
-)
+const thisCheckout = "../.."
 
 var supplements = []supplement{
-	{"streams", writeStreams, map[string]func(*site){"from the state directory": checkStreams, "from the changelogs": checkRestoredStreams}},
+	{"streams", "0.9.0", writeStreams, map[string]func(*site){"from the state directory": checkStreams, "from the changelogs": checkRestoredStreams}},
+	{"capture", "0.10.0", writeCapture, map[string]func(*site){"in a restored database": checkCapture}},
 }
 
-// A streams application continues from the state that each release has stored.
+// A streams application and a CDC connector continue from the state that each release has stored.
 func TestUpgradeContinuesFromSupplements(t *testing.T) {
 	testrun.NeedsWhole(t)
 	current, versions := node.Binary(t), releases(t)
-	for _, version := range versions[slices.Index(versions, firstWithSupplements):] {
-		for _, x := range supplements {
+	for _, x := range supplements {
+		for _, version := range versions[slices.Index(versions, x.since):] {
 			t.Run(strings.TrimSpace(x.name+" "+version), func(t *testing.T) {
 				t.Parallel()
 				archive := fixtureOf(version + "-" + x.name)
@@ -70,8 +69,9 @@ func TestMakeFixtureSupplements(t *testing.T) {
 	}
 	for _, x := range supplements {
 		archive := fixtureOf(version + "-" + x.name)
-		if _, err := os.Stat(archive); err != nil { // an archive never changes
-			x.make(newSite(t, binary, version), source, archive)
+		s := newSite(t, binary, version)
+		if _, err := os.Stat(archive); err != nil && s.has(x.since) { // an archive never changes
+			x.make(s, source, archive)
 		}
 	}
 }
@@ -80,6 +80,7 @@ func (x supplement) make(s *site, source, archive string) {
 	s.main = s.startCluster("main")
 	x.write(s, source)
 	s.killAll()
+	s.must(os.MkdirAll(filepath.Join(s.dir, x.name), 0o700))
 	s.tar("--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--file", archive, "-C", s.dir, "main", x.name)
 }
 

@@ -93,6 +93,7 @@ type site struct {
 	dir          string
 	host         string // on which the brokers listen
 	main, remote string // the addresses of the brokers
+	worker       string // the URL of the Connect worker, if it runs
 	running      []*process.Process
 }
 
@@ -220,7 +221,7 @@ func (s *site) killAll() {
 	for _, p := range slices.Backward(s.running) {
 		p.Kill()
 	}
-	s.running = nil
+	s.running, s.worker = nil, ""
 }
 
 // run runs a command that must succeed, and returns its standard output.
@@ -262,6 +263,21 @@ func (s *site) expectRecords(addr, topic string, want ...string) {
 	if got != strings.Join(want, "\n")+"\n" {
 		s.t.Fatalf("%s has %q, want %q", topic, got, want)
 	}
+}
+
+// expectQuery waits until a query gives exactly these lines of CSV.
+func (s *site) expectQuery(query string, want []string, flags ...string) {
+	s.t.Helper()
+	node.Await(s.t, query+" gives its rows", func() error {
+		var errOut strings.Builder
+		cmd := s.command("sql -o csv -b", append([]string{s.main, query}, flags...)...)
+		cmd.Stderr = &errOut
+		out, err := cmd.Output()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, &errOut)
+		}
+		return equal(string(out), strings.Join(want, "\n")+"\n")
+	})
 }
 
 func (s *site) createTopic(topic string, records ...string) {
