@@ -2,7 +2,7 @@
 # docs/start/compose.md explains it.
 services:
   kafka:
-    image: registry.example.com/millrace-kafka:0.9.0
+    image: registry.example.com/millrace-kafka:0.10.0
     ports:
       - 127.0.0.1:9092:9092 # no listener asks for a login
     environment:

@@ -2,7 +2,7 @@
 # services of this file to kafka-1:19092,kafka-2:19092,kafka-3:19092. The first start needs all three, so none depends on another.
 # docs/start/compose.md explains it.
 x-node: &node
-  image: registry.example.com/millrace-kafka:0.9.0
+  image: registry.example.com/millrace-kafka:0.10.0
   healthcheck:
     test: kafka-topics --bootstrap-server localhost:19092 --list
     interval: 2s

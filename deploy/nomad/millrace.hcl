@@ -1,5 +1,5 @@
 # One node on each client that has a millrace_id (docs/operate/process-managers.md has the settings of these clients):
-#   nomad job run -var cluster_id=ID -var tarball=URL -var version=0.9.0 -var 'controllers=["kafka-1","kafka-2","kafka-3"]' millrace.hcl
+#   nomad job run -var cluster_id=ID -var tarball=URL -var version=0.10.0 -var 'controllers=["kafka-1","kafka-2","kafka-3"]' millrace.hcl
 
 variable "cluster_id" { type = string }        # from `millrace storage random-uuid`
 variable "tarball" { type = string }           # its URL, best with ?checksum=sha256:…
