@@ -160,6 +160,22 @@ func (t *Table) Rewind(p Partition, offset int64) {
 	t.seek(c, offset)
 }
 
+// PutBack returns the records that the owner has taken since before, a copy of their cursor. Unlike Rewind, it also moves a revoked
+// cursor, which may still be committed or return. It does nothing if the topic was replaced.
+func (t *Table) PutBack(before Cursor) {
+	c := t.cursors[before.Partition]
+	if c == nil || c.State == Replaced || Differ(c.TopicID, before.TopicID) || c.At.Offset <= before.At.Offset {
+		return
+	}
+	if c.due.Offset > before.At.Offset {
+		c.due = before.At
+	}
+	t.jump(c, before.At, reached)
+	if c.placed() {
+		t.enter(c, Placing)
+	}
+}
+
 func (t *Table) seek(c *Cursor, offset int64) {
 	t.jump(c, Position{offset, -1}, sought)
 	if c.placed() {

@@ -212,6 +212,11 @@ func (c *Consumer) Rewind(p cursor.Partition, offset int64) {
 	c.update(func(t *cursor.Table) { t.Rewind(p, offset) })
 }
 
+// PutBack is that of the table.
+func (c *Consumer) PutBack(before cursor.Cursor) {
+	c.update(func(t *cursor.Table) { t.PutBack(before) })
+}
+
 // Reload is that of the table.
 func (c *Consumer) Reload(p cursor.Partition) { c.update(func(t *cursor.Table) { t.Reload(p) }) }
 

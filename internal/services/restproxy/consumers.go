@@ -256,15 +256,15 @@ func readRecords(c *call, i *instance) (any, error) {
 			return nil, errFormat.with("The requested embedded data format does not match the deserializer for this consumer instance")
 		}
 	}
-	limit, bounded, wait := i.proxy.cfg.Limits.MaxResponseBytes, false, i.wait
+	b := bounds{wait: i.wait, maxBytes: i.proxy.cfg.Limits.MaxResponseBytes}
 	query := c.URL.Query()
 	if given := query.Get("max_bytes"); given != "" {
 		n, err := strconv.ParseInt(given, 10, 64)
 		if err != nil {
 			return nil, notFound()
 		}
-		if n > 0 && n < limit {
-			limit, bounded = n, true
+		if n > 0 && n < b.maxBytes {
+			b.maxBytes, b.strict = n, true
 		}
 	}
 	if given := query.Get("timeout"); given != "" {
@@ -273,10 +273,10 @@ func readRecords(c *call, i *instance) (any, error) {
 			return nil, notFound()
 		}
 		if n > 0 {
-			wait = min(time.Duration(min(n, int64(callTimeout/time.Millisecond)))*time.Millisecond, wait)
+			b.wait = min(time.Duration(min(n, int64(callTimeout/time.Millisecond)))*time.Millisecond, b.wait)
 		}
 	}
-	return i.take(c.ctx, wait, limit, bounded)
+	return i.deliver(c, b)
 }
 
 // offsetV2 is an offset with its partition.

@@ -89,8 +89,9 @@ func (i *instance) warn(notices []live.Notice) {
 
 // options returns those of the consumer's clients.
 func (i *instance) options() []kgo.Opt {
-	return slices.Concat([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka,
-		[]kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.Balancers(kgo.RangeBalancer())}, i.proxy.cfg.Consumer,
+	defaults := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.Balancers(kgo.RangeBalancer()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted())}
+	return slices.Concat([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka, defaults, i.proxy.cfg.Consumer,
 		[]kgo.Opt{kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch / 2)})
 }
 
@@ -220,10 +221,19 @@ func (a *responseRecord) length() int64 {
 	return int64(n)
 }
 
-// take returns the next records, with up to maxBytes bytes of keys and values. Where the client gave no bound of its own there is always one.
-func (i *instance) take(ctx context.Context, wait time.Duration, maxBytes int64, bounded bool) ([]responseRecord, error) {
-	i.work.Lock()
-	defer i.work.Unlock()
+// bounds are the limits of a request for records.
+type bounds struct {
+	wait     time.Duration
+	maxBytes int64 // of keys and values
+	// strict is set if the client has chosen maxBytes. Otherwise the first record may exceed it.
+	strict bool
+}
+
+// keepsAlive reports whether the request has max_bytes=1, with which clients keep their instance without taking a record.
+func (b bounds) keepsAlive() bool { return b.strict && b.maxBytes == 1 }
+
+// take returns the next records. The caller holds i.work.
+func (i *instance) take(ctx context.Context, d delivery, b bounds) ([]responseRecord, error) {
 	if i.consumer == nil {
 		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
@@ -234,10 +244,10 @@ func (i *instance) take(ctx context.Context, wait time.Duration, maxBytes int64,
 	}
 	i.stage = reading
 	out, size, length := []responseRecord{}, int64(0), int64(0)
-	until, cancel := context.WithTimeout(ctx, wait)
+	until, cancel := context.WithTimeout(ctx, b.wait)
 	defer cancel()
 	for {
-		full, err := i.hand(ctx, &out, &size, &length, maxBytes, bounded)
+		full, err := i.hand(ctx, d, b, &out, &size, &length)
 		if err != nil && len(out) == 0 {
 			return nil, err
 		}
@@ -248,7 +258,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, maxBytes int64,
 		if len(out) > 0 && i.minBytes == 0 {
 			poll, done = context.WithTimeout(until, quiet)
 		}
-		fetched, err := i.poll(poll, len(out) == 0)
+		fetched, err := i.poll(poll, d, len(out) == 0)
 		stopped := poll.Err() != nil
 		done()
 		switch {
@@ -262,9 +272,9 @@ func (i *instance) take(ctx context.Context, wait time.Duration, maxBytes int64,
 
 // poll fetches until wait ends, and reports whether it got records. Only a request whose answer is still empty gets errors: one that
 // lasts comes again. The caller holds i.work.
-func (i *instance) poll(wait context.Context, empty bool) (fetched bool, err error) {
+func (i *instance) poll(wait context.Context, d delivery, empty bool) (fetched bool, err error) {
 	if empty {
-		if err := i.obstacle(i.consumer.Failures()); err != nil {
+		if err := i.obstacle(d, i.consumer.Failures()); err != nil {
 			return false, err
 		}
 	}
@@ -273,12 +283,12 @@ func (i *instance) poll(wait context.Context, empty bool) (fetched bool, err err
 	if fetched = i.consumer.Peek() != nil; fetched || !empty {
 		return fetched, nil
 	}
-	return false, cmp.Or(i.obstacle(got.Errors), fetchError(got.Errors))
+	return false, cmp.Or(i.obstacle(d, got.Errors), fetchError(got.Errors))
 }
 
 // obstacle returns the error of a partition that needs a seek, or that has come to a batch that the consumer does not unpack.
 // The instance goes on behind such a batch. The caller holds i.work.
-func (i *instance) obstacle(errs []kgo.FetchError) error {
+func (i *instance) obstacle(d delivery, errs []kgo.FetchError) error {
 	for _, e := range errs {
 		where := fmt.Sprintf("partition %s-%d, with auto.offset.reset=none; seek to go on.", e.Topic, e.Partition)
 		switch batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); {
@@ -287,6 +297,7 @@ func (i *instance) obstacle(errs []kgo.FetchError) error {
 		case errors.Is(e.Err, kerr.OffsetOutOfRange):
 			return errKafka.with("Offset out of range in %s", where)
 		case batch != nil:
+			d.remember(i.consumer, e.Topic, e.Partition)
 			if _, passed := i.consumer.Pass(batch); passed {
 				i.commitAt = time.Time{}
 				return errDeserialize.with("Error deserializing: %v. The consumer goes on at offset %d.", batch, batch.NextOffset)
@@ -298,8 +309,7 @@ func (i *instance) obstacle(errs []kgo.FetchError) error {
 
 // hand moves fetched records into an answer. It reports whether the next one does not fit.
 // size counts the bytes of keys and values, and length those of their JSON, which a schema can make thousands of times as many.
-func (i *instance) hand(ctx context.Context, out *[]responseRecord, size, length *int64, maxBytes int64,
-	bounded bool) (full bool, err error) {
+func (i *instance) hand(ctx context.Context, d delivery, b bounds, out *[]responseRecord, size, length *int64) (full bool, err error) {
 	for {
 		r := i.consumer.Peek()
 		if r == nil || ctx.Err() != nil { // a client that has given up would not get the records
@@ -310,8 +320,12 @@ func (i *instance) hand(ctx context.Context, out *[]responseRecord, size, length
 			continue
 		}
 		n := int64(len(r.Key) + len(r.Value))
-		if *size+n >= maxBytes && (bounded || len(*out) > 0) {
+		switch {
+		case b.keepsAlive(), *size+n > b.maxBytes && len(*out) > 0:
 			return true, nil
+		case n > b.maxBytes && b.strict:
+			return false, errTooLarge.with("The record at offset %d of partition %s-%d has %d bytes, but max_bytes is %d. "+
+				"Raise max_bytes, or seek behind the record.", r.Offset, r.Topic, r.Partition, n, b.maxBytes)
 		}
 		a := responseRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
 		if a.Key, err = i.decode(ctx, r.Key); err == nil {
@@ -328,6 +342,7 @@ func (i *instance) hand(ctx context.Context, out *[]responseRecord, size, length
 			return false, errBusy.with("The proxy has no memory for the record at offset %d of partition %s-%d; try again soon.",
 				r.Offset, r.Topic, r.Partition)
 		}
+		d.remember(i.consumer, r.Topic, r.Partition)
 		if i.consumer.Take(r) {
 			*out, *size, *length = append(*out, a), *size+n, grown
 		}

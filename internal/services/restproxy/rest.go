@@ -2,6 +2,7 @@ package restproxy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	jsonv2 "encoding/json/v2"
@@ -29,6 +30,8 @@ type call struct {
 	ctx      context.Context
 	body     []byte // checked JSON; nil for none
 	resource string // for the log, if the body names it
+	// responded, if an operation sets it, is called once after the response. It gets an error if the client cannot have received that.
+	responded func(error)
 }
 
 // operation answers a call with a value to write as JSON, or with an error.
@@ -228,9 +231,21 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, do operation) {
 		return
 	}
 	c := &call{Request: r, w: w, ctx: ctx, body: body}
+	unsent := http.ErrAbortHandler // in case of a panic
+	defer func() {
+		if c.responded != nil {
+			c.responded(unsent)
+		}
+	}()
 	response, err := do(c)
 	recorder := httpserver.RecordStatus(w)
-	p.respond(recorder, r, response, err)
+	left := r.Context().Err() // before the write, because a client may close its connection as soon as it has the response
+	unsent = cmp.Or(p.respond(recorder, r, response, err), left)
+	if c.responded != nil && unsent == nil {
+		if err := http.NewResponseController(w).Flush(); !errors.Is(err, http.ErrNotSupported) {
+			unsent = err
+		}
+	}
 	if err != nil { // a client that has left gets no status
 		recorder.Status = problem(err).status
 	}
@@ -273,12 +288,12 @@ func admitJSON(ctx context.Context, text []byte) error {
 	return nil
 }
 
-// response writes what an operation returned.
-func (p *Proxy) respond(w http.ResponseWriter, r *http.Request, response any, err error) {
+// respond writes what an operation returned. It returns an error if that fails.
+func (p *Proxy) respond(w http.ResponseWriter, r *http.Request, response any, err error) error {
 	status := http.StatusOK
 	if err != nil {
 		if r.Context().Err() != nil {
-			return // the client has disconnected
+			return r.Context().Err() // the client has disconnected
 		}
 		apiErr := problem(err)
 		if response, status = apiErr, apiErr.status; status >= http.StatusInternalServerError {
@@ -295,24 +310,25 @@ func (p *Proxy) respond(w http.ResponseWriter, r *http.Request, response any, er
 		}
 		if response == nil {
 			w.WriteHeader(status)
-			return
+			return nil
 		}
 	}
 	if response == (nothing{}) {
 		w.WriteHeader(http.StatusNoContent)
-		return
+		return nil
 	}
 	text, err := httpserver.Encode(response)
 	if err != nil {
 		// Verdict: harmless.
 		p.cfg.Log.Error("cannot encode an HTTP response", "path", r.URL.Path, "err", err)
 		http.Error(w, "the answer cannot be written", http.StatusInternalServerError)
-		return
+		return err
 	}
 	w.Header().Set("Content-Type", responseContentType(r))
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 	w.WriteHeader(status)
-	w.Write(text)
+	_, err = w.Write(text)
+	return err
 }
 
 func responseContentType(r *http.Request) string {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
@@ -213,6 +214,9 @@ func (f *restProxyFile) consumer(p dial.Properties) error {
 	delete(p, "enable.auto.commit") // an instance commits without kgo
 	if f.Consumer, err = p.Consumer(); err != nil {
 		return err
+	}
+	if strings.EqualFold(strings.TrimSpace(p["isolation.level"]), "read_uncommitted") { // the proxy's default is read_committed
+		f.Consumer = append(f.Consumer, kgo.FetchIsolationLevel(kgo.ReadUncommitted()))
 	}
 	member, err := p.Member("rest") // each instance has its own group
 	f.Consumer = append(f.Consumer, member...)
