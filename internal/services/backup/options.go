@@ -80,16 +80,10 @@ type Progress struct {
 // patterns are the compiled lists of Options.
 type patterns struct {
 	topics, exclude, positions, schemas, renewNow linkproto.Patterns
-	formerTopics                                  linkproto.Patterns // as 161ef72c read --topics: a dot in a name matches any character
 }
 
 func (p patterns) selects(topic string) bool {
 	return (len(p.topics) == 0 || p.topics.Match(topic)) && !p.exclude.Match(topic)
-}
-
-// onlyFormerly reports whether a topic is not selected, although 161ef72c took it.
-func (p patterns) onlyFormerly(topic string) bool {
-	return p.formerTopics.Match(topic) && !p.topics.Match(topic) && !p.exclude.Match(topic)
 }
 
 var errShortKeep = errors.New("--keep must be at least a day")
@@ -122,6 +116,6 @@ func (o *Options) complete() (p patterns, err error) {
 		return parsed
 	}
 	p = patterns{topics, exclude, parse("--positions", o.Positions, DefaultPositions),
-		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, ""), parse("--topics", o.Topics, "")}
+		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, "")}
 	return p, err
 }

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -94,7 +93,6 @@ func TestOneRunFailsIfTheStoreDoesNotGiveBackWhatItTakes(t *testing.T) {
 
 func TestANameInTopicsMatchesOnlyItselfAndNoBackupShrinksByThat(t *testing.T) {
 	for _, narrow := range []bool{false, true} {
-		var log strings.Builder
 		m, source := newMemory(), &steady{partitions: 1}
 		w, point := source.start(t, m)
 		point()
@@ -103,12 +101,14 @@ func TestANameInTopicsMatchesOnlyItselfAndNoBackupShrinksByThat(t *testing.T) {
 		p.Groups = nil
 		m.objects[format.PointKey(p.Number)] = stored{must(p.Encode()), m.now}
 
-		w = must(newWriter(Options{Store: m, Topics: []string{"a.b"}, Narrow: narrow, Log: slog.New(slog.NewTextHandler(&log, nil))}))
+		w = must(newWriter(Options{Store: m, Topics: []string{"a.b"}, Narrow: narrow}))
 		w.source = source
-		succeeds(t, w.open(t.Context()))
-		same(t, []bool{w.selects("a.b"), w.selects("a-b"), w.selects("a_b"), w.selects("a_b")}, []bool{true, !narrow, false, false})
-		same(t, slices.Contains(w.settings.Writer.Topics, "a-b"), !narrow)
-		same(t, strings.Contains(log.String(), "topic=a-b"), !narrow)
+		if err := w.open(t.Context()); narrow {
+			succeeds(t, err)
+		} else if err == nil || !strings.Contains(err.Error(), "has the topics a-b, which") {
+			t.Errorf("without --narrow, the run begins with %v", err)
+		}
+		same(t, []bool{w.selects("a.b"), w.selects("a-b"), w.selects("a_b")}, []bool{true, false, false})
 	}
 }
 

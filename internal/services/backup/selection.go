@@ -25,23 +25,13 @@ func (w *writer) inherit(last format.Writer) (err error) {
 }
 
 // dropTopics returns the topics that earlier restore points have and new ones will lack. Without Narrow, it refuses to drop further topics,
-// because one run with other flags would remove them from every later point. A topic that release 0.4.0 (161ef72c) selected with the same flags is
-// appended to w.Topics, and so stays in the backup.
+// because one run with other flags would remove them from every later point.
 func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string, err error) {
 	for _, t := range p.Topics {
-		switch deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID }); {
-		case deleted || w.patterns.selects(t.Name):
-		case !w.Narrow && w.patterns.onlyFormerly(t.Name):
-			// Verdict: setting --topics --exclude: The user has changed what the backup has.
-			w.Log.Warn("--topics no longer matches a topic in this backup, because a dot in a name now matches only a dot. The topic is "+
-				"still backed up. Add its name to --topics to keep it, or use --narrow to stop backing it up", "topic", t.Name)
-			w.Topics = append(slices.Clip(w.Topics), t.Name)
-		default:
+		deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID })
+		if !deleted && !w.patterns.selects(t.Name) {
 			names = append(names, t.Name)
 		}
-	}
-	if w.patterns, err = w.complete(); err != nil {
-		return nil, err
 	}
 	if len(names) > 0 && !w.Narrow {
 		return nil, fmt.Errorf("%s has the topics %s, which --topics and --exclude now leave out; "+
