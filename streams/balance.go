@@ -19,14 +19,13 @@ type balancer struct{ w *worker }
 
 // wishes is the user data of a member's subscription, which the member sends to the group leader.
 type wishes struct {
-	Process    string           `json:"process"`
-	Address    string           `json:"address,omitempty"`
-	Writer     string           `json:"writer,omitempty"` // the transactional id
-	Active     []taskID         `json:"active,omitempty"`
-	Kept       map[taskID]int64 `json:"kept,omitempty"`
-	Layout     string           `json:"layout,omitempty"`     // see layoutHash
-	Orders     bool             `json:"orders,omitempty"`     // it can take part in the protocol of reorder.go
-	SendsToken bool             `json:"sendsToken,omitempty"` // always true; a leader of release 0.9.0 chooses no routes.Token without it
+	Process string           `json:"process"`
+	Address string           `json:"address,omitempty"`
+	Writer  string           `json:"writer,omitempty"` // the transactional id
+	Active  []taskID         `json:"active,omitempty"`
+	Kept    map[taskID]int64 `json:"kept,omitempty"`
+	Layout  string           `json:"layout,omitempty"` // see layoutHash
+	Orders  bool             `json:"orders,omitempty"` // it can take part in the protocol of reorder.go
 }
 
 // orders is the user data of an assignment, which the group leader sends to a member.
@@ -99,20 +98,12 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 		b.w.app.warn("", "streams: this instance has no tasks while the group's leader runs a version with other source topics or "+
 			"stores; complete the rolling upgrade of the application")
 	}
-	// A leader of release 0.5.0 assigns its tasks to all members, whatever their topology is.
-	unknown := func(id taskID) bool {
-		return id.group >= b.w.top.groups || id.partition >= b.w.instance.tasks[id.group]
-	}
+	// The leader also assigns the tasks of partitions that were added since this instance has started.
+	unknown := func(id taskID) bool { return id.partition >= b.w.instance.tasks[id.group] }
 	o.Standby, o.Warm = slices.DeleteFunc(o.Standby, unknown), slices.DeleteFunc(o.Warm, unknown)
 	b.w.obey(o)
 	topics := map[string][]int32{}
 	for _, t := range got.Topics {
-		if b.w.sources[t.Topic] == nil {
-			// Verdict: harmless.
-			b.w.app.warn(t.Topic, "streams: partitions that were assigned to this instance are not processed, because this version of "+
-				"the application does not read their topic; complete the rolling upgrade of the application", "topic", t.Topic)
-			continue
-		}
 		topics[t.Topic] = t.Partitions
 	}
 	return topics, nil

@@ -176,8 +176,7 @@ func (w *worker) join() (err error) {
 	options := append(defaults, w.options...)
 	options = append(options, kgo.ConsumerGroup(w.config.ApplicationID), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), // see startTimestamp
-		// The range assignor serves groups whose other members are of an earlier version.
-		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
+		kgo.Balancers(balancer{w}), kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(w.partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
@@ -253,7 +252,7 @@ func (w *worker) wishes() wishes {
 	}
 	w.mu.Unlock()
 	says := wishes{Process: w.process, Address: w.config.Address, Writer: w.writer(), Active: active, Kept: map[taskID]int64{},
-		Layout: w.layout, Orders: w.config.UpstreamIdle > 0, SendsToken: true}
+		Layout: w.layout, Orders: w.config.UpstreamIdle > 0}
 	w.instance.mu.Lock()
 	defer w.instance.mu.Unlock()
 	for id, topics := range w.kept {
