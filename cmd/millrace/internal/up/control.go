@@ -29,8 +29,8 @@ const ControlDir, controlSocket = "control", "socket"
 type nodeRequest struct {
 	Node  int
 	Start bool
-	// Check takes the place of Node in a dry run. An `up` of an earlier release then finds no node to act on, whereas it would ignore a dry-run
-	// flag and act.
+	// Check takes the place of Node in a dry run. An `up` of 0.10.0 may still run after an upgrade, and it would ignore a dry-run flag
+	// and stop the node.
 	Check int
 }
 
