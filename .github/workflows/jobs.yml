@@ -60,6 +60,10 @@ jobs:
         run: |
           micromamba create -q -y -p /opt/runtimes -c conda-forge openjdk=25 maven nodejs=26 "python=$(cat .python-version)" pip
           echo /opt/runtimes/bin >>"$GITHUB_PATH"
+          # conda-forge has only Maven 3.9, which fetches the version that the Maven files require.
+          micromamba run -p /opt/runtimes mvn -q -B dependency:copy -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt
+          tar -xzf /opt/apache-maven-3.10.3-bin.tar.gz -C /opt
+          echo /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - run: bash .ci/run "$TIER" "$JOB"
         env:
           JOB: ${{ matrix.job }}

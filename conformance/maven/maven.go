@@ -14,6 +14,7 @@ import (
 )
 
 // Run runs mvn on a pom, up to three times because a download may fail. Maven does not lock its local repository, so Run does.
+// It begins with the phase validate, in which a pom checks the versions of Java and Maven.
 func Run(pomFile string, args ...string) error {
 	unlock, err := cache.Lock("maven")
 	if err != nil {
@@ -22,7 +23,7 @@ func Run(pomFile string, args ...string) error {
 	defer unlock()
 	var out, errOut string
 	for range 3 {
-		if out, errOut, err = process.Run(10*time.Minute, "mvn", append([]string{"-q", "-B", "-U", "-f", pomFile}, args...)...); err == nil {
+		if out, errOut, err = process.Run(10*time.Minute, "mvn", append([]string{"-q", "-B", "-U", "-f", pomFile, "validate"}, args...)...); err == nil {
 			return nil
 		}
 	}
