@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # The commands that the jobs of .ci/jobs share. .ci/run sources this file, and sets $root, $scratch and $run.
 
+MODULE=github.com/millrace-io/millrace
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 APIDIFF=golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -77,9 +78,10 @@ check_needs() {
     END { exit failed }' "$root/.ci/needs" FS='\t' "$SKIPPED" || exit "$UNPREPARED"
 }
 
+# check_format [PATH…] checks the format of these files and folders, or of all.
 check_format() {
   local unformatted module
-  unformatted=$(gofmt -l .)
+  unformatted=$(gofmt -l "${@:-.}")
   [ -z "$unformatted" ] || fail $'not gofmt-ed:\n'"$unformatted"
   for module in . bench conformance release; do
     thrice go -C "$module" mod tidy -diff || fail "$module/go.mod or its go.sum is not tidy; run: go -C $module mod tidy"
@@ -101,18 +103,39 @@ changed_packages() {
     dir in known { print dir }' "$scratch/packages" "$scratch/changed" | sort -u
 }
 
+# changed_go_files lists the Go files of any module that changed_packages has found to differ, except deleted ones.
+changed_go_files() {
+  local file
+  while IFS= read -r file; do
+    [[ $file != *.go || ! -f $file ]] || echo "$file"
+  done <"$scratch/changed"
+}
+
+# importers_of PACKAGE… lists the other packages of the main module that import one of these, or whose tests do.
+importers_of() {
+  go list -e -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... |
+    awk -v module="$MODULE" -v packages="$*" '
+      BEGIN {
+        for (i = split(packages, list); i > 0; i--) changed[module substr(list[i], 2)]
+      }
+      !($1 in changed) {
+        for (i = 2; i <= NF && !($i in changed); ) i++
+        if (i <= NF) print "." substr($1, length(module) + 1)
+      }'
+}
+
 # check_api fails if a program that imports public packages compiles with the last release, but would not compile with this commit.
 check_api() {
-  local changes released module=github.com/millrace-io/millrace
+  local changes released
   need_tool "$APIDIFF"
   released=$(cached "api-$LAST_RELEASE-${APIDIFF#*@}")
   if [ ! -f "$released" ]; then
     check_out "$LAST_RELEASE" "$scratch/released"
-    (cd "$scratch/released" && quiet_apidiff -m -w "$released.$$" "$module")
+    (cd "$scratch/released" && quiet_apidiff -m -w "$released.$$" "$MODULE")
     mv "$released.$$" "$released"
   fi
-  quiet_apidiff -m -w "$scratch/api" "$module"
-  changes=$(quiet_apidiff -m -incompatible "$released" "$scratch/api" | public_changes "$module")
+  quiet_apidiff -m -w "$scratch/api" "$MODULE"
+  changes=$(quiet_apidiff -m -incompatible "$released" "$scratch/api" | public_changes "$MODULE")
   [ -z "$changes" ] || fail "These changes break programs that compile with $LAST_RELEASE:"$'\n'"$changes"
 }
 

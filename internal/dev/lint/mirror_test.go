@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // mirrorLayers has the layers of package mirror, by the first word of a file's name. mirror/doc.go describes them.
@@ -24,6 +26,7 @@ const topMirrorLayer = 8
 
 // Package mirror is one package, so that its public types need no wrappers. The compiler therefore does not enforce its layers.
 func TestMirrorRefersOnlyDownwards(t *testing.T) {
+	testrun.NeedsWhole(t) // it compiles all that the mirror imports
 	positions := token.NewFileSet()
 	area := func(at token.Pos) string {
 		name, _, _ := strings.Cut(strings.TrimSuffix(filepath.Base(positions.File(at).Name()), ".go"), "_")

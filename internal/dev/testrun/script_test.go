@@ -16,7 +16,8 @@ var fakes = map[string]string{
 	"go": `[ "$1" != -C ] || { cd "$2"; shift 2; }
 case $1 in
 env) [ "$2" != GOCACHE ] || echo "$HOME/cache" ;;
-list) for file in "$PWD"/[a-z]/*.go "$PWD"/internal/dev/lint/*.go; do
+list) case $* in *.Imports*) printf 'MODULE/%s\n' 'a fmt' 'b fmt MODULE/a' 'c MODULE/a' 'e MODULE/b' | sed 's|MODULE|github.com/millrace-io/millrace|g'; exit ;; esac
+for file in "$PWD"/[a-z]/*.go "$PWD"/internal/dev/lint/*.go; do
 	[ ! -f "$file" ] || echo "${file%/*}"
 done | uniq ;;
 install) mkdir -p "$GOBIN" ;;
@@ -157,6 +158,8 @@ func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
 	_, calls = c.run(`git checkout -qb work; echo 1 >a/a.go; git commit -qam second
 		rm c/testdata/old; touch conformance/d/new.go README.md; bash .ci/run quick`, true)
 	wantMatch(t, calls, `\ngo test -short \./internal/dev/lint \./a \./c\n`)
+	wantMatch(t, calls, `\ngo vet \./internal/dev/lint \./a \./c \./b\n`)
+	wantMatch(t, calls, `\ngofmt -l \./internal/dev/lint a/a\.go conformance/d/new\.go\n`)
 
 	c.run("BASE=nowhere bash .ci/run quick", false)
 	out, _ := c.run("UNTIDY=bench bash .ci/run quick", false)
