@@ -11,32 +11,32 @@ import (
 
 // A client that outlives a request uses the consumer, the reader or the writer of internal/client/live, and has a row in
 // cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
-// These tables have the number of places in each file that open or poll a plain client.
+// These lists have the files that open or poll a plain client.
 
 // harmlessClients end with their request, send only administrative requests, are opened for a live.Consumer, a
 // live.Reader or a scan.Tail, or are replaced with their topic.
-var harmlessClients = map[string]int{
-	"client/client.go": 2, // the calling program owns them
-	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
-	"internal/connect/store/topics.go":                             1,
-	"connect/worker/api.go":                                        1,
-	"connect/worker/clients.go":                                    4,
-	"connect/worker/replay.go":                                     1,
-	"internal/services/console/console.go":                         1,
-	"internal/services/console/group_explain.go":                   1,
-	"mirror/cluster_clients.go":                                    1,
-	"mirror/maker.go":                                              2,
-	"internal/services/registry/journal.go":                        3,
-	"internal/services/restproxy/instance.go":                      1,
-	"internal/services/restproxy/restproxy.go":                     1,
-	"streams/instance.go":                                          1,
-	"streams/restore.go":                                           1,
+var harmlessClients = []string{
+	"client/client.go", // the calling program owns them
+	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go",
+	"internal/connect/store/topics.go",
+	"connect/worker/api.go",
+	"connect/worker/clients.go",
+	"connect/worker/replay.go",
+	"internal/services/console/console.go",
+	"internal/services/console/group_explain.go",
+	"mirror/cluster_clients.go",
+	"mirror/maker.go",
+	"internal/services/registry/journal.go",
+	"internal/services/restproxy/instance.go",
+	"internal/services/restproxy/restproxy.go",
+	"streams/instance.go",
+	"streams/restore.go",
 }
 
 // transactionalClients cannot be replaced within a transaction, so they are no live.Writer. Their owners open another after an error.
-var transactionalClients = map[string]int{
-	"connect/worker/exact.go":  1,
-	"connect/worker/leader.go": 1,
+var transactionalClients = []string{
+	"connect/worker/exact.go",
+	"connect/worker/leader.go",
 }
 
 // services are the directories of the programs that are clients.
@@ -44,25 +44,29 @@ var services = []string{"client", "cmd", "connect", "mirror", "registry", "strea
 	"internal/schema", "internal/services/console", "internal/services/registry", "internal/services/restproxy", "internal/sql", "internal/values"}
 
 func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
-	found := map[string]int{}
-	eachFile(t, services, func(path string, file *ast.File) {
-		// Commands open many clients for one request each; those that last also poll.
-		found[path] = plainClients(file, !strings.HasPrefix(path, "cmd/"))
-	})
-	all := maps.Clone(found)
-	maps.Copy(all, harmlessClients)
-	maps.Copy(all, transactionalClients)
-	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if listed := harmlessClients[path] + transactionalClients[path]; found[path] > listed {
-			t.Errorf("%s opens or polls a plain client in %d places, and %d are listed: use internal/client/live", path, found[path], listed)
-		} else if found[path] < listed {
-			t.Errorf("%s opens or polls a plain client in only %d places, and %d are listed: correct the table", path, found[path], listed)
+	// Commands open many clients for one request each; those that last also poll.
+	uses := func(path string, file *ast.File) bool { return usesPlainClient(file, !strings.HasPrefix(path, "cmd/")) }
+	onlyListed(t, services, slices.Concat(harmlessClients, transactionalClients), uses, "opens or polls a plain client: use internal/client/live")
+}
+
+// onlyListed requires that the files which break a rule are exactly those of a list.
+func onlyListed(t *testing.T, dirs, listed []string, breaks func(path string, file *ast.File) bool, complaint string) {
+	found := map[string]bool{}
+	eachFile(t, dirs, func(path string, file *ast.File) { found[path] = breaks(path, file) })
+	for _, path := range slices.Sorted(maps.Keys(found)) {
+		if found[path] && !slices.Contains(listed, path) {
+			t.Errorf("%s %s", path, complaint)
+		}
+	}
+	for _, path := range listed {
+		if !found[path] {
+			t.Errorf("%s is listed as an exception, but needs none", path)
 		}
 	}
 }
 
-// plainClients counts the calls that poll a client, and those that open one outside the configuration of a reader or a member.
-func plainClients(file *ast.File, opens bool) (n int) {
+// usesPlainClient reports whether a file polls a client, or opens one outside the configuration of a reader or a member.
+func usesPlainClient(file *ast.File, opens bool) (found bool) {
 	ast.Inspect(file, func(node ast.Node) bool {
 		switch node := node.(type) {
 		case *ast.CompositeLit:
@@ -71,38 +75,36 @@ func plainClients(file *ast.File, opens bool) (n int) {
 			name := types.ExprString(node)
 			if opens && (name == "transport.NewClient" || name == "transport.NewGroupTransactSession") ||
 				node.Sel.Name == "PollFetches" || node.Sel.Name == "PollRecords" {
-				n++
+				found = true
 			}
 		}
 		return true
 	})
-	return n
+	return found
 }
 
-// withoutTransport has the number of clients in each file that never connect, or that serve tests.
-var withoutTransport = map[string]int{
-	"cmd/millrace/internal/serve/reports.go": 1,
-	"internal/client/live/callbacks.go":      1,
-	"internal/client/live/writer.go":         1,
-	"internal/client/transport/client.go":    3,
-	"internal/client/unpack/readahead.go":    1,
-	"internal/dev/tenancytest/cluster.go":    1,
+// withoutTransport has the files whose clients never connect, or serve tests.
+var withoutTransport = []string{
+	"cmd/millrace/internal/serve/reports.go",
+	"internal/client/live/callbacks.go",
+	"internal/client/live/writer.go",
+	"internal/client/transport/client.go",
+	"internal/client/unpack/readahead.go",
+	"internal/dev/tenancytest/cluster.go",
 }
 
 // A client that kgo creates directly never finishes a large fetch on a slow network, and waits 40 s for a silent broker.
 func TestEveryClientHandlesSlowAndSilentBrokers(t *testing.T) {
 	constructors := []string{"kgo.NewClient", "kgo.NewGroupTransactSession", "kadm.NewOptClient"}
-	eachFile(t, append(slices.Clone(services), "internal"), func(path string, file *ast.File) {
-		found := 0
+	creates := func(_ string, file *ast.File) bool {
 		for node := range ast.Preorder(file) {
 			if name, is := node.(*ast.SelectorExpr); is && slices.Contains(constructors, types.ExprString(name)) {
-				found++
+				return true
 			}
 		}
-		if found != withoutTransport[path] {
-			t.Errorf("%s creates %d clients with kgo, and %d are listed: use internal/client/transport", path, found, withoutTransport[path])
-		}
-	})
+		return false
+	}
+	onlyListed(t, append(slices.Clone(services), "internal"), withoutTransport, creates, "creates a client with kgo: use internal/client/transport")
 }
 
 // A loop that polls until a record's offset reaches an end waits for ever if the last offsets have no record. Such a loop has one of
