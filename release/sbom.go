@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -11,8 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // bom is the part of CycloneDX 1.6 that a release uses.
@@ -83,7 +83,7 @@ func writeSBOM(ctx context.Context, r *release) error {
 		doc.Components = append(doc.Components, components[ref])
 	}
 	// The serial number is derived from the content, because a random one would differ between builds.
-	doc.SerialNumber = uuid.NewSHA1(uuid.NameSpaceURL, fmt.Append(nil, doc.Components)).URN()
+	doc.SerialNumber = "urn:uuid:" + nameBasedUUID(fmt.Append(nil, doc.Components)).String()
 	return r.write("millrace-"+r.version+".cdx.json", func(w io.Writer) error {
 		out := json.NewEncoder(w)
 		out.SetIndent("", "  ")
@@ -136,4 +136,12 @@ func moduleComponent(path, version, sum string) bomComponent {
 		c.Properties = []bomProperty{{"go:sum", sum}}
 	}
 	return c
+}
+
+// nameBasedUUID returns the UUID of version 5 that a name has in the namespace of URLs (RFC 9562).
+func nameBasedUUID(name []byte) uuid.UUID {
+	namespace := uuid.MustParse("6ba7b811-9dad-11d1-80b4-00c04fd430c8")
+	sum := sha1.Sum(append(namespace[:], name...))
+	sum[6], sum[8] = sum[6]&0x0f|0x50, sum[8]&0x3f|0x80
+	return uuid.UUID(sum[:16])
 }
