@@ -334,11 +334,6 @@ func lackingBucket(t *testing.T, feature string) string {
 			return
 		}
 		bucket.ServeHTTP(w, r)
-		bucket.Lock()
-		defer bucket.Unlock()
-		if r.Method == http.MethodDelete {
-			delete(bucket.Files, strings.TrimPrefix(r.URL.Path, "/events/"))
-		}
 	}))
 	t.Cleanup(front.Close)
 	return "s3://events/prod?endpoint=" + front.URL

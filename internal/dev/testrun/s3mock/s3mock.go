@@ -1,4 +1,4 @@
-// Package s3mock is an object store for tests of the S3 sink and of the backup.
+// Package s3mock is an object store for tests of the S3 sink, the backup and tiered storage.
 package s3mock
 
 import (
@@ -21,7 +21,7 @@ import (
 	"time"
 )
 
-// Bucket answers the few requests of S3 that the sink and the backup make. Its name is "events", and its access key is "me".
+// Bucket answers the few requests of S3 that Millrace makes. Its name is "events", and its access key is "me" at first.
 type Bucket struct {
 	URL string
 
@@ -32,6 +32,9 @@ type Bucket struct {
 	Aborted int
 	Fail    func(r *http.Request) (status int, code string) // 0: the request is served
 
+	AccessKey string
+	PageSize  int // how many files a page of a listing has at most
+
 	Requests      []*http.Request // that were served
 	Tags          map[string]string
 	Headers       map[string]http.Header // of the request that has begun each file, with its metadata
@@ -40,7 +43,7 @@ type Bucket struct {
 
 // New starts a server that ends with the test.
 func New(t *testing.T) *Bucket {
-	f := &Bucket{Files: map[string]string{}, Tags: map[string]string{}, Uploads: map[string]map[int]string{},
+	f := &Bucket{AccessKey: "me", PageSize: 1000, Files: map[string]string{}, Tags: map[string]string{}, Uploads: map[string]map[int]string{},
 		Headers: map[string]http.Header{}, uploadHeaders: map[string]http.Header{}}
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
@@ -64,8 +67,12 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	name, found := strings.CutPrefix(r.URL.Path, "/events/")
-	if !found || !strings.Contains(r.Header.Get("Authorization"), "Credential=me/") {
+	if !strings.Contains(r.Header.Get("Authorization"), "Credential="+f.AccessKey+"/") {
 		refuse(http.StatusForbidden, "AccessDenied")
+		return
+	}
+	if !found {
+		refuse(http.StatusNotFound, "NoSuchBucket")
 		return
 	}
 	if sum := md5.Sum(body); r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]) { // as with Object Lock
@@ -90,11 +97,13 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodHead:
 		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 		f.describe(w, name)
+	case r.Method == http.MethodGet && exists && rangeStart(r) >= len(f.Files[name]):
+		refuse(http.StatusRequestedRangeNotSatisfiable, "InvalidRange")
 	case r.Method == http.MethodGet && exists:
 		f.describe(w, name)
 		http.ServeContent(w, r, "", time.Now(), strings.NewReader(f.Files[name]))
 	case query.Has("list-type"):
-		f.writeListing(w, query.Get("prefix"))
+		f.writeListing(w, query.Get("prefix"), query.Get("continuation-token"))
 	case exists && r.Header.Get("If-None-Match") == "*",
 		exists && r.Header.Get("If-Match") != "" && r.Header.Get("If-Match") != f.etag(name):
 		refuse(http.StatusPreconditionFailed, "PreconditionFailed")
@@ -124,6 +133,9 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.Files[name], f.Headers[name] = all, f.uploadHeaders[id]
 		delete(f.Uploads, id)
 		fmt.Fprintf(w, "<CompleteMultipartUploadResult><Bucket>events</Bucket><Key>%s</Key><ETag>tag</ETag></CompleteMultipartUploadResult>", name)
+	case r.Method == http.MethodDelete && id == "":
+		delete(f.Files, name)
+		w.WriteHeader(http.StatusNoContent)
 	case r.Method == http.MethodDelete:
 		f.Aborted++
 		delete(f.Uploads, id)
@@ -131,6 +143,14 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		refuse(http.StatusNotImplemented, "NotImplemented")
 	}
+}
+
+// rangeStart returns the first byte that a request names, or -1.
+func rangeStart(r *http.Request) (start int) {
+	if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &start); err != nil {
+		return -1
+	}
+	return start
 }
 
 // describe sets the ETag and the metadata of a file.
@@ -145,14 +165,17 @@ func (f *Bucket) describe(w http.ResponseWriter, name string) {
 
 func (f *Bucket) etag(name string) string { return fmt.Sprintf(`"%x"`, md5.Sum([]byte(f.Files[name]))) }
 
-// writeListing answers ListObjectsV2 with one page.
-func (f *Bucket) writeListing(w io.Writer, prefix string) {
+// writeListing answers ListObjectsV2 with the page that follows a name.
+func (f *Bucket) writeListing(w io.Writer, prefix, after string) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(f.Files)), func(name string) bool { return !strings.HasPrefix(name, prefix) || name <= after })
 	io.WriteString(w, "<ListBucketResult>")
-	for _, name := range slices.Sorted(maps.Keys(f.Files)) {
-		if strings.HasPrefix(name, prefix) {
-			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
-				html.EscapeString(name), len(f.Files[name]), time.Now().UTC().Format(time.RFC3339))
-		}
+	if len(names) > f.PageSize {
+		names = names[:f.PageSize]
+		fmt.Fprintf(w, "<IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", html.EscapeString(names[len(names)-1]))
+	}
+	for _, name := range names {
+		fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+			html.EscapeString(name), len(f.Files[name]), time.Now().UTC().Format(time.RFC3339))
 	}
 	io.WriteString(w, "</ListBucketResult>")
 }

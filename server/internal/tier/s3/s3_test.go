@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
 	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/tier/tiertest"
 )
@@ -41,11 +43,19 @@ func open(t *testing.T, settings tier.S3) *Store {
 	return s
 }
 
+// serve serves a handler on loopback.
+func serve(t *testing.T, h http.Handler) (url string) {
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
 func TestStore(t *testing.T) {
-	f := newFake(t)
-	tiertest.Store(t, open(t, tier.S3{Bucket: "segments", Endpoint: f.url, PartBytes: 5 << 20, AccessKey: "me", SecretKey: "secret"}))
-	if len(f.uploads) > 0 {
-		t.Errorf("%d uploads were left unfinished", len(f.uploads))
+	f := s3mock.New(t)
+	f.PageSize = 2
+	tiertest.Store(t, open(t, tier.S3{Bucket: "events", Endpoint: f.URL, PartBytes: 5 << 20, AccessKey: "me", SecretKey: "secret"}))
+	if len(f.Uploads) > 0 {
+		t.Errorf("%d uploads were left unfinished", len(f.Uploads))
 	}
 }
 
@@ -60,7 +70,7 @@ func (b barrier) ReadAt(p []byte, _ int64) (int, error) {
 
 func TestTheStoreDoesNotLimitConcurrentUploads(t *testing.T) {
 	const copiers = 16
-	s := open(t, tier.S3{Bucket: "segments", Endpoint: newFake(t).url, AccessKey: "me", SecretKey: "secret"})
+	s := open(t, tier.S3{Bucket: "events", Endpoint: s3mock.New(t).URL, AccessKey: "me", SecretKey: "secret"})
 	var readers, uploads sync.WaitGroup
 	readers.Add(copiers)
 	for i := range copiers {
@@ -87,45 +97,57 @@ func TestRealStore(t *testing.T) {
 
 // An answer that says to come later is no failure, one that refuses is, and says what.
 func TestFailures(t *testing.T) {
-	f := newFake(t)
-	s := open(t, tier.S3{Bucket: "segments", Endpoint: f.url, AccessKey: "me", SecretKey: "secret"})
+	f := s3mock.New(t)
+	s := open(t, tier.S3{Bucket: "events", Endpoint: f.URL, AccessKey: "me", SecretKey: "secret"})
 	busy := true
-	f.fail = func(*http.Request) int {
+	f.Fail = func(*http.Request) (int, string) {
 		if busy {
 			busy = false
-			return http.StatusServiceUnavailable
+			return http.StatusServiceUnavailable, "SlowDown"
 		}
-		return 0
+		return 0, ""
 	}
 	if err := s.Put(t.Context(), "x", strings.NewReader("body"), 4); err != nil {
 		t.Errorf("a store that was busy for a moment: %v", err)
 	}
-	f.fail = func(*http.Request) int { return http.StatusForbidden }
-	if _, err := s.Get(t.Context(), "x", 0, 4); err == nil || errors.Is(err, tier.ErrMissing) || !strings.Contains(err.Error(), "s3://segments/x") {
+	f.Fail = func(*http.Request) (int, string) { return http.StatusForbidden, "AccessDenied" }
+	if _, err := s.Get(t.Context(), "x", 0, 4); err == nil || errors.Is(err, tier.ErrMissing) || !strings.Contains(err.Error(), "s3://events/x") {
 		t.Errorf("a store that refuses: %v", err)
 	}
 	if err := s.Delete(t.Context(), "x", "y", "z"); err == nil {
 		t.Error("a store that refuses to delete is no error")
 	}
-	f.fail = nil
-	other := open(t, tier.S3{Bucket: "other", Endpoint: f.url, AccessKey: "me", SecretKey: "secret"})
+	f.Fail = nil
+	other := open(t, tier.S3{Bucket: "other", Endpoint: f.URL, AccessKey: "me", SecretKey: "secret"})
 	if _, err := other.Get(t.Context(), "x", 0, 4); err == nil || errors.Is(err, tier.ErrMissing) || !strings.Contains(err.Error(), "bucket does not exist") {
 		t.Errorf("a bucket that is not there: %v", err)
 	}
 }
 
+// withoutLength sends a response in chunks.
+type withoutLength struct{ http.ResponseWriter }
+
+func (w withoutLength) WriteHeader(status int) {
+	w.Header().Del("Content-Length")
+	w.ResponseWriter.WriteHeader(status)
+	w.ResponseWriter.(http.Flusher).Flush()
+}
+
 // A proxy may answer without saying how long a part is, or with the whole object, which is no part of it.
 func TestProxies(t *testing.T) {
-	f := newFake(t)
-	s := open(t, tier.S3{Bucket: "segments", Endpoint: f.url, AccessKey: "me", SecretKey: "secret"})
-	if err := s.Put(t.Context(), "x", strings.NewReader("0123456789"), 10); err != nil {
-		t.Fatal(err)
+	f := s3mock.New(t)
+	f.Files["x"] = "0123456789"
+	through := func(proxy http.HandlerFunc) *Store {
+		return open(t, tier.S3{Bucket: "events", Endpoint: serve(t, proxy), AccessKey: "me", SecretKey: "secret"})
 	}
-	f.chunked = true
+	s := through(func(w http.ResponseWriter, r *http.Request) { f.ServeHTTP(withoutLength{w}, r) })
 	if b, err := s.Get(t.Context(), "x", 3, 4); string(b) != "3456" || err != nil {
 		t.Errorf("without a length: %q %v", b, err)
 	}
-	f.whole = true
+	s = through(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Del("Range")
+		f.ServeHTTP(w, r)
+	})
 	if b, err := s.Get(t.Context(), "x", 0, 4); string(b) != "0123" || err != nil {
 		t.Errorf("the beginning of the whole: %q %v", b, err)
 	}
@@ -137,8 +159,8 @@ func TestProxies(t *testing.T) {
 // The key comes from the settings, the file that they name, the environment, or AWS's own file; without one there is no store.
 func TestLogin(t *testing.T) {
 	home := alone(t)
-	f := newFake(t)
-	settings := tier.S3{Bucket: "segments", Endpoint: f.url}
+	f := s3mock.New(t)
+	settings := tier.S3{Bucket: "events", Endpoint: f.URL}
 	if _, err := New(settings); !errors.Is(err, errNoLogin) {
 		t.Errorf("without a key: %v", err)
 	}
@@ -155,11 +177,9 @@ func TestLogin(t *testing.T) {
 	}
 	expect := func(key string) {
 		t.Helper()
+		f.AccessKey = key
 		if err := open(t, settings).Put(t.Context(), "x", strings.NewReader(""), 0); err != nil {
-			t.Fatal(err)
-		}
-		if got := f.keys[len(f.keys)-1]; got != key {
-			t.Errorf("logged in as %s, want %s", got, key)
+			t.Fatalf("the bucket accepts only the key %s: %v", key, err)
 		}
 	}
 	write(".aws/credentials", "default-file")
@@ -175,7 +195,8 @@ func TestLogin(t *testing.T) {
 
 func TestLoginWithAContainersRole(t *testing.T) {
 	alone(t)
-	f := newFake(t)
+	f := s3mock.New(t)
+	f.AccessKey = "role"
 	agent := http.NewServeMux()
 	agent.HandleFunc("GET /role", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"AccessKeyId":"role","SecretAccessKey":"secret","Expiration":"2100-01-01T00:00:00Z"}`)
@@ -183,8 +204,8 @@ func TestLoginWithAContainersRole(t *testing.T) {
 	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", serve(t, agent)+"/role")
 	settings, err := tier.ParseSettings(func(key string) string {
 		return map[string]string{
-			"remote.log.storage.system.enable": "true", "rsm.config.storage.s3.bucket.name": "segments",
-			"rsm.config.storage.s3.endpoint.url": f.url, "rsm.config.storage.aws.credentials.provider.class": "ContainerCredentialsProvider",
+			"remote.log.storage.system.enable": "true", "rsm.config.storage.s3.bucket.name": "events",
+			"rsm.config.storage.s3.endpoint.url": f.URL, "rsm.config.storage.aws.credentials.provider.class": "ContainerCredentialsProvider",
 		}[key]
 	})
 	if err != nil {
@@ -193,15 +214,13 @@ func TestLoginWithAContainersRole(t *testing.T) {
 	if err := open(t, *settings.S3).Put(t.Context(), "x", strings.NewReader(""), 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := f.keys[len(f.keys)-1]; got != "role" {
-		t.Errorf("logged in as %s", got)
-	}
 }
 
 // A pod of Kubernetes has a token, for which STS gives a key.
 func TestLoginWithToken(t *testing.T) {
 	home := alone(t)
-	f := newFake(t)
+	f := s3mock.New(t)
+	f.AccessKey = "role"
 	sts := http.NewServeMux()
 	sts.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
 		if r.ParseForm() != nil || r.Form.Get("WebIdentityToken") != "token" || r.Form.Get("RoleArn") != "arn:aws:iam::1:role/millrace" {
@@ -219,10 +238,7 @@ func TestLoginWithToken(t *testing.T) {
 	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", token)
 	t.Setenv("AWS_ROLE_ARN", "arn:aws:iam::1:role/millrace")
 	t.Setenv("AWS_ENDPOINT_URL_STS", at)
-	if err := open(t, tier.S3{Bucket: "segments", Endpoint: f.url}).Put(t.Context(), "x", strings.NewReader(""), 0); err != nil {
+	if err := open(t, tier.S3{Bucket: "events", Endpoint: f.URL}).Put(t.Context(), "x", strings.NewReader(""), 0); err != nil {
 		t.Fatal(err)
-	}
-	if got := f.keys[len(f.keys)-1]; got != "role" {
-		t.Errorf("logged in as %s", got)
 	}
 }
