@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/bench/load"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // asProgram tells the test binary to be the program of main.go, or one of those below, in a process of its own.
@@ -99,9 +100,5 @@ func check(t testing.TB, err error) {
 // eventually polls a condition for up to two minutes.
 func eventually(b *testing.B, what string, done func() bool) {
 	b.Helper()
-	for began := time.Now(); !done(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > 2*time.Minute {
-			b.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	testrun.Await(b, 2*time.Minute, what, done)
 }

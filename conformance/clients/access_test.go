@@ -1,16 +1,11 @@
 package clients
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -27,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // way is how a client comes in: by a listener and a mechanism, with credentials that are good or not.
@@ -61,40 +57,13 @@ type stores struct{ authority, owner string }
 
 func newStores(t *testing.T) stores {
 	t.Helper()
-	dir := t.TempDir()
-	make := func(name string, parent *x509.Certificate, signer *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, string) {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}, IsCA: parent == nil, BasicConstraintsValid: true}
-		if parent == nil {
-			parent, signer = c, key
-		}
-		der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if c, err = x509.ParseCertificate(der); err != nil {
-			t.Fatal(err)
-		}
-		private, err := x509.MarshalPKCS8PrivateKey(key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
-		return c, key, text
+	template := func(name string, isCA bool) *x509.Certificate {
+		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}, IsCA: isCA, BasicConstraintsValid: true}
 	}
-	authority, key, text := make("authority", nil, nil)
-	_, _, owner := make("owner", authority, key)
-	s := stores{filepath.Join(dir, "authority.pem"), filepath.Join(dir, "owner.pem")}
-	for file, text := range map[string]string{s.authority: text[strings.Index(text, "-----BEGIN CERTIFICATE"):], s.owner: owner} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return s
+	authority, signer := certs.SelfSigned(t, template("authority", true))
+	owner, key := certs.Issue(t, template("owner", false), authority, signer)
+	return stores{certs.WriteFile(t, authority, nil), certs.WriteFile(t, owner, key)}
 }
 
 // TestAccess has real clients come in by every security protocol and mechanism, with good credentials and with wrong ones.

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
@@ -74,9 +73,5 @@ func runPostgres(t testing.TB, program string, args ...string) string {
 
 func eventually(t testing.TB, what string, f func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !f(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "timed out waiting for %s", what)
-		}
-	}
+	testrun.Await(t, patience, what, f)
 }

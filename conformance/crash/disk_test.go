@@ -199,11 +199,7 @@ func (n *disks) readiness(t *testing.T) (int, string) {
 // eventually waits for what only asking tells.
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "not within a minute: %s", what)
-		}
-	}
+	testrun.Await(t, time.Minute, what, is)
 }
 
 // refusedWith returns the code that a writer was refused with.

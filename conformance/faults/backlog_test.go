@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // The causes in this file make the victim replicate a backlog into many cold logs, over a line of 10 Mbit/s. Small backlogs in many
@@ -61,7 +63,7 @@ func (s *scenario) awaitColdLogs() {
 
 // awaitVictimInISRs asks the active controller's broker, because the victim's own metadata may be old.
 func (s *scenario) awaitVictimInISRs(want bool) {
-	awaitWithin(s.t, setupTimeout, fmt.Sprintf("the victim's membership in all ISRs is %v", want), func() bool {
+	testrun.Await(s.t, setupTimeout, fmt.Sprintf("the victim's membership in all ISRs is %v", want), func() bool {
 		time.Sleep(200 * time.Millisecond)
 		all := true
 		s.topics(s.active).EachPartition(func(p kadm.PartitionDetail) { all = all && slices.Contains(p.ISR, int32(s.victim)) == want })

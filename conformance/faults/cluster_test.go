@@ -328,20 +328,11 @@ func (c *cluster) log(id int, name string, partition int) (all []byte) {
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	awaitWithin(t, time.Minute, what, ok)
+	testrun.Await(t, time.Minute, what, ok)
 }
 
 // setupTimeout leaves time for several JVMs to start on a busy machine.
 const setupTimeout = 5 * time.Minute
-
-func awaitWithin(t *testing.T, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for begun := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(begun) > limit {
-			testrun.TimedOut(t, "never: %s", what)
-		}
-	}
-}
 
 // work is a producer for each partition, which writes one number after the other, and a group that reads them.
 type work struct {

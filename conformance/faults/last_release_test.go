@@ -168,7 +168,7 @@ func (c comparison) run(t *testing.T, p product) (o outcome) {
 	}
 	o.Outage = s.observe(f, f.duration+f.budget+uninterrupted)
 	s.repair()
-	awaitWithin(t, setupTimeout, "all replicas are in sync", func() bool { return s.everyPartition(inSync) })
+	testrun.Await(t, setupTimeout, "all replicas are in sync", func() bool { return s.everyPartition(inSync) })
 	if c.hasBacklog {
 		o.Transfers = float64(s.net.relayedBytes(t, s.victim)-received) / backlogBytes
 		s.net.Connect(s.net.hosts(s.victim), s.net.hosts(s.peers()...), apart.Link{}) // the checks need no thin line

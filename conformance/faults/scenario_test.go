@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/faults"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 // scenario is a new cluster with default timeouts, and the applications that a gray failure hits.
@@ -70,7 +71,7 @@ func newScenario(t *testing.T, p product, f grayFailure, libraries []library) *s
 func (s *scenario) peers() []int { return []int{s.active, s.witness} }
 
 func (s *scenario) awaitBrokers() {
-	awaitWithin(s.t, setupTimeout, "all brokers are registered", func() bool {
+	testrun.Await(s.t, setupTimeout, "all brokers are registered", func() bool {
 		all, err := kadm.NewClient(s.admin).ListBrokers(s.t.Context())
 		return err == nil && len(all) == len(s.proc)
 	})
@@ -78,7 +79,7 @@ func (s *scenario) awaitBrokers() {
 
 func (s *scenario) groupsOfVictim(count int) (groups []string) {
 	tried := 0
-	awaitWithin(s.t, setupTimeout, "the victim coordinates groups", func() bool {
+	testrun.Await(s.t, setupTimeout, "the victim coordinates groups", func() bool {
 		tried++
 		group := fmt.Sprint("group-", tried)
 		found := kadm.NewClient(s.admin).FindGroupCoordinators(s.t.Context(), group)[group]
@@ -140,7 +141,7 @@ func (s *scenario) everyPartition(holds func(kadm.PartitionDetail) bool) bool {
 func inSync(p kadm.PartitionDetail) bool { return len(p.ISR) == len(p.Replicas) }
 
 func (s *scenario) awaitPreferredLeaders() {
-	awaitWithin(s.t, setupTimeout, "all replicas are in sync, and the preferred ones lead", func() bool {
+	testrun.Await(s.t, setupTimeout, "all replicas are in sync, and the preferred ones lead", func() bool {
 		time.Sleep(500 * time.Millisecond)
 		kadm.NewClient(s.admin).ElectLeaders(s.t.Context(), kadm.ElectPreferredReplica, nil)
 		return s.everyPartition(func(p kadm.PartitionDetail) bool { return inSync(p) && p.Leader == p.Replicas[0] })

@@ -138,11 +138,7 @@ func (c *client) count(topic string) (n int64) {
 
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !is(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "%v", "not in time: "+what)
-		}
-	}
+	testrun.Await(t, 20*time.Second, what, is)
 }
 
 // TestFullDisk: writes are refused while there is still room for what a node must be able to do; reads, deletion,

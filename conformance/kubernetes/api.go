@@ -1,21 +1,18 @@
 package kubernetes
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"time"
 
 	rbac "k8s.io/api/rbac/v1"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // accountDir is where a pod finds its service account. The token of one is its name.
@@ -23,15 +20,7 @@ const accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 // serveAPI answers the one request that pods send to the API server, if the Roles of the manifests allow it.
 func (c *Cluster) serveAPI() {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	template := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(gateway)}, NotAfter: time.Now().Add(time.Hour)}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	certificate, key := certs.SelfSigned(c.t, &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(gateway)}})
 	listener, err := net.Listen("tcp", gateway+":443")
 	if err != nil {
 		c.t.Fatal(err)
@@ -39,10 +28,10 @@ func (c *Cluster) serveAPI() {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /apis/apps/v1/namespaces/{namespace}/statefulsets/{name}", c.getSet)
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux},
-		TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}}}}
+		TLS: &tls.Config{Certificates: []tls.Certificate{certs.TLS(certificate, key)}}}
 	server.StartTLS()
 	c.t.Cleanup(server.Close)
-	c.authority = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
+	c.authority = []byte(certs.PEM(certificate, nil))
 }
 
 func (c *Cluster) getSet(w http.ResponseWriter, r *http.Request) {

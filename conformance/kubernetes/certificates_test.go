@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -17,6 +15,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // authority signs certificates, as cert-manager does.
@@ -36,25 +36,9 @@ func newAuthority(t *testing.T) *authority {
 // issue signs a certificate; the first one signs itself.
 func (a *authority) issue(t *testing.T, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
 	a.issued++
-	template.SerialNumber, template.NotBefore, template.NotAfter = big.NewInt(a.issued), time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	signer, by := a.certificate, a.key
-	if signer == nil {
-		signer, by = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, signer, key.Public(), by)
-	if err != nil {
-		t.Fatal(err)
-	}
-	made, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return made, key
+	template.SerialNumber, template.NotBefore = big.NewInt(a.issued), time.Now().Add(-time.Hour)
+	return certs.Issue(t, template, a.certificate, a.key)
 }
 
 // secret returns what cert-manager puts into the Secret of a certificate, with the additional output CombinedPEM.

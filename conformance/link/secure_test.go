@@ -1,13 +1,9 @@
 package link
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"encoding/pem"
+	"crypto/x509/pkix"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 const plainLogin = "org.apache.kafka.common.security.plain.PlainLoginModule required "
@@ -110,13 +108,8 @@ func save(t *testing.T, text string) string {
 
 // selfSigned returns a certificate for loopback and its key, as PEM.
 func selfSigned(t *testing.T) (certificate, key string) {
-	private := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true}
-	c.Subject.CommonName = t.Name()
-	text := func(kind string, der []byte) string {
-		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
-	}
-	return text("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, c, c, private.Public(), private))),
-		text("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
+	cert, private := certs.SelfSigned(t, &x509.Certificate{Subject: pkix.Name{CommonName: t.Name()}, NotBefore: time.Now().Add(-time.Hour),
+		NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true})
+	certificate = certs.PEM(cert, nil)
+	return certificate, strings.TrimPrefix(certs.PEM(cert, private), certificate)
 }

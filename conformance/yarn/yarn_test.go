@@ -199,15 +199,6 @@ func (c *cluster) get(path string) string {
 	return string(text)
 }
 
-func await(t *testing.T, what string, within time.Duration, ok func() bool) {
-	t.Helper()
-	for begun := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(begun) > within {
-			testrun.TimedOut(t, "not within %v: %s", within, what)
-		}
-	}
-}
-
 func start(t *testing.T, jars string) *cluster {
 	c := &cluster{t: t, dir: t.TempDir(), jars: jars, url: "http://127.0.0.1:8088"}
 	if err := os.Mkdir(filepath.Join(c.dir, "conf"), 0o755); err != nil {
@@ -231,7 +222,7 @@ func start(t *testing.T, jars string) *cluster {
 	// The NodeManager tries until the ResourceManager is there.
 	c.java("ResourceManager", "org.apache.hadoop.yarn.server.resourcemanager.ResourceManager")
 	c.java("NodeManager", "org.apache.hadoop.yarn.server.nodemanager.NodeManager")
-	await(t, "a node that runs", 2*time.Minute, func() bool { return strings.Contains(c.get("nodes"), `"RUNNING"`) })
+	testrun.Await(t, 2*time.Minute, "a node that runs", func() bool { return strings.Contains(c.get("nodes"), `"RUNNING"`) })
 	return c
 }
 
@@ -424,7 +415,7 @@ func TestYARN(t *testing.T) {
 	allReady := func() bool {
 		return ready("127.0.1.1:9644/insync") && ready("127.0.1.2:9644/insync") && ready("127.0.1.3:9644/insync")
 	}
-	await(t, "three nodes", 2*time.Minute, allReady)
+	testrun.Await(t, 2*time.Minute, "three nodes", allReady)
 	step("three nodes serve")
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -449,12 +440,12 @@ func TestYARN(t *testing.T) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "a container in the place of "+strconv.Itoa(pid), time.Minute, func() bool { now := pidOf(part); return now != 0 && now != pid })
+		testrun.Await(t, time.Minute, "a container in the place of "+strconv.Itoa(pid), func() bool { now := pidOf(part); return now != 0 && now != pid })
 	}
 	kill("/millrace/node-1\n") // its log.dirs
 	write(20)
-	await(t, "the node that was killed is back and in sync", time.Minute, allReady)
-	await(t, "its log names point 3 of the contract", time.Minute, func() bool {
+	testrun.Await(t, time.Minute, "the node that was killed is back and in sync", allReady)
+	testrun.Await(t, time.Minute, "its log names point 3 of the contract", func() bool {
 		logs, _ := filepath.Glob(c.dir + "/logs/*/*/*")
 		return slices.ContainsFunc(logs, func(name string) bool {
 			text, _ := os.ReadFile(name)
@@ -464,9 +455,9 @@ func TestYARN(t *testing.T) {
 	step("a node was killed, and is back")
 
 	c.launch(workers)
-	await(t, "two workers", 2*time.Minute, func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
+	testrun.Await(t, 2*time.Minute, "two workers", func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
 	kill("connect\x00worker\x00")
-	await(t, "the worker that was killed is back", time.Minute, func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
+	testrun.Await(t, time.Minute, "the worker that was killed is back", func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
 	step("a worker was killed, and is back")
 
 	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)

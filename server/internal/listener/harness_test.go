@@ -271,11 +271,7 @@ func rangeAnswer(r *Request, body wire.Range) wire.Response {
 // eventually waits for what another goroutine is about to do, where there is no event to wait for.
 func eventually(t testing.TB, what string, is func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(testTimeout); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "%s", what)
-		}
-	}
+	testrun.Await(t, testTimeout, what, is)
 }
 
 var errTest = errors.New("the test says no")

@@ -4,16 +4,12 @@ import (
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/hkdf"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
 	"io"
-	"math/big"
 	"net"
 	"runtime"
 	"slices"
@@ -24,6 +20,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
@@ -32,16 +29,7 @@ type oneKey struct{ tls.Certificate }
 
 func newKey(t testing.TB) oneKey {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"node"}}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return oneKey{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}}
+	return oneKey{certs.TLS(certs.SelfSigned(t, &x509.Certificate{DNSNames: []string{"node"}}))}
 }
 
 func (k oneKey) Config() *tls.Config {

@@ -2,17 +2,14 @@ package login
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"math/big"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // A node logs in as other clients do, and believes a server alone that knows its password.
@@ -59,20 +56,8 @@ func TestNodesLogIn(t *testing.T) {
 
 func selfSigned(t *testing.T, template *x509.Certificate) *x509.Certificate {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template.SerialNumber, template.NotAfter = big.NewInt(1), time.Now().Add(time.Hour)
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	cert, _ := certs.SelfSigned(t, template)
+	return cert
 }
 
 // The certificate of another node names its host, as an alternative name or, where it has none, as its common name.

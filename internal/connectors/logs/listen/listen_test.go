@@ -3,20 +3,14 @@ package listen
 import (
 	"bytes"
 	"compress/gzip"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 func props(protocol, port string, settings ...string) map[string]string {
@@ -130,23 +125,8 @@ func TestLimitsOfConnections(t *testing.T) {
 
 // certificate writes a certificate that is its own authority, with its key.
 func certificate(t *testing.T) (file string, pair tls.Certificate, pool *x509.CertPool) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, _ := x509.MarshalPKCS8PrivateKey(private)
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	file, pool = filepath.Join(t.TempDir(), "server.pem"), x509.NewCertPool()
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	pool.AppendCertsFromPEM(text)
-	return file, tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, pool
+	cert, key := certs.Loopback(t)
+	return certs.WriteFile(t, cert, key), certs.TLS(cert, key), certs.Pool(cert)
 }
 
 func TestCertificatesOfSenders(t *testing.T) {

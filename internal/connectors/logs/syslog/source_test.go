@@ -2,14 +2,10 @@ package syslog
 
 import (
 	"bufio"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,6 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/dev/testrun/certs"
 )
 
 // start opens a source on a free port of loopback and returns its address.
@@ -173,35 +170,18 @@ func TestDatagrams(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	cert, key := certs.Loopback(t)
+	der, err := pkcs8.MarshalPrivateKey(key, []byte("tea"), nil)
 	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: time.Now().Add(time.Hour)}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, _ := x509.MarshalPKCS8PrivateKey(private)
-	file := filepath.Join(t.TempDir(), "server.pem")
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if der, err = pkcs8.MarshalPrivateKey(private, []byte("tea"), nil); err != nil {
 		t.Fatal(err)
 	}
 	encrypted := filepath.Join(t.TempDir(), "key.pem")
 	if err := os.WriteFile(encrypted, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(text)
-	sendSecret(t, pool, "syslog.ssl.certificate.location", file)
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	sendSecret(t, pool, "syslog.ssl.cert.chain.path", file, "syslog.ssl.key.path", encrypted, "syslog.ssl.key.password", "tea")
+	sendSecret(t, certs.Pool(cert), "syslog.ssl.certificate.location", certs.WriteFile(t, cert, key))
+	sendSecret(t, certs.Pool(cert), "syslog.ssl.cert.chain.path", certs.WriteFile(t, cert, nil), "syslog.ssl.key.path", encrypted,
+		"syslog.ssl.key.password", "tea")
 }
 
 func sendSecret(t *testing.T, pool *x509.CertPool, props ...string) {
