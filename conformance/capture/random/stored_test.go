@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 )
 
-var record = flag.Bool("record", false, "write testdata/0.9.0 from the binary that MILLRACE names")
+var record = flag.Bool("record", false, "write testdata/0.10.0 from the binary that MILLRACE names")
 
 // storedKey is a type of a key column. Its first value comes from the snapshot, and the others from the log.
 type storedKey struct {
@@ -61,11 +61,11 @@ var storedKeys = map[mysqlserver.Product][]storedKey{
 
 const kafkaTypes = "time.precision.mode=connect"
 
-// TestConnectorsOfTheLastReleaseKeepTheirOutput runs configurations whose output was right in 0.9.0. Each key, registered schema, document
-// id and column that testdata/0.9.0 has must come again, or rows would move to another partition, document or subject version.
+// TestConnectorsOfTheLastReleaseKeepTheirOutput runs configurations whose output was right in 0.10.0. Each key, registered schema, document
+// id and column that testdata/0.10.0 has must come again, or rows would move to another partition, document or subject version.
 // The files were written by
 //
-//	MILLRACE=BINARY_OF_0.9.0 go test ./capture/random -run KeepTheirOutput -record
+//	MILLRACE=BINARY_OF_0.10.0 go test ./capture/random -run KeepTheirOutput -record
 func TestConnectorsOfTheLastReleaseKeepTheirOutput(t *testing.T) {
 	site := newSite(t)
 	for _, c := range []struct {
@@ -269,9 +269,9 @@ func (s *storedPipeline) output() (lines []string) {
 	return slices.Compact(lines)
 }
 
-// compare waits for the recorded lines. Further ones are allowed, because a release may accept a key that 0.9.0 has refused.
+// compare waits for the recorded lines. Further ones are allowed, because a release may accept a key that 0.10.0 has refused.
 func (s *storedPipeline) compare(name string) {
-	file := "testdata/0.9.0/" + name + ".txt"
+	file := "testdata/0.10.0/" + name + ".txt"
 	if *record {
 		var last []string
 		for now := s.output(); !slices.Equal(now, last); now = s.output() {
