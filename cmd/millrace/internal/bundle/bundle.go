@@ -30,10 +30,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/admin/health"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/system/redact"
+	"github.com/millrace-io/millrace/internal/system/version"
 )
 
 // Bundle is a file that is being written.
@@ -91,7 +91,7 @@ func (b *Bundle) Close() {
 // in that state needs a bundle most.
 func (b *Bundle) Write(ctx context.Context, client *kgo.Client, report *health.Report, checkErr error, user io.Writer) error {
 	fmt.Fprintf(user, "Collecting the bundle; each node is profiled for %v.\n", cpuTime)
-	s := summary{Created: time.Now().UTC(), Millrace: command.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	s := summary{Created: time.Now().UTC(), Millrace: version.Current(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if report == nil {
 		b.lacks(nil, "findings", checkErr)
 	} else {

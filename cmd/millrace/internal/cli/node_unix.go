@@ -8,7 +8,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/up"
+	"github.com/millrace-io/millrace/server"
 )
+
+const kafkaLevel = server.KafkaLevel
 
 // The commands that need a Unix; node_windows.go has their stand-ins.
 var (

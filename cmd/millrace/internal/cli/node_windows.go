@@ -8,6 +8,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
+// kafkaLevel is what `millrace version` prints in place of a Kafka release, because this binary has no node.
+const kafkaLevel = "client"
+
 // The commands that run a node, or read its files, need what the node needs: a Unix. All others work on Windows as well.
 var (
 	upCommand        = onlyUnix("up", "Start a node on this machine, with nothing to configure", command.NodeGroup)

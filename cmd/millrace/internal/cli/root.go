@@ -40,6 +40,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/view"
 	settings "github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/system/hangup"
+	"github.com/millrace-io/millrace/internal/system/version"
 )
 
 // commands makes every command of the root, in the order of its help. A new command is a package and a line here.
@@ -152,7 +153,7 @@ func Root() *cobra.Command {
   millrace consume greetings -f      read them, and follow new ones
 
   millrace server FILE.properties    start a node from Kafka's own properties`,
-		Version:          command.Version(),
+		Version:          version.Current(),
 		PersistentPreRun: warnOfUnits,
 		SilenceUsage:     true,
 		SilenceErrors:    true,

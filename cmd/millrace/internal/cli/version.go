@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/system/version"
 )
 
 func versionCommand() *cobra.Command {
@@ -17,7 +18,7 @@ func versionCommand() *cobra.Command {
 		Example: "  millrace version --output json",
 		Args:    command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return out.Print(cmd, map[string]string{"version": command.Version(), "kafka": command.KafkaLevel,
+			return out.Print(cmd, map[string]string{"version": version.Current(), "kafka": kafkaLevel,
 				"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH}, versionLine())
 		},
 	}
@@ -26,5 +27,5 @@ func versionCommand() *cobra.Command {
 }
 
 func versionLine() string {
-	return fmt.Sprintf("millrace %s (Kafka %s, %s, %s/%s)\n", command.Version(), command.KafkaLevel, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("millrace %s (Kafka %s, %s, %s/%s)\n", version.Current(), kafkaLevel, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

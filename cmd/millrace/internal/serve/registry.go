@@ -28,7 +28,7 @@ import (
 	"github.com/millrace-io/millrace/internal/rules/acl"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/services/registry"
-	"github.com/millrace-io/millrace/server"
+	"github.com/millrace-io/millrace/internal/system/version"
 )
 
 func RegistryCommand() *cobra.Command {
@@ -180,7 +180,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 		// Verdict: harmless.
 		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
-	f.Log, f.Version = log, server.Version()
+	f.Log, f.Version = log, version.Current()
 	f.Kafka = transport.LogTimeouts(f.Kafka, log)
 	r, err := registry.New(f.Config)
 	if err != nil {
