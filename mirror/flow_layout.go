@@ -45,15 +45,15 @@ func (l *Layout) home(topic string) string {
 // readHomes reads provenance.homes: TOPIC=REGION, …, where TOPIC is a name or a regular expression.
 func (l *Layout) readHomes() error {
 	for _, word := range splitList(l.props["provenance.homes"]) {
-		i := strings.LastIndexByte(word, '=')
-		if i < 1 || !slices.Contains(l.Clusters, strings.TrimSpace(word[i+1:])) {
+		topics, region, found := strings.CutLast(word, "=")
+		if !found || topics == "" || !slices.Contains(l.Clusters, strings.TrimSpace(region)) {
 			return fmt.Errorf("provenance.homes: %q is not TOPIC=REGION, with a region of clusters: %s", word, strings.Join(l.Clusters, ", "))
 		}
-		r, err := work.SettingPattern("^(?:" + strings.TrimSpace(word[:i]) + ")$")
+		r, err := work.SettingPattern("^(?:" + strings.TrimSpace(topics) + ")$")
 		if err != nil {
 			return fmt.Errorf("provenance.homes: %w", err)
 		}
-		l.homes = append(l.homes, home{r, strings.TrimSpace(word[i+1:])})
+		l.homes = append(l.homes, home{r, strings.TrimSpace(region)})
 	}
 	return nil
 }

@@ -187,18 +187,18 @@ func (d Draft) Check(ctx context.Context, client *sr.Client) (compatible bool, r
 
 // SplitVersion takes SUBJECT:VERSION apart. The latest version is -1.
 func SplitVersion(text string) (subject string, version int, found bool) {
-	at := strings.LastIndexByte(text, ':')
-	if at <= 0 {
+	subject, suffix, _ := strings.CutLast(text, ":")
+	if subject == "" {
 		return text, -1, false
 	}
-	if text[at+1:] == "latest" {
-		return text[:at], -1, true
+	if suffix == "latest" {
+		return subject, -1, true
 	}
-	version, err := strconv.Atoi(text[at+1:])
+	version, err := strconv.Atoi(suffix)
 	if err != nil || version < 1 {
 		return text, -1, false
 	}
-	return text[:at], version, true
+	return subject, version, true
 }
 
 var messageName = regexp.MustCompile(`^(.+)#([A-Za-z_][\w.]*)$`)

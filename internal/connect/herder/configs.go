@@ -273,12 +273,12 @@ func (c *Configs) drop(k *Connector) {
 
 // splitNumberSuffix splits "name-3"; names may have dashes.
 func splitNumberSuffix(s string) (name string, number int, ok bool) {
-	at := strings.LastIndexByte(s, '-')
-	if at < 0 {
+	name, suffix, found := strings.CutLast(s, "-")
+	if !found {
 		return "", 0, false
 	}
-	number, err := strconv.Atoi(s[at+1:])
-	return s[:at], number, err == nil && number >= 0
+	number, err := strconv.Atoi(suffix)
+	return name, number, err == nil && number >= 0
 }
 
 func propsOf(v connect.Value) Props {

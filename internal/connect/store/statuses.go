@@ -176,11 +176,10 @@ func (s *Statuses) ResetTopics(connector string) {
 // Apply takes over a record that was read. One that it does not know changes nothing.
 func (s *Statuses) Apply(key string, value []byte) {
 	if topic, found := strings.CutPrefix(key, keyTopicStatus); found {
-		at := strings.LastIndex(topic, topicSeparator)
-		if at < 0 {
+		topic, connector, found := strings.CutLast(topic, topicSeparator)
+		if !found {
 			return
 		}
-		topic, connector := topic[:at], topic[at+len(topicSeparator):]
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if value == nil {

@@ -93,9 +93,8 @@ var stackStart = regexp.MustCompile(`\n(\tat |\s*\.\.\. \d+ more|goroutine \d+ )
 // causeOf returns the message of the first cause in a stack trace, in one line. Java's first line mostly says only that the task has
 // ended, and a database driver may give its reason on a later line.
 func causeOf(trace string) string {
-	const mark = "\nCaused by: "
-	if at := strings.LastIndex(trace, mark); at >= 0 {
-		trace = trace[at+len(mark):]
+	if _, cause, found := strings.CutLast(trace, "\nCaused by: "); found {
+		trace = cause
 	}
 	return shortened(strings.Join(strings.Fields(stackStart.Split(trace, 2)[0]), " "), 1000)
 }

@@ -137,17 +137,17 @@ func (e *scram) first(message string) ([]byte, error) {
 var decoy = []byte(rand.Text())
 
 func (e *scram) last(message string) ([]byte, string, error) {
-	at := strings.LastIndex(message, ",p=")
-	if at < 0 {
+	withoutProof, encodedProof, found := strings.CutLast(message, ",p=")
+	if !found {
 		return nil, "", errScram
 	}
-	proof, err := base64.StdEncoding.DecodeString(message[at+3:])
-	fields := strings.Split(message[:at], ",")
+	proof, err := base64.StdEncoding.DecodeString(encodedProof)
+	fields := strings.Split(withoutProof, ",")
 	// librdkafka has its own part of the nonce in front once more. The proof is about what was said, so that opens nothing.
 	if err != nil || len(fields) < 2 || fields[0] != "c="+base64.StdEncoding.EncodeToString([]byte(e.header)) || !strings.HasPrefix(fields[1], "r=") || !strings.HasSuffix(fields[1], e.nonce) {
 		return nil, "", errScram
 	}
-	h, about := hashOf(e.mechanism), e.authMessage+","+message[:at]
+	h, about := hashOf(e.mechanism), e.authMessage+","+withoutProof
 	signature := mac(h, e.credential.StoredKey, about)
 	if !e.known || len(proof) != len(signature) {
 		return nil, "", wrong(e.user)

@@ -72,9 +72,9 @@ func (r *run) withRegistry(c *manifest.Connector, have map[string]string) (*mani
 func withoutLogin(urls string) string {
 	all := strings.Split(urls, ",")
 	for i, address := range all {
-		if at := strings.LastIndexByte(address, '@'); at >= 0 {
-			scheme, _, has := strings.Cut(address[:at], "://")
-			if all[i] = address[at+1:]; has {
+		if login, host, found := strings.CutLast(address, "@"); found {
+			scheme, _, has := strings.Cut(login, "://")
+			if all[i] = host; has {
 				all[i] = scheme + "://" + all[i]
 			}
 		}

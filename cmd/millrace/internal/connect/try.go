@@ -142,8 +142,8 @@ func (t *trier) open(cmd *cobra.Command, files []string) (*logstash.Trial, error
 
 // siblingSources returns the files of the sources that from-logstash has written with the file of a sink.
 func siblingSources(sink string) (files []string) {
-	if at := strings.LastIndex(sink, "-out-"); at >= 0 {
-		files, _ = filepath.Glob(sink[:at] + "-in-*.json")
+	if pipeline, _, found := strings.CutLast(sink, "-out-"); found {
+		files, _ = filepath.Glob(pipeline + "-in-*.json")
 	}
 	return files
 }

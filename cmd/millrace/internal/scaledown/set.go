@@ -43,9 +43,9 @@ func Open(hostname string, getenv func(string) string, account string) (*Set, er
 		return nil, errors.New("this is no pod of Kubernetes: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set")
 	}
 	pod, _, _ := strings.Cut(hostname, ".")
-	dash := strings.LastIndex(pod, "-")
-	ordinal, err := strconv.Atoi(pod[dash+1:])
-	if dash <= 0 || err != nil {
+	name, number, _ := strings.CutLast(pod, "-")
+	ordinal, err := strconv.Atoi(number)
+	if name == "" || err != nil {
 		return nil, fmt.Errorf("this is no pod of a StatefulSet: its name %q does not end with a number", pod)
 	}
 	namespace, err := os.ReadFile(filepath.Join(account, "namespace"))
@@ -60,7 +60,7 @@ func Open(hostname string, getenv func(string) string, account string) (*Set, er
 	if err != nil {
 		return nil, fmt.Errorf("the service account: %w", err)
 	}
-	s := &Set{name: pod[:dash], ordinal: ordinal, token: filepath.Join(account, "token")}
+	s := &Set{name: name, ordinal: ordinal, token: filepath.Join(account, "token")}
 	s.url = fmt.Sprintf("https://%s/apis/apps/v1/namespaces/%s/statefulsets/%s",
 		net.JoinHostPort(host, port), url.PathEscape(strings.TrimSpace(string(namespace))), url.PathEscape(s.name))
 	s.client = &http.Client{

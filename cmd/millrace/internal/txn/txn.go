@@ -188,13 +188,13 @@ coordinator still knows. It asks for confirmation on a terminal, but not in a sc
 	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		at := strings.LastIndexByte(args[0], '/')
-		number, wrong := strconv.ParseInt(args[0][at+1:], 10, 32)
+		topic, partition, _ := strings.CutLast(args[0], "/")
+		number, wrong := strconv.ParseInt(partition, 10, 32)
 		offset, bad := strconv.ParseInt(args[1], 10, 64)
-		if at <= 0 || wrong != nil || bad != nil {
+		if topic == "" || wrong != nil || bad != nil {
 			return command.Usagef("%s %s is no partition and offset, such as orders/3 4711", args[0], args[1])
 		}
-		p := txns.Partition{Topic: args[0][:at], Partition: int32(number)}
+		p := txns.Partition{Topic: topic, Partition: int32(number)}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {
 			return err

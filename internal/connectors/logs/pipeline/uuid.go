@@ -3,7 +3,7 @@ package pipeline
 import (
 	"crypto/sha1"
 	"encoding/binary"
-	"encoding/hex"
+	"uuid"
 )
 
 var uuidFilter = filter{"uuid", "Sets a UUID that is made of topic, partition, offset and time: a record always gets the same one.", []option{
@@ -39,9 +39,6 @@ func (e *event) random(seed uint64) [sha1.Size]byte {
 func (e *event) uuid(seed uint64) value {
 	id := e.random(seed)
 	id[6], id[8] = id[6]&0x0f|0x50, id[8]&0x3f|0x80
-	b := hex.AppendEncode(e.bytes, id[:4])
-	for _, part := range [...][]byte{id[4:6], id[6:8], id[8:10], id[10:16]} {
-		b = hex.AppendEncode(append(b, '-'), part)
-	}
+	b, _ := uuid.UUID(id[:16]).AppendText(e.bytes) // it never fails
 	return textValue(e.keep(b))
 }

@@ -18,8 +18,8 @@ type avroTypes struct {
 
 // fullName returns the full name of a type, and the namespace of the types inside it.
 func fullName(name, namespace string) (full, inner string) {
-	if at := strings.LastIndexByte(name, '.'); at >= 0 {
-		return name, name[:at]
+	if space, _, found := strings.CutLast(name, "."); found {
+		return name, space
 	}
 	return namespace + "." + name, namespace
 }

@@ -26,8 +26,8 @@ func ParseKey(text string) (Key, error) {
 	wrong := func(what string) (Key, error) {
 		return Key{}, kafka.InvalidRequest.Errorf("%q names no share partition, since %s: it must be GROUP:TOPICID:PARTITION", text, what)
 	}
-	rest, partition, ok := splitLast(text)
-	group, id, ok2 := splitLast(rest)
+	rest, partition, ok := strings.CutLast(text, ":") // the name of a group may have colons too
+	group, id, ok2 := strings.CutLast(rest, ":")
 	if !ok || !ok2 {
 		return wrong("it has fewer than three parts")
 	}
@@ -42,15 +42,6 @@ func ParseKey(text string) (Key, error) {
 		return wrong(strconv.Quote(partition) + " is not the number of a partition")
 	}
 	return Key{group, topic, int32(n)}, nil
-}
-
-// splitLast cuts a text at its last colon: the name of a group may have some, too.
-func splitLast(text string) (before, after string, found bool) {
-	i := strings.LastIndexByte(text, ':')
-	if i < 0 {
-		return text, "", false
-	}
-	return text[:i], text[i+1:], true
 }
 
 // In is the partition of Topic that stores the state, given the number of partitions.
