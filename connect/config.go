@@ -106,9 +106,15 @@ func Check[T settingType](f func(T) error) Option {
 	return func(k *KeyInfo) { k.checks = append(k.checks, func(v any) error { return f(v.(T)) }) }
 }
 
-// OneOf refuses other values than these, and proposes them to consoles.
+// OneOf refuses other values than these, and proposes them to consoles. White space around a value is ignored, as in Kafka.
 func OneOf(values ...string) Option {
 	return func(k *KeyInfo) {
+		k.spell = func(text string) string {
+			if slices.Contains(values, text) {
+				return text
+			}
+			return strings.TrimSpace(text)
+		}
 		if k.Recommend == nil {
 			k.Recommend = func(Config) []string { return values }
 		}
@@ -127,7 +133,7 @@ func AnyCase(values ...string) Option {
 		OneOf(values...)(k)
 		k.spell = func(text string) string {
 			for _, value := range values {
-				if strings.EqualFold(value, text) {
+				if strings.EqualFold(value, text) || strings.EqualFold(value, strings.TrimSpace(text)) {
 					return value
 				}
 			}
@@ -136,7 +142,7 @@ func AnyCase(values ...string) Option {
 	}
 }
 
-// Trimmed ignores the white space around a text. It is for a key that selects topics or fields, where a stray space would select nothing.
+// Trimmed ignores the white space around a text. It is for a key that selects topics or fields, or whose [Check] accepts a few choices.
 // Other texts keep their white space, which may be a separator or a part of a name that is in use.
 func Trimmed() Option { return func(k *KeyInfo) { k.spell = strings.TrimSpace } }
 

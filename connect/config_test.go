@@ -97,3 +97,16 @@ func TestErrorsHaveAClass(t *testing.T) {
 		t.Error("Poison")
 	}
 }
+
+func TestSpacesAroundAChoiceAreIgnored(t *testing.T) {
+	for _, choice := range []Option{OneOf("fail", "skip"), AnyCase("fail", "skip")} {
+		key := Optional("mode", "fail", "", choice)
+		c, err := ConfigDef{key}.Parse(map[string]string{"mode": " skip\t"})
+		if err != nil || key.Get(c) != "skip" {
+			t.Errorf("the choice is %q: %v", key.Get(c), err)
+		}
+		if _, err := (ConfigDef{key}).Parse(map[string]string{"mode": "sk ip"}); err == nil {
+			t.Error("a space within a choice is accepted")
+		}
+	}
+}

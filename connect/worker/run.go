@@ -312,7 +312,7 @@ func (r *run) fail(ctx context.Context, err error, backoff *retry.Backoff) {
 	_, final := errors.AsType[permanentError](err)
 	cause, lasts := errors.AsType[blockingError](err)
 	switch {
-	case final || r.props["errors.restart"] == "none":
+	case final || strings.TrimSpace(r.props["errors.restart"]) == "none":
 		<-ctx.Done()
 	case lasts:
 		r.events.Add("it starts again once max.message.bytes of the topic has changed")
@@ -330,7 +330,7 @@ func (r *run) fail(ctx context.Context, err error, backoff *retry.Backoff) {
 
 func (r *run) runOnce(attempt context.Context, end context.CancelCauseFunc) error {
 	props, err := r.w.expand(r.props)
-	if !maps.Equal(props, r.props) && cmp.Or(props[reloadKey], r.props[reloadKey]) != "none" { // also if a value is missing
+	if !maps.Equal(props, r.props) && strings.TrimSpace(cmp.Or(props[reloadKey], r.props[reloadKey])) != "none" { // also if a value is missing
 		go r.reload(attempt, props, end)
 	}
 	if err != nil {

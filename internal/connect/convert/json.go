@@ -49,7 +49,7 @@ var (
 		connect.Importance("HIGH"), connect.InGroup("Schemas", 1, "MEDIUM", "Schema Cache Size"))
 	decimalFormat = connect.Optional("decimal.format", "BASE64", "How decimals are written: BASE64 gives a string of their bytes, "+
 		"and NUMERIC a JSON number. Case is ignored.",
-		connect.Importance("LOW"), connect.InGroup("Serialization", 0, "MEDIUM", "Decimal Format"), connect.Check(func(s string) error {
+		connect.Importance("LOW"), connect.InGroup("Serialization", 0, "MEDIUM", "Decimal Format"), connect.Trimmed(), connect.Check(func(s string) error {
 			if !strings.EqualFold(s, "BASE64") && !strings.EqualFold(s, "NUMERIC") {
 				return errors.New("it is BASE64 or NUMERIC")
 			}

@@ -22,7 +22,7 @@ var String = connect.ConverterClass{
 }
 
 var encoding = connect.Optional("converter.encoding", "UTF-8", "The character set of the bytes, by its name in Java.",
-	connect.Check(func(name string) error {
+	connect.Trimmed(), connect.Check(func(name string) error {
 		switch strings.ToUpper(name) {
 		case "UTF-8", "UTF8", "US-ASCII", "ISO-8859-1":
 			return nil

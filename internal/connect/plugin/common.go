@@ -143,7 +143,7 @@ func distinct(names []string) error {
 
 // valid refuses other texts without proposing these, as Kafka does.
 func valid(words ...string) connect.Option {
-	return connect.Check(func(s string) error {
+	return choice(func(s string) error {
 		if !slices.Contains(words, s) {
 			return javaError("String must be one of: " + strings.Join(words, ", "))
 		}
@@ -151,8 +151,16 @@ func valid(words ...string) connect.Option {
 	})
 }
 
+// choice is connect.OneOf with a check that has Kafka's words.
+func choice(check func(string) error) connect.Option {
+	return func(k *connect.KeyInfo) {
+		connect.Trimmed()(k)
+		connect.Check(check)(k)
+	}
+}
+
 func foldValid(words ...string) connect.Option {
-	return connect.Check(func(s string) error {
+	return choice(func(s string) error {
 		if !slices.ContainsFunc(words, func(w string) bool { return strings.EqualFold(w, s) }) {
 			return javaError("String must be one of (case insensitive): " + strings.ToUpper(strings.Join(words, ", ")))
 		}

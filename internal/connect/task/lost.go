@@ -80,7 +80,7 @@ func (r *sink) checkLost(mark connect.Mark, original connect.Record, record *con
 		return true, nil
 	}
 	key, fields := unavailable.LostMode.Info().Name, strings.Join(names, ", ")
-	mode, _ := r.Config.Lookup(key)
+	mode := unavailable.LostMode.Get(r.Config)
 	if mode != "skip" && mode != "write" {
 		return false, r.badRecordError(mark, fmt.Errorf("the CDC source could not convert or fetch the values of %s, so the record has "+
 			"substitutes, which the sink does not write whatever errors.tolerance says. Correct the row or follow the source's finding; "+
@@ -103,7 +103,7 @@ func (r *sink) skipsLost(topic string, failed error) bool {
 	if !is {
 		return false
 	}
-	mode, _ := r.Config.Lookup(unavailable.LostMode.Info().Name)
+	mode := unavailable.LostMode.Get(r.Config)
 	return mode == "skip" && !r.tolerateLost(mode, topic, lost.LostColumn())
 }
 

@@ -9,7 +9,7 @@ import (
 
 var pathSyntax = connect.Optional("field.syntax.version", "V1",
 	"V1: a name refers to a top-level field. V2: it may refer to a nested field, as a.b, with names that have dots in backticks: `a.b`.c.",
-	connect.Importance("HIGH"), connect.Check(func(v string) error {
+	connect.Importance("HIGH"), connect.Trimmed(), connect.Check(func(v string) error {
 		if !strings.EqualFold(v, "V1") && !strings.EqualFold(v, "V2") {
 			return fmt.Errorf("String must be one of (case insensitive): V1, V2")
 		}

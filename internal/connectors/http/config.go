@@ -103,7 +103,7 @@ func checkURL(text string) error {
 
 // undecidedArray refuses to guess: the default of batch.json.as.array is true in Confluent's connector and false here.
 func undecidedArray(c connect.Config) error {
-	if format, _ := c.Lookup("request.body.format"); strings.EqualFold(format, "json") && !jsonArray.IsSet(c) {
+	if format, _ := c.Lookup("request.body.format"); strings.EqualFold(strings.TrimSpace(format), "json") && !jsonArray.IsSet(c) {
 		return errors.New("request.body.format=json needs batch.json.as.array: true sends [record], the default of Confluent's connector, and false sends the record alone")
 	}
 	return nil

@@ -2,6 +2,7 @@ package jdbc
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -43,7 +44,7 @@ var sharedKeys = connect.ConfigDef{
 }
 
 func checkDialect(c connect.Config) error {
-	if name, _ := c.Lookup("dialect.name"); name != "" && address.Get(c) != "" && (name == "MySqlDatabaseDialect") != isMySQL(c) {
+	if name, _ := c.Lookup("dialect.name"); name != "" && address.Get(c) != "" && (strings.TrimSpace(name) == "MySqlDatabaseDialect") != isMySQL(c) {
 		return errors.New("dialect.name names another database than connection.url; remove dialect.name")
 	}
 	return nil

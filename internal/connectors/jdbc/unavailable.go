@@ -40,7 +40,7 @@ func removedBy(later []*statement, r *row) bool {
 // match a filter, and unavailable.LostMode decides that case.
 func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 	key := unavailable.LostMode.Info().Name
-	mode, _ := s.c.Lookup(key)
+	mode := unavailable.LostMode.Get(s.c)
 	for _, f := range r.fields {
 		switch {
 		case !f.unavailable:
