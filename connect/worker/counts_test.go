@@ -41,9 +41,9 @@ func TestTransformsAreCountedAndClosed(t *testing.T) {
 		return strings.Contains(text, `In the transform x, check \"a\" failed for 1 of 3 events`) && !strings.Contains(text, "other")
 	})
 	const want = `kafka_connect_transform_events_total{connector="in",task="0",transform="x",count="check \"a\" failed"} 1`
-	if _, text := n.call("GET", "/metrics", ""); !strings.Contains(text, want) || one.closed.Load() != 0 {
+	if _, text := n.call("GET", "/metrics", ""); !strings.Contains(text, want) || one.closed.Load() != 1 { // by the validation
 		t.Errorf("closed %d times; the metrics lack %s:\n%s", one.closed.Load(), want, text)
 	}
 	n.call("DELETE", "/connectors/in", "")
-	await(t, "the transform to be closed", func() bool { return one.closed.Load() == 1 })
+	await(t, "the transform to be closed", func() bool { return one.closed.Load() == 2 })
 }

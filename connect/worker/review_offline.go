@@ -16,7 +16,7 @@ func Review(ctx context.Context, connector map[string]string, more ...any) (refu
 	for i, class := range classes {
 		switch c := class.(type) {
 		case connect.Source:
-			c.Validate = nil
+			c.Validate, c.Probe = nil, nil
 			classes[i] = c
 		case connect.Sink:
 			c.Validate = nil
@@ -35,7 +35,7 @@ func Review(ctx context.Context, connector map[string]string, more ...any) (refu
 		return nil, nil, err
 	}
 	secrets := redact.Secrets(connector)
-	infos, err := plugins.Validate(ctx, connector, plugin.Rules{ExactlyOnce: true, Overrides: overrides})
+	infos, err := plugins.Validate(ctx, connector, plugin.Rules{ExactlyOnce: true, Overrides: overrides, Offline: true})
 	for _, info := range infos.Configs {
 		for _, text := range info.Value.Errors {
 			if !strings.Contains(connector[info.Value.Name], "${") {

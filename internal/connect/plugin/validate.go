@@ -137,6 +137,7 @@ type Rules struct {
 	Providers   []string          // config providers that the connector uses although only the worker names providers
 	// Unresolved are the config providers that the connector refers to and the worker lacks. They may explain why a probe fails.
 	Unresolved []string
+	Offline    bool // no config provider has been asked, so a value with a reference is not known
 	Stored     bool // the configuration may have run under an earlier release: refusals are warnings
 }
 
@@ -299,6 +300,9 @@ func (s *Set) Validate(ctx context.Context, props map[string]string, rules Rules
 		} else {
 			v.Warnings = append(v.Warnings, f.Message)
 		}
+	}
+	if v.errors() == 0 && !rules.Stored {
+		s.build(v, rules)
 	}
 	if v.errors() == 0 && !rules.Stored && class.Source != nil && class.Source.Probe != nil {
 		c, _ := class.Config().Parse(props)
