@@ -42,7 +42,8 @@ func TestAWorkerWithoutAnAddressRefusesOtherMachines(t *testing.T) {
 	c := kafkatest.Start(t)
 	n := start(t, c, nil)
 	n.AsServed()
-	open := map[string]bool{"GET /{$}": true, "GET /health": true, "POST /connectors/{c}/tasks": true, "PUT /connectors/{c}/fence": true}
+	open := map[string]bool{"GET /{$}": true, "GET /health": true, "GET /metrics": true,
+		"POST /connectors/{c}/tasks": true, "PUT /connectors/{c}/fence": true}
 	for _, pattern := range rest.Patterns() {
 		method, path, _ := strings.Cut(strings.NewReplacer("{$}", "", "{", "", "}", "").Replace(pattern), " ")
 		code, text := callRemotely(n.Worker, method, path, nil, "X-Millrace-Forwarded", "AAAA")

@@ -83,7 +83,8 @@ func (s *server) authorize(r *request, needs class) (err error) {
 func (s *server) admit(r *request, needs class) error {
 	r.remote = httpserver.IsAnonymousRemote(r.Request) && !s.w.IsForwarded(r.Request, r.body)
 	isProbe := needs == public || r.URL.Path == "/" // many health checks ask for the version
-	if !r.remote || isProbe || needs == signed {
+	isScrape := r.URL.Path == "/metrics"            // Prometheus runs in another container
+	if !r.remote || isProbe || isScrape || needs == signed {
 		return nil
 	}
 	return s.w.CheckRemote(needs == logging)
