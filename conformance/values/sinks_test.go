@@ -199,7 +199,7 @@ var routes = []route{
 	{name: "s3-parquet", sink: s3(".parquet"), sources: func(src *source) bool { return src.encoding != plainJSON }},
 	{name: "s3-avro", sink: s3(".avro"), sources: func(src *source) bool { return src.encoding != plainJSON && ofFirstConverters(src) }},
 	{name: "elasticsearch", sink: elasticsearch, sources: ofFirstConverters},
-	{name: "http", sink: httpSink, sources: ofPeer},
+	{name: "http", sink: httpSink, sources: ofFirstConverters},
 	{name: "file", sink: fileSink, sources: ofFirstConverters},
 
 	{name: "key-debezium", sink: jdbc(true, false), sources: ofTypedPeer, samples: isScalar, key: true,

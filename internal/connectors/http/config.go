@@ -78,7 +78,7 @@ var (
 
 	definition = slices.Concat(
 		connect.ConfigDef{apiURL, method, headers, separator, bodyFormat, patterns, replacements, regexSeparator, batchSize, batchPrefix, batchSuffix, batchSeparator, jsonArray, onNull, onError,
-			onUnordered, authType, user, password, bearer, tokenURL, clientID, clientSecret, clientScope, clientMode, tokenHeaders, tokenSeparator, tokenField,
+			decimalFormat, onUnordered, authType, user, password, bearer, tokenURL, clientID, clientSecret, clientScope, clientMode, tokenHeaders, tokenSeparator, tokenField,
 			proxyHost, proxyPort, proxyUser, proxyPass, connectTime, timeout, retryCodes, retries, backoff},
 		ssl.Keys(sslPrefix),
 		connect.ConfigDef{

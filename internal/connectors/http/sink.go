@@ -52,6 +52,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (_ connec
 		order:    unordered.Guard{Task: t, Behavior: onUnordered.Get(c)},
 		values:   digits.Watch{Task: t},
 	}
+	s.template.rawDecimals = decimalFormat.Get(c) == "BASE64"
 	s.template.hasKey = strings.Contains(apiURL.Get(c), "${key}") || strings.Contains(replacements.Get(c), "${key}")
 	if s.size > 1 {
 		s.prefix, s.suffix = batchPrefix.Get(c), batchSuffix.Get(c)

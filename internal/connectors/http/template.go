@@ -18,6 +18,8 @@ type template struct {
 	json     bool
 	rewrites []rewrite
 	hasKey   bool // the URL or a replacement has the record's key
+
+	rawDecimals bool // json.decimal.format=BASE64
 }
 
 var placeholder = regexp.MustCompile(`\$\{([^{}]+)\}`)
@@ -26,12 +28,12 @@ func (t template) fill(r *connect.SinkRecord) (address, text string, err error) 
 	if address, err = t.address(r); err != nil || r.Value.IsNull() {
 		return address, "", err
 	}
-	text = r.Value.Text()
+	text = t.text(r.Value)
 	if kind := r.Value.Type(); t.json && (kind == connect.TypeString || kind == connect.TypeBytes) && !json.Valid([]byte(text)) {
 		text = string(r.Value.AppendJSON(nil))
 	}
 	for _, w := range t.rewrites {
-		if text, err = w.apply(text, r); err != nil {
+		if text, err = w.apply(text, r.Topic, func() string { return t.text(r.Key) }); err != nil {
 			return "", "", fmt.Errorf("regex.patterns: %w", err)
 		}
 	}
@@ -47,7 +49,7 @@ func (t template) address(r *connect.SinkRecord) (string, error) {
 	end := 0
 	for _, m := range placeholder.FindAllStringSubmatchIndex(t.url, -1) {
 		name := t.url[m[2]:m[3]]
-		value, found := valueOf(name, r)
+		value, found := t.valueOf(name, r)
 		if !found {
 			return "", fmt.Errorf("the record has no field %s, which http.api.url names", name)
 		}
@@ -66,18 +68,30 @@ func (t template) address(r *connect.SinkRecord) (string, error) {
 }
 
 // valueOf returns the text of a placeholder. Dots in the name of a field select nested fields.
-func valueOf(name string, r *connect.SinkRecord) (text string, found bool) {
+func (t template) valueOf(name string, r *connect.SinkRecord) (text string, found bool) {
 	switch name {
 	case "topic":
 		return r.Topic, true
 	case "key":
-		return r.Key.Text(), true
+		return t.text(r.Key), true
 	}
-	v := r.Value.Value
+	d := r.Value
 	for field := range strings.SplitSeq(name, ".") {
-		v, _ = v.Field(field)
+		d = fieldOf(d, field)
 	}
-	return v.Text(), !v.IsNull()
+	return t.text(d), !d.IsNull()
+}
+
+// fieldOf returns a field of a struct or a map with its schema, or null.
+func fieldOf(d connect.Datum, name string) connect.Datum {
+	v, found := d.Field(name)
+	switch s := d.StructSchema(); {
+	case found && s != nil:
+		return connect.Datum{Schema: s.Fields()[s.FieldIndex(name)].Schema, Value: v}
+	case found && d.Schema != nil:
+		return connect.Datum{Schema: d.Schema.Values(), Value: v}
+	}
+	return connect.Datum{Value: v}
 }
 
 // rewrite is one of regex.patterns with its replacement.
@@ -124,10 +138,10 @@ func (w rewrite) substitution(topic, key string) (*javaregex.Substitution, error
 	return w.pattern.Substitution(strings.NewReplacer("${topic}", literal.Replace(topic), "${key}", literal.Replace(key)).Replace(w.replacement))
 }
 
-func (w rewrite) apply(text string, r *connect.SinkRecord) (_ string, err error) {
+func (w rewrite) apply(text, topic string, key func() string) (_ string, err error) {
 	s := w.fixed
 	if s == nil {
-		if s, err = w.substitution(r.Topic, r.Key.Text()); err != nil {
+		if s, err = w.substitution(topic, key()); err != nil {
 			return "", err
 		}
 	}
