@@ -16,6 +16,11 @@ type ValueKeeper interface {
 	KeepsUnchanged() bool
 }
 
+// Unwrapper is a sink task that can write the rows of change events instead of the events.
+type Unwrapper interface {
+	UnwrapsEvents() bool
+}
+
 // lostFields returns the fields in which the sink would write a substitute, such as null or a placeholder, for a value that the CDC source could
 // not convert or fetch. It takes a record before and after its transforms, which have kept the names in its headers up to date.
 func (r *sink) lostFields(original connect.Record, record *connect.Record) (names []string) {
@@ -34,12 +39,33 @@ func (r *sink) lostFields(original connect.Record, record *connect.Record) (name
 		case slices.Contains(names, name):
 		case !moved && (record.Value.IsNull() || r.hasNoColumnFor(record, name)):
 		case keeps && !isNested && (!slices.Contains(lost, entry) || present && slices.Contains(unchanged, entry)):
+		case !moved && !slices.Contains(lost, entry) && r.archives(record):
 		case !present && !slices.Contains(lost, entry) && !mayHavePlaceholder(original.Headers, record):
 		default:
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// archives reports whether the sink writes a record as a whole change event. In one, the placeholder of an unchanged TOAST value is
+// Debezium's contract, and no substitute. A user who has written unavailable.LostMode decides otherwise.
+func (r *sink) archives(record *connect.Record) bool {
+	if u, can := r.task.(Unwrapper); can && u.UnwrapsEvents() || unavailable.LostMode.IsSet(r.Config) {
+		return false
+	}
+	event := record.Value.Value
+	if t := event.Type(); t == connect.TypeString || t == connect.TypeBytes {
+		event, _ = connect.ParseJSONExact([]byte(event.Text())) // any other text is no event
+	}
+	if payload, has := event.Field("payload"); has {
+		event = payload
+	}
+	_, hasAfter := event.Field("after")
+	source, _ := event.Field("source")
+	_, hasTable := source.Field("table")
+	op, _ := event.Field("op")
+	return hasAfter && hasTable && op.Str() != ""
 }
 
 // hasNoColumnFor reports whether the sink's own lists of fields leave out a field of a transformed record. They do not apply to keys, or to

@@ -92,6 +92,36 @@ func TestASinkStopsOnlyAtAPlaceholderThatItGets(t *testing.T) {
 	}
 }
 
+type unwrappingTask struct{ connect.SinkTask }
+
+func (unwrappingTask) UnwrapsEvents() bool { return true }
+
+func TestAnArchiveOfChangeEventsGetsThePlaceholder(t *testing.T) {
+	const text = `{"op":"u","source":{"table":"posts"},"after":{"b":"__debezium_unavailable_value"}}`
+	parsed, err := connect.ParseJSON([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, event := range []connect.Datum{{Value: parsed}, connect.String(text), connect.Bytes([]byte(`{"schema":{},"payload":` + text + "}"))} {
+		for _, c := range []struct {
+			header, settings string
+			task             connect.SinkTask
+			stops            bool
+		}{
+			{envelope.UnchangedHeader, "", nil, false},
+			{envelope.LostHeader, "", nil, true},
+			{envelope.UnchangedHeader, "lost.values.handling.mode fail", nil, true},
+			{envelope.UnchangedHeader, "", unwrappingTask{}, true},
+		} {
+			r := connect.Record{Value: event, Headers: []connect.Header{{Key: c.header, Value: connect.String("b")}}}
+			s := &sink{Sink: &Sink{Spec: Spec{Config: connect.Config{}.With(strings.Fields(c.settings)...)}}, task: c.task}
+			if names := s.lostFields(r, &r); (names != nil) != c.stops {
+				t.Errorf("%+v, with a value of the type %s: %q", c, event.Type(), names)
+			}
+		}
+	}
+}
+
 func sqlStep(t *testing.T, settings ...string) Step {
 	class, err := (&plugin.Set{Transforms: transform.Transforms}).Transform("Sql")
 	if err != nil {

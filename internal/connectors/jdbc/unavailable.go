@@ -17,6 +17,9 @@ const (
 // KeepsUnchanged implements task.Keeper. A sink that appends has no stored value to keep.
 func (s *sink) KeepsUnchanged() bool { return s.mode != "insert" && s.mapper.mode != "kafka" }
 
+// UnwrapsEvents implements task.Unwrapper.
+func (s *sink) UnwrapsEvents() bool { return s.mapper.events != nil }
+
 // modeOf returns the insert.mode of a row. An upsert that lacks values is an update first: both databases check NOT NULL before
 // they look for the existing row.
 func (s *sink) modeOf(r *row) string {

@@ -28,7 +28,8 @@ func Key(effect string) *connect.Key[string] {
 // LostMode is a setting of every sink, which the worker applies.
 var LostMode = connect.Optional("lost.values.handling.mode", "fail",
 	"For a change event with a substitute for a value that the CDC source could not convert or fetch: fail stops the task, whatever "+
-		"errors.tolerance says; skip leaves the record out; write stores the substitute. The last two raise a finding.",
+		"errors.tolerance says; skip leaves the record out; write stores the substitute. The last two raise a finding. "+
+		"Unless it is set, a sink that writes whole change events writes the placeholder of an unchanged TOAST value.",
 	connect.Importance("LOW"), connect.InGroup("Error Handling", 10, "SHORT", "Lost values"), connect.OneOf("fail", "skip", "write"))
 
 // Placeholder has the forms that the placeholder takes in columns of different types. The zero value matches nothing.
