@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // Debezium's transforms work on its change events:
@@ -16,9 +17,14 @@ const (
 	debeziumVersion = "3.7.1.Final"
 )
 
-// isChangeEvent tells a change of a row from a heartbeat, a transaction's marker and a value without a schema.
+// isChangeEvent tells a change of a row from a heartbeat, a transaction's marker and a value without a schema. ProtobufConverter drops
+// the package from the name of a schema, so there the fields decide.
 func isChangeEvent(d connect.Datum) bool {
-	return d.Schema != nil && d.Type() == connect.TypeStruct && strings.HasSuffix(d.Schema.Name(), ".Envelope")
+	if d.Schema == nil || d.Type() != connect.TypeStruct {
+		return false
+	}
+	name := d.Schema.Name()
+	return strings.HasSuffix(name, ".Envelope") || name == "Envelope" && envelope.Operation(d.Value) != ""
 }
 
 // member returns a field of a struct, which may be null. Its Schema is nil if the struct has no such field.

@@ -237,6 +237,18 @@ func TestByLogicalTableRouter(t *testing.T) {
 	}
 }
 
+// ProtobufConverter names the schema of a change event Envelope, without its package.
+func TestAnEventWithoutAPackageIsUnwrapped(t *testing.T) {
+	for _, op := range []string{"c", "d"} {
+		bare := changeOf(op, orderRow)
+		bare.Value = connect.Struct(bare.Value.Schema.Named("Envelope"), bare.Value.StructFields()...)
+		got, want := outcome(t, "ExtractNewRecordState", "", &bare), outcome(t, "ExtractNewRecordState", "", new(changeOf(op, orderRow)))
+		if got != want {
+			t.Errorf("the operation %s gives %s, want %s", op, got, want)
+		}
+	}
+}
+
 func TestReadToInsertEvent(t *testing.T) {
 	for op, want := range map[string]string{"r": "c", "u": "u", "d": "d", "": ""} {
 		r := changeOf(op, orderRow)

@@ -168,17 +168,3 @@ func TestTimesAndNumbersAreExactOrTheLossIsKnown(t *testing.T) {
 		}
 	}
 }
-
-// ProtobufConverter drops the package from the names of schemas by default.
-func TestAChangeEventThatCannotBeUnwrappedFailsTheTask(t *testing.T) {
-	f, err := open(t, "ExtractNewRecordState", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	row := connect.StructOf("Value")
-	event := connect.StructOf("Envelope", named("op", connect.StringSchema), named("after", row), named("source", row))
-	r := connect.Record{Topic: "t", Value: connect.Struct(event, connect.StringValue("c"), connect.StructValue(row), connect.StructValue(row))}
-	if _, err := f.Apply(&r); !errors.Is(err, connect.ErrFatal) {
-		t.Errorf("got %v", err)
-	}
-}

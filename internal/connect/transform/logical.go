@@ -72,7 +72,7 @@ func newLogicalRouter(c connect.Config) (_ connect.Transform, err error) {
 
 func (l *logicalRouter) Apply(r *connect.Record) (bool, error) {
 	from := origin{topic: r.Topic, key: r.Key.StructSchema()}
-	if isChangeEvent(r.Value) {
+	if isChangeEvent(r.Value) && r.Value.Schema.Name() != "Envelope" { // without a package, the name has no topic to replace
 		from.event = r.Value.Schema
 	}
 	to, err := l.routeOf(from)

@@ -120,16 +120,6 @@ type unwrap struct {
 	hasSchema         tally
 }
 
-// checkSkipped refuses a change event that the transform would pass on only because of its schema's name. Later transforms, such as
-// MaskField, would miss its columns.
-func checkSkipped(r *connect.Record) error {
-	if r.Value.Schema == nil || r.Value.Schema.Name() != "Envelope" || envelope.Operation(r.Value.Value) == "" {
-		return nil
-	}
-	return connect.Fatal(errors.New("ExtractNewRecordState cannot unwrap this change event, because the name of its schema has no package. " +
-		"With ProtobufConverter, set value.converter.enhanced.protobuf.schema.support=true. To keep whole events, remove the transform"))
-}
-
 func newUnwrap(c connect.Config) (connect.Transform, error) {
 	u := &unwrap{
 		replace: replaceNull.Get(c), replaceInKey: replaceNull.Get(forKey(c)), route: columnOf(unwrapRoute, c, connect.TypeString),
@@ -158,7 +148,7 @@ func (u *unwrap) Apply(r *connect.Record) (keep bool, err error) {
 		return u.keepTombstones, nil
 	}
 	if !u.hasSchema.count(event.Schema != nil) || !isChangeEvent(event) {
-		return true, checkSkipped(r)
+		return true, nil
 	}
 	row := member(event, "after")
 	if row.Schema == nil {
