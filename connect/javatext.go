@@ -99,6 +99,9 @@ func (v Value) appendJava(dst []byte, exact bool) []byte {
 			return appendJavaDate(dst, time.UnixMilli(v.Int()).UTC().Add(rest), true)
 		}
 	}
+	if n, is := v.Unsigned(); is {
+		return strconv.AppendUint(dst, n, 10)
+	}
 	v = v.plain()
 	switch v.Type() {
 	case TypeNull:

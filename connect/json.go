@@ -15,6 +15,9 @@ func (v Value) AppendJSON(dst []byte) []byte {
 	if text, ok := v.ExactNumber(); ok {
 		return append(dst, text...)
 	}
+	if n, is := v.Unsigned(); is {
+		return strconv.AppendUint(dst, n, 10)
+	}
 	v = v.plain()
 	switch v.Type() {
 	case TypeNull:

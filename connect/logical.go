@@ -76,7 +76,27 @@ type (
 	}
 	// longNumber is the text of a JSON number that its float64 does not reproduce.
 	longNumber string
+	// unsigned says that the highest bit of an int64 is no sign.
+	unsigned struct{}
 )
+
+// Uint64Value returns an int64. From 2^63 on it keeps its digits, which [Value.Unsigned] returns, and which its JSON and its text have.
+// [Value.Int] then returns the negative number with the same bits.
+func Uint64Value(n uint64) Value {
+	if n <= math.MaxInt64 {
+		return Int64Value(int64(n))
+	}
+	return Value{num: n, any: unsigned{}}
+}
+
+// Unsigned returns a number from 2^63 on that [Uint64Value] has made, and false for any other value. A worker passes such a value only to
+// the built-in transforms and sinks that handle it.
+func (v Value) Unsigned() (uint64, bool) {
+	if _, is := v.any.(unsigned); is {
+		return v.num, true
+	}
+	return 0, false
+}
 
 // WithSubMillis returns a value of [TimeSchema] or [TimestampSchema] that is later by rest, which must be from 0 to less than a
 // millisecond. [Value.Int] and the JSON of the value remain its milliseconds.
@@ -121,6 +141,9 @@ func (v Value) ExactNumber() (string, bool) {
 func (v Value) Rounded() Value {
 	if e, ok := v.any.(*encodedData); ok {
 		return EncodedValue(e.kind, e.text, func([]byte) Value { return e.decoded().Rounded() })
+	}
+	if _, is := v.Unsigned(); is {
+		return v
 	}
 	switch v = v.plain(); v.Type() {
 	case TypeArray:

@@ -47,8 +47,8 @@ type Value struct {
 
 	// num holds a number or a boolean, or the length of a string, of bytes or of an array.
 	num uint64
-	// any is nil or a *nullData for null, a Type for numbers and booleans, a fineTime or a longNumber for a number with more digits than
-	// num has, and otherwise one of the pointers below.
+	// any is nil or a *nullData for null, a Type for numbers and booleans, a fineTime, a longNumber or an unsigned for a number with more
+	// digits than its type has, and otherwise one of the pointers below.
 	any any
 }
 
@@ -220,6 +220,8 @@ func (v Value) plain() Value {
 		return Value{num: v.num, any: a.kind}
 	case longNumber:
 		return Value{num: v.num, any: TypeFloat64}
+	case unsigned:
+		return Value{num: v.num, any: TypeInt64}
 	}
 	return v
 }
@@ -252,6 +254,8 @@ func (v Value) Type() Type {
 		return a.kind
 	case longNumber:
 		return TypeFloat64
+	case unsigned:
+		return TypeInt64
 	}
 	panic("connect: a value of an unknown type")
 }
@@ -278,6 +282,9 @@ func (v Value) Int() int64 {
 
 // Float returns any number as a float64, and 0 for any other value.
 func (v Value) Float() float64 {
+	if n, is := v.Unsigned(); is {
+		return float64(n)
+	}
 	switch v = v.plain(); v.any {
 	case any(TypeInt8), any(TypeInt16), any(TypeInt32), any(TypeInt64):
 		return float64(int64(v.num))

@@ -54,7 +54,8 @@ var (
 		"that header, and the keys of maps are required. Parquet and Avro files then have the types that AvroConverter gives them, such as "+
 		"dates instead of integers. Only Millrace has this key.")
 	protoSigned = connect.Optional("uint64.as.signed", false, "Whether a uint64 or fixed64 from 2^63 on is read as the negative int64 with "+
-		"the same bits, as Confluent's converter does. Otherwise it fails the task. Only Millrace has this key.")
+		"the same bits, as Confluent's converter does. Otherwise it keeps its digits, or fails the task of a sink that cannot write them. "+
+		"Only Millrace has this key.")
 
 	protoKeys = connect.ConfigDef{protoFullNames, protoScrub, protoOptional, protoWrap, protoRaw, protoInts, protoSums, protoEmpty, protoIndex, protoFlat,
 		protoHeaders, protoTypeNames, protoSigned,
@@ -93,7 +94,13 @@ type protoConverter struct {
 	schemas *registered[*protoFile]
 	options protoOptions
 	Losses
+
+	unsigned *atomic.Bool // see CarryUnsigned; nil makes such a number an error
 }
+
+// CarryUnsigned lets Decode return a connect.Uint64Value from 2^63 on, and sets seen when it does. The caller must keep such a value from
+// code that would take it for a negative number.
+func (c *protoConverter) CarryUnsigned(seen *atomic.Bool) { c.unsigned = seen }
 
 // protoFile is a Protobuf schema of the registry. Each record names one of its message types.
 type protoFile struct {
@@ -148,12 +155,15 @@ func (c *protoConverter) read(idHeader, supplement, data []byte) (connect.Datum,
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, wrapped, err := root.value.convert(len(data), rest)
+	v, caveats, err := root.value.convert(len(data), rest)
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	if wrapped && !c.options.signed {
-		return connect.Datum{}, connect.Fatal(errUnsignedOverflow)
+	if caveats.unsigned {
+		if c.unsigned == nil {
+			return connect.Datum{}, connect.Fatal(errUnsignedOverflow)
+		}
+		c.unsigned.Store(true)
 	}
 	return root.restorer.restore(connect.Datum{Schema: root.schema, Value: v}, supplement, rest), nil
 }

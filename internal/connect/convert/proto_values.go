@@ -21,8 +21,13 @@ import (
 // protoValues decodes the values of one record. Errors are reported to its reader.
 type protoValues struct {
 	protoread.Reader
-	meter   meter
-	wrapped bool // an unsigned integer has become negative
+	meter    meter
+	unsigned bool // see protoCaveats
+}
+
+// protoCaveats says what a record has that Connect's types cannot hold.
+type protoCaveats struct {
+	unsigned bool // an integer from 2^63 on
 }
 
 var protoValuesPool = sync.Pool{New: func() any { return new(protoValues) }}
@@ -34,17 +39,17 @@ type protoValue func(r *protoValues, v protoread.Value) connect.Value
 type protoPart func(r *protoValues, o protoread.Opened) connect.Value
 
 // convert returns the value of a record of so many bytes, whose message is payload.
-func (value protoValue) convert(size int, payload []byte) (_ connect.Value, wrapped bool, err error) {
+func (value protoValue) convert(size int, payload []byte) (_ connect.Value, _ protoCaveats, err error) {
 	r := protoValuesPool.Get().(*protoValues)
 	defer protoValuesPool.Put(r)
-	r.meter, r.wrapped = newMeter(size), false
+	r.meter, r.unsigned = newMeter(size), false
 	defer r.meter.close(&err)
 	r.Begin(&r.meter.Account, protoread.DefaultDepth)
 	v := value(r, protoread.Value{Bytes: payload})
 	if err := r.Finish(); err != nil {
-		return connect.Value{}, false, err
+		return connect.Value{}, protoCaveats{}, err
 	}
-	return v, r.wrapped, nil
+	return v, protoCaveats{r.unsigned}, nil
 }
 
 // messageValue returns the conversion of a message to the schema that protoReader has made of it.
@@ -203,8 +208,11 @@ func (p protoOptions) itemValue(s *connect.Schema, f *protoread.Field) protoValu
 		return func(_ *protoValues, v protoread.Value) connect.Value { return connect.Float64Value(v.Float()) }
 	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return func(r *protoValues, v protoread.Value) connect.Value {
-			r.wrapped = r.wrapped || v.Bits > math.MaxInt64
-			return connect.Int64Value(v.Int()) // the highest bit is a sign, as in Java
+			if p.signed {
+				return connect.Int64Value(v.Int()) // the highest bit is a sign, as in Java
+			}
+			r.unsigned = r.unsigned || v.Bits > math.MaxInt64
+			return connect.Uint64Value(v.Bits)
 		}
 	}
 	of := s.Type()

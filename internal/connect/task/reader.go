@@ -268,7 +268,7 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 				r.checkKeySchema(ctx, mark, keySchema)
 			}
 			if failed == nil {
-				keep, failed, err = guard.apply(ctx, mark, &b.Record)
+				keep, failed, err = r.prepareRecord(ctx, &guard, mark, &b.Record)
 				if err != nil && ctx.Err() != nil {
 					return nil
 				} else if err != nil {

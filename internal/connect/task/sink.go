@@ -55,6 +55,7 @@ type sink struct {
 	flusher  connect.Flusher // nil: Put stores, or the sink is Async
 	consumer *live.Consumer
 	growth   growth
+	unsigned unsignedGuard
 
 	hidden        []hiddenFields
 	control       chan func()         // run by the loop between two calls of the task
@@ -123,6 +124,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		if !s.Class.Async {
 			r.flusher, _ = r.task.(connect.Flusher)
 		}
+		r.unsigned.watch(&s.Spec, r.task)
 		err = r.join()
 	}
 	if err == nil {

@@ -254,7 +254,8 @@ func castValue(s *connect.Schema, v connect.Value, to connect.Type) (connect.Val
 		fraction, infinite = v.Float(), !long && math.IsInf(v.Float(), 0)
 		whole, fits = wholePart(v)
 	case t <= connect.TypeInt64:
-		whole, fraction = v.Int(), v.Float()
+		_, unsigned := v.Unsigned()
+		whole, fits, fraction = v.Int(), !unsigned, v.Float()
 	case t == connect.TypeBoolean:
 		if v.Bool() {
 			whole, fraction = 1, 1
@@ -269,7 +270,7 @@ func castValue(s *connect.Schema, v connect.Value, to connect.Type) (connect.Val
 	var out connect.Value
 	switch to {
 	case connect.TypeFloat32:
-		if t := v.Type(); t <= connect.TypeInt64 {
+		if t := v.Type(); t <= connect.TypeInt64 && fits {
 			return connect.Float32Value(float32(whole)), nil // not by way of a float64, which would round twice
 		}
 		out = connect.Float32Value(float32(fraction))

@@ -186,9 +186,11 @@ func (t *timestamps) convertTime(r *connect.Record, s *connect.Schema, v connect
 	if s != nil && !from.IsTemporal() && s.Type() != connect.TypeString && s.Type() != connect.TypeInt64 {
 		return v, fmt.Errorf("Schema %s does not correspond to a known timestamp type format", s)
 	}
-	switch {
+	switch _, unsigned := v.Unsigned(); {
 	case v.IsNull():
 		return v, nil
+	case unsigned:
+		return v, connect.Fatal(fmt.Errorf("%s is a uint64 of 2^63 or more, which is no time", t.subject(t.field)))
 	case t.target == "unix" && v.Type() == connect.TypeInt64 && !from.IsKafka(): // unix.precision is the unit of both, so the number stays
 		return v, t.checkUnit(r, from)
 	}

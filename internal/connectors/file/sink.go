@@ -93,3 +93,6 @@ func (s *sink) Close() error {
 	}
 	return s.file.Close()
 }
+
+// WritesUnsigned implements task.UnsignedWriter.
+func (*sink) WritesUnsigned() {}

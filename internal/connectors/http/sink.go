@@ -130,6 +130,9 @@ func (s *sink) Close() error {
 	return nil
 }
 
+// WritesUnsigned implements task.UnsignedWriter.
+func (*sink) WritesUnsigned() {}
+
 // batch is the records of one request. They have the same method and URL.
 type batch struct {
 	method, url string

@@ -73,6 +73,9 @@ var (
 // admit refuses a value that its column could misread, unless its logical type says what it means. It decodes strings for a binary column,
 // as binary.string.encoding says.
 func (e *encoder) admit(f *field, c *columnType) (err error) {
+	if err := f.checkUnsigned(c); err != nil {
+		return err
+	}
 	f.fitPlainColumn(c)
 	f.fitNumbers(c)
 	switch {

@@ -51,8 +51,7 @@ func (f *field) fitted(v connect.Value, c *columnType) connect.Value {
 		return v
 	}
 	rounds := digits.Rounds(v)
-	isText := c.json || c.declared == "json" || strings.Contains(c.declared, "text") || strings.Contains(c.declared, "char")
-	takesText := c.family == decimalNumber || isText && (c.length == 0 || len(text) <= c.length)
+	takesText := c.family == decimalNumber || c.holdsText() && (c.length == 0 || len(text) <= c.length)
 	f.fine = f.fine || rounds
 	switch {
 	case rounds && takesText:
@@ -63,6 +62,10 @@ func (f *field) fitted(v connect.Value, c *columnType) connect.Value {
 		return v
 	}
 	return v.Rounded()
+}
+
+func (c *columnType) holdsText() bool {
+	return c.json || c.declared == "json" || strings.Contains(c.declared, "text") || strings.Contains(c.declared, "char")
 }
 
 // isPlainNumber reports whether a field is a number that is written as it is. fitNumbers must have seen the field.
