@@ -31,7 +31,8 @@ var Protobuf = connect.ConverterClass{
 		})
 		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
 			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c),
-			keepsNull(c, use), keepNull.IsSet(c) && keepNull.Get(c), protoHeaders.Get(c), protoTypeNames.Get(c), protoSigned.Get(c), false}}, err
+			keepsNull(c, use), keepNull.IsSet(c) && keepNull.Get(c), protoHeaders.Get(c), protoTypeNames.Get(c), protoSigned.Get(c),
+			!keepNull.Get(c), false}, strict: protoStrict.Get(c)}, err
 	},
 }
 
@@ -56,9 +57,11 @@ var (
 	protoSigned = connect.Optional("uint64.as.signed", false, "Whether a uint64 or fixed64 from 2^63 on is read as the negative int64 with "+
 		"the same bits, as Confluent's converter does. Otherwise it keeps its digits, or fails the task of a sink that cannot write them. "+
 		"Only Millrace has this key.")
+	protoStrict = connect.Optional("protobuf.fail.unreadable.fields", true, "Whether a record fails the task if it has a declared extension, or "+
+		"a field with another wire type than its schema says. Otherwise that value is dropped with a finding. Only Millrace has this key.")
 
 	protoKeys = connect.ConfigDef{protoFullNames, protoScrub, protoOptional, protoWrap, protoRaw, protoInts, protoSums, protoEmpty, protoIndex, protoFlat,
-		protoHeaders, protoTypeNames, protoSigned,
+		protoHeaders, protoTypeNames, protoSigned, protoStrict,
 		connect.Optional(protobuf.CountingKey, false, "Whether the producers of the topics count maps in the index of a nested message. "+
 			"Confluent's Java library does not. If the key is not set, a record whose type depends on that fails the task.", connect.NullDefault()),
 		connect.Refused("optional.for.proto2, skip.known.types", "Remove the key.", "true"),
@@ -87,12 +90,14 @@ type protoOptions struct {
 	omitNull                              bool // a null in any other field is left out, and so is read as zero
 	supplement, typeNames                 bool // see package supplement, and protoRestorer
 	signed                                bool // an unsigned integer from 2^63 on may become negative
+	defaults                              bool // an unset field of proto2 is its declared default instead of null
 	nullItems                             bool // the supplement marks a null in an array, which is refused otherwise; Encode sets it
 }
 
 type protoConverter struct {
 	schemas *registered[*protoFile]
 	options protoOptions
+	strict  bool // protobuf.fail.unreadable.fields
 	Losses
 
 	unsigned *atomic.Bool // see CarryUnsigned; nil makes such a number an error
@@ -125,9 +130,9 @@ var errUnsignedOverflow = errors.New("the record has a uint64 or fixed64 of 2^63
 // maxProtoPath is how deep in a file a message of a record may be.
 const maxProtoPath = 32
 
-func (c *protoConverter) Decode(_ string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+func (c *protoConverter) Decode(topic string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
 	d, err := byHeaderOrPrefix(c.schemas.idHeader(h), data, func(header, data []byte) (connect.Datum, error) {
-		return c.read(header, c.supplementOf(h), data)
+		return c.read(topic, header, c.supplementOf(h), data)
 	})
 	if err == nil {
 		c.removeSupplement(h)
@@ -135,7 +140,7 @@ func (c *protoConverter) Decode(_ string, h *[]connect.RawHeader, data []byte) (
 	return d, err
 }
 
-func (c *protoConverter) read(idHeader, supplement, data []byte) (connect.Datum, error) {
+func (c *protoConverter) read(topic string, idHeader, supplement, data []byte) (connect.Datum, error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
@@ -159,6 +164,9 @@ func (c *protoConverter) read(idHeader, supplement, data []byte) (connect.Datum,
 	if err != nil {
 		return connect.Datum{}, err
 	}
+	if err := c.checkSkipped(topic, caveats.skipped); err != nil {
+		return connect.Datum{}, err
+	}
 	if caveats.unsigned {
 		if c.unsigned == nil {
 			return connect.Datum{}, connect.Fatal(errUnsignedOverflow)
@@ -166,6 +174,25 @@ func (c *protoConverter) read(idHeader, supplement, data []byte) (connect.Datum,
 		c.unsigned.Store(true)
 	}
 	return root.restorer.restore(connect.Datum{Schema: root.schema, Value: v}, supplement, rest), nil
+}
+
+// checkSkipped takes the result of protoread.Reader.Skipped. A field that the schema does not declare is no loss: that is how Protobuf
+// evolves.
+func (c *protoConverter) checkSkipped(topic string, f protoreflect.FieldDescriptor) error {
+	if f == nil {
+		return nil
+	}
+	problem := fmt.Sprintf("a value in the field %s with another wire type than the schema says", f.FullName())
+	if f.IsExtension() {
+		problem = fmt.Sprintf("the extension %s, for which Connect's schema has no field", f.FullName())
+	}
+	if c.strict {
+		return connect.Fatal(fmt.Errorf("the record has %s. To drop such values, set value.converter.%s=false (or key.converter.%[2]s)",
+			problem, protoStrict.Info().Name))
+	}
+	// Verdict: setting protobuf.fail.unreadable.fields: The default fails the task.
+	c.Lose(topic, undeclared, "have "+problem+", which the converter has dropped.")
+	return nil
 }
 
 func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err error) {

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"unicode"
@@ -128,10 +129,39 @@ func (r *protoReader) field(f protoreflect.FieldDescriptor) (*connect.Schema, er
 	if alternatives(f) || r.optional && f.HasOptionalKeyword() || optionalInEditions(f) || !r.optional && !r.wrap {
 		s = s.Optional()
 	}
+	if r.carriesDefault(f) { // the field is null if it is not set, as Protobuf's readers can tell too
+		s = s.Optional().WithDefault(r.defaultOf(s, f))
+	}
 	if alternatives(f) && r.wrap && f.Kind() == protoreflect.MessageKind && protoWrappers[f.Message().FullName()] != nil { // or it would be written as a plain field
 		s = s.WithParam(protoSpace+"Wrapper", "true")
 	}
 	return s.WithParam(protoSpace+"Tag", strconv.Itoa(int(f.Number()))), nil
+}
+
+// carriesDefault reports whether the schema of a field gets the default that proto2 declares for it. One that an int64 cannot hold is left out.
+func (r *protoReader) carriesDefault(f protoreflect.FieldDescriptor) bool {
+	if !f.HasDefault() || !f.HasOptionalKeyword() {
+		return false
+	}
+	n, _ := f.Default().Interface().(uint64)
+	return r.signed || n <= math.MaxInt64
+}
+
+// defaultOf returns the default that a scalar field declares, as a value of its schema.
+func (r *protoReader) defaultOf(s *connect.Schema, f protoreflect.FieldDescriptor) connect.Value {
+	switch v := f.Default().Interface().(type) {
+	case protoreflect.EnumNumber:
+		if r.intEnums {
+			return connect.Int32Value(int32(v))
+		}
+		return connect.StringValue(string(f.DefaultEnumValue().Name()))
+	case int32:
+		return integerValue(s.Type(), int64(v))
+	case uint64:
+		return connect.Int64Value(int64(v))
+	default:
+		return connect.ValueOf(v)
+	}
 }
 
 // value returns the schema of a field, or of one item of it.

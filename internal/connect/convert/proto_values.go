@@ -28,6 +28,7 @@ type protoValues struct {
 // protoCaveats says what a record has that Connect's types cannot hold.
 type protoCaveats struct {
 	unsigned bool // an integer from 2^63 on
+	skipped  protoreflect.FieldDescriptor
 }
 
 var protoValuesPool = sync.Pool{New: func() any { return new(protoValues) }}
@@ -49,7 +50,7 @@ func (value protoValue) convert(size int, payload []byte) (_ connect.Value, _ pr
 	if err := r.Finish(); err != nil {
 		return connect.Value{}, protoCaveats{}, err
 	}
-	return v, protoCaveats{r.unsigned}, nil
+	return v, protoCaveats{r.unsigned, r.Skipped()}, nil
 }
 
 // messageValue returns the conversion of a message to the schema that protoReader has made of it.
@@ -131,6 +132,8 @@ func (p protoOptions) nullIfUnset(f protoreflect.FieldDescriptor) bool {
 	switch {
 	case alternatives(f):
 		return true
+	case p.defaults && f.HasDefault():
+		return false
 	case p.empty: // a date without a year is not valid
 		return f.Message() != nil && f.Message().FullName() == protoDate
 	}

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/internal/system/work"
 )
@@ -20,6 +21,7 @@ type Reader struct {
 	err      error
 	maxDepth int
 	depth    int
+	skipped  protoreflect.FieldDescriptor
 	// These two stacks have a section for each message that is open.
 	lists       []occurrenceList
 	occurrences []occurrence
@@ -74,6 +76,10 @@ func (r *Reader) Fail(err error) {
 // Failed reports whether the reading has ended with an error.
 func (r *Reader) Failed() bool { return r.err != nil }
 
+// Skipped returns a field that the schema declares, and whose value Open has passed over: an extension, or a field with another wire type.
+// It returns nil if the record has none so far.
+func (r *Reader) Skipped() protoreflect.FieldDescriptor { return r.skipped }
+
 // InField adds the name of a field to the reader's error. The reader must have failed.
 func (r *Reader) InField(f *Field) { r.err = fmt.Errorf("%s: %w", f.Descriptor.Name(), r.err) }
 
@@ -119,13 +125,18 @@ func (r *Reader) Open(m *Message, v Value) Opened {
 		}
 		f := m.Field(number)
 		if f == nil {
+			if m.extendable && r.skipped == nil {
+				r.skipped = m.extension(number)
+			}
 			continue
 		}
 		packed := f.List && wire == protowire.BytesType && f.wire != wire && f.Message == nil
 		if m.entry && number == 1 {
 			wrongKey = wire != f.wire && r.Has(&o, f)
 		}
-		if (wire == f.wire || packed) && r.Take(occurrenceBytes) {
+		if wire != f.wire && !packed {
+			r.skipped = f.Descriptor
+		} else if r.Take(occurrenceBytes) {
 			r.add(&o, f, occurrence{bits: bits, packed: packed})
 		}
 	}

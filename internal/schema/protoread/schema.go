@@ -35,6 +35,8 @@ type Message struct {
 	byNumber map[protowire.Number]*Field
 	lists    int  // the number of occurrence lists: one for each field, and then one for each oneof
 	entry    bool // it is the entry of a map
+
+	extendable bool // it has a range of extensions
 }
 
 // Field is a field of a message.
@@ -92,6 +94,15 @@ func (m *Message) Field(number protowire.Number) *Field {
 	return m.byNumber[number]
 }
 
+// extension returns the extension that the schema declares for a number, or nil.
+func (m *Message) extension(number protowire.Number) protoreflect.FieldDescriptor {
+	found, err := m.schema.Types.FindExtensionByNumber(m.Descriptor.FullName(), number)
+	if err != nil {
+		return nil
+	}
+	return found.TypeDescriptor()
+}
+
 // Symbol returns the name of a value of an enum, and false for an unknown number.
 func (f *Field) Symbol(v Value) (string, bool) {
 	symbol, known := f.symbols[protoreflect.EnumNumber(v.Bits)]
@@ -117,7 +128,7 @@ func (c compiler) declare(descriptors protoreflect.MessageDescriptors) []*Messag
 func (c compiler) message(d protoreflect.MessageDescriptor) *Message {
 	m := c.messages[d.FullName()]
 	if m == nil {
-		m = &Message{Descriptor: d, Index: len(c.Messages), schema: c.Schema, entry: d.IsMapEntry()}
+		m = &Message{Descriptor: d, Index: len(c.Messages), schema: c.Schema, entry: d.IsMapEntry(), extendable: d.ExtensionRanges().Len() > 0}
 		c.messages[d.FullName()], c.Messages = m, append(c.Messages, m)
 	}
 	return m
