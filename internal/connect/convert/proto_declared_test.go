@@ -2,9 +2,11 @@ package convert
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 )
 
 func TestAnUnsetProto2FieldIsNullAndItsSchemaHasTheDefault(t *testing.T) {
@@ -44,5 +46,18 @@ func TestADeclaredProtobufValueIsNotDroppedSilently(t *testing.T) {
 		if d, err := c.Decode("t", nil, record); err != nil || reported != stops || d.Text() != `{"id":1,"amount":null}` {
 			t.Errorf("%q with the setting: %s, %v, and a finding is %t", field, d.Text(), err, reported)
 		}
+	}
+}
+
+func TestEdition2024IsReadAsTheRegistryPrintsIt(t *testing.T) {
+	const schema = `edition = "2024"; message Order { string item = 1; repeated int32 sizes = 2; int32 count = 3; }`
+	parsed, err := protobuf.Parse(schema, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	printed := parsed.Variants(false)[0]
+	d, err := withSchema(t, Protobuf, printed, nil).Decode("t", nil, []byte(firstID+"\x00\x0a\x03tea\x12\x02\x01\x02"))
+	if err != nil || d.Text() != `{"item":"tea","sizes":[1,2],"count":null}` || !strings.HasPrefix(printed, `edition = "2024";`) {
+		t.Errorf("%s reads %s: %v", printed, d.Text(), err)
 	}
 }

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/bufbuild/protocompile"
@@ -125,10 +126,25 @@ func parseFile(name, text string) (parser.Result, layout, error) {
 		return nil, 0, err
 	}
 	parsed, written, err := parseSource(name, text)
+	if err != nil && strings.Contains(err.Error(), `edition value "2024"`) && edition2024.MatchString(text) {
+		return parseEdition2024(name, text)
+	}
 	if err != nil {
 		return parseEscaped(name, text, err)
 	}
 	return parsed, written, nil
+}
+
+var edition2024 = regexp.MustCompile(`\b(edition\s*=\s*["'])2024`)
+
+// parseEdition2024 reads an edition that protocompile links, but does not parse. The registry accepts it as a descriptor, and stores it as
+// text. Its messages have the grammar and the encoding of edition 2023. Its words export, local and import option remain errors.
+func parseEdition2024(name, text string) (parser.Result, layout, error) {
+	parsed, written, err := parseFile(name, edition2024.ReplaceAllString(text, "${1}2023"))
+	if err == nil {
+		parsed.FileDescriptorProto().Edition = descriptorpb.Edition_EDITION_2024.Enum()
+	}
+	return parsed, written, err
 }
 
 // link resolves the names of a file, interprets its options, and validates it.
