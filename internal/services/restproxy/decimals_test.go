@@ -29,7 +29,8 @@ func TestAQuotedDecimalIsRefusedUnlessTheProxyIsToldToTakeIt(t *testing.T) {
 		{false, true, `{"a":1234567.89,"v":"12.50"}`, rounded},
 		{true, true, `{"a":1234567.89,"v":"12.50"}`, stored},
 	} {
-		made, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Registry: registry, RoundFloats: test.rounds, RawDecimals: test.raw})
+		rounding := map[bool]restproxy.Rounding{true: restproxy.RoundValues, false: restproxy.RoundNothing}[test.rounds]
+		made, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Registry: registry, Rounding: rounding, RawDecimals: test.raw})
 		if err != nil {
 			t.Fatal(err)
 		}

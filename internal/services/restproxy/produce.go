@@ -221,7 +221,7 @@ func (e *encoder) encode(data json.RawMessage) ([]byte, error) {
 	case e.schema == nil:
 		return nil, errNoValueSchema.with("Request includes values but does not include value schema")
 	}
-	return e.schemas.encode(e.ctx, e.schema, data)
+	return e.schemas.encode(e.ctx, e.schema, e.key, data)
 }
 
 func (e *encoder) id() *int {

@@ -189,7 +189,7 @@ func (p *Proxy) encodeV3(ctx context.Context, seen *versionsSeen, topic string, 
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := p.schemas.encode(ctx, found, d.Data)
+	b, err := p.schemas.encode(ctx, found, key, d.Data)
 	return b, &writtenData{found.format, &found.subject, &found.id, &found.version, len(b)}, err
 }
 

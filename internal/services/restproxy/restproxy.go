@@ -40,7 +40,7 @@ type Config struct {
 	Limits   Limits
 	Log      *slog.Logger
 
-	RoundFloats bool // a number with more digits than its float or double field is rounded instead of refused
+	Rounding    Rounding
 	RawDecimals bool // a string for an Avro decimal is its raw bytes even if it looks like a number, such as "12.50"
 
 	// These apply to the consumer instances whose clients do not choose.

@@ -27,7 +27,8 @@ type schemas struct {
 	client *sr.Client
 	serde  *serde.Registry
 
-	rounds, rawDecimals bool // see Config.RoundFloats and Config.RawDecimals
+	rounding    Rounding
+	rawDecimals bool // see Config.RawDecimals
 
 	recordNames memo.Memo[schemaName, string] // of a schema that is named without its subject, which may depend on that name
 
@@ -55,7 +56,7 @@ func newSchemas(client *sr.Client, cfg *Config) *schemas {
 	if settings == nil {
 		settings = serde.With(client)
 	}
-	return &schemas{client: client, serde: settings.Through(client), rounds: cfg.RoundFloats, rawDecimals: cfg.RawDecimals,
+	return &schemas{client: client, serde: settings.Through(client), rounding: cfg.Rounding, rawDecimals: cfg.RawDecimals,
 		found: make(map[schemaName]*registered)}
 }
 
@@ -185,8 +186,18 @@ func (s *schemas) byVersion(ctx context.Context, seen *versionsSeen, subject str
 	return seen.found[name], nil
 }
 
+// Rounding says where a number with more digits than its float or double field is rounded. Elsewhere it is refused.
+type Rounding uint8
+
+// Many clients have only doubles, and a schema's float declares how many digits matter. But different keys must not become equal.
+const (
+	RoundValues Rounding = iota
+	RoundKeysAndValues
+	RoundNothing
+)
+
 // encode writes a key or value by a schema.
-func (s *schemas) encode(ctx context.Context, by *registered, data json.RawMessage) ([]byte, error) {
+func (s *schemas) encode(ctx context.Context, by *registered, key bool, data json.RawMessage) ([]byte, error) {
 	if isNull(data) {
 		return nil, nil
 	}
@@ -199,7 +210,8 @@ func (s *schemas) encode(ctx context.Context, by *registered, data json.RawMessa
 	if isQuoted {
 		err = quoted.Other
 	}
-	if isQuoted && err == nil || s.rounds && errors.Is(err, avrojson.ErrRounded) { // a setting accepts what was refused
+	rounds := s.rounding == RoundKeysAndValues || s.rounding == RoundValues && !key
+	if isQuoted && err == nil || rounds && errors.Is(err, avrojson.ErrRounded) {
 		b, err = s.serde.EncodeJSON(ctx, by.id, data)
 	}
 	if errors.Is(err, avrojson.ErrRounded) {

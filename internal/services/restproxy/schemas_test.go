@@ -96,16 +96,18 @@ func TestATimestampInSecondsKeepsItsMilliseconds(t *testing.T) {
 	}
 }
 
-func TestANumberIsNotRoundedUnlessTheProxyIsToldTo(t *testing.T) {
+func TestANumberIsRoundedOnlyInAValueUnlessTheProxyIsToldOtherwise(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("avro", 1)
 	c.CreateTopic("protobuf", 1)
 	registry := withRegistry(t, c)
-	for rounds, want := range map[bool]string{
-		false: `.*would be rounded to 1234567.9,.*millrace rest-proxy.*float.rounding.enable.*`,
-		true:  `200 \{"error_code":200.*`,
+	const stored, refused = `200 \{"error_code":200.*`, `.*would be rounded to 1234567.9,.*millrace rest-proxy.*float.rounding.enable.*`
+	for rounding, wants := range map[restproxy.Rounding]map[string]string{
+		restproxy.RoundValues:        {"key": refused, "value": stored},
+		restproxy.RoundKeysAndValues: {"key": stored, "value": stored},
+		restproxy.RoundNothing:       {"key": refused, "value": refused},
 	} {
-		made, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Registry: registry, RoundFloats: rounds})
+		made, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Registry: registry, Rounding: rounding})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,9 +118,11 @@ func TestANumberIsNotRoundedUnlessTheProxyIsToldTo(t *testing.T) {
 			"avro":     `{"type":"record","name":"R","fields":[{"name":"v","type":"float"}]}`,
 			"protobuf": `syntax = "proto3"; message R { float v = 1; }`,
 		} {
-			for number, want := range map[string]string{"1234567.89": want, "0.10000000149011612": `200 \{"error_code":200.*`} {
-				record := fmt.Sprintf(`{"value":{"type":%q,"schema":%q,"data":{"v":%s}}}`, strings.ToUpper(topic), schema, number)
-				p.expect("POST", p.clusterPath()+"/topics/"+topic+"/records", v3, record, want)
+			for side, want := range wants {
+				for number, want := range map[string]string{"1234567.89": want, "0.10000000149011612": stored} {
+					record := fmt.Sprintf(`{%q:{"type":%q,"schema":%q,"data":{"v":%s}}}`, side, strings.ToUpper(topic), schema, number)
+					p.expect("POST", p.clusterPath()+"/topics/"+topic+"/records", v3, record, want)
+				}
 			}
 		}
 	}

@@ -135,8 +135,15 @@ func (f *restProxyFile) read(p dial.Properties) error {
 	}
 	f.inert = append(f.inert, inert...)
 	f.ID = p["id"]
-	if f.RoundFloats, err = config.ParseBool(cmp.Or(strings.TrimSpace(p["float.rounding.enable"]), "false")); err != nil {
-		return fmt.Errorf("float.rounding.enable: %w", err)
+	if text := strings.TrimSpace(p["float.rounding.enable"]); text != "" {
+		rounds, err := config.ParseBool(text)
+		if err != nil {
+			return fmt.Errorf("float.rounding.enable: %w", err)
+		}
+		f.Rounding = restproxy.RoundNothing
+		if rounds {
+			f.Rounding = restproxy.RoundKeysAndValues
+		}
 	}
 	if f.RawDecimals, err = config.ParseBool(cmp.Or(strings.TrimSpace(p["decimal.raw.digits.enable"]), "false")); err != nil {
 		return fmt.Errorf("decimal.raw.digits.enable: %w", err)
