@@ -125,6 +125,22 @@ func testSourceBesideASink(_ *testing.T, db *database) {
 	db.source("mode=incrementing; incrementing.column.name=id").expect("a")
 }
 
+// PostgreSQL 18 has NOT NULL … NOT VALID. For an older server, the test writes what that statement leaves in the catalog.
+func testUnvalidatedNotNull(t *testing.T, db *database) {
+	db.exec(`CREATE TABLE t (at timestamptz, v text); INSERT INTO t VALUES (NULL, 'old'), ('2020-01-01', 'a');
+		DO $$ BEGIN IF current_setting('server_version_num')::int >= 180000 THEN
+			EXECUTE 'ALTER TABLE t ADD CONSTRAINT new_rows NOT NULL at NOT VALID';
+		ELSE
+			ALTER TABLE t ADD CONSTRAINT new_rows CHECK (at IS NOT NULL) NOT VALID;
+			UPDATE pg_constraint SET contype = 'n' WHERE conname = 'new_rows';
+			UPDATE pg_class SET relchecks = 0 WHERE oid = 't'::regclass;
+			UPDATE pg_attribute SET attnotnull = true WHERE attrelid = 't'::regclass AND attname = 'at';
+		END IF; END $$`)
+	s := db.source("mode=timestamp; timestamp.column.name=at")
+	s.expect("a")
+	mentions(t, s.log.String(), "rows are left out")
+}
+
 // London has UTC for half of the year.
 func testServerZone(t *testing.T, db *database) {
 	db.exec("CREATE TABLE t (zoned timestamptz NOT NULL, local timestamp NOT NULL, v text); INSERT INTO t VALUES ('2020-01-01', '2020-01-01', 'a')")

@@ -41,7 +41,8 @@ func TestPostgres(t *testing.T) {
 		"PlainProtobufStrings":       testPlainProtobufStrings,
 		"JoinedRows":                 testJoinedRows, "JoinedRowsWithEqualKeys": testJoinedRowsWithEqualKeys, "UnjoinedRows": testUnjoinedRows,
 		"JoinedDeletions": testJoinedDeletions, "NullPositions": testNullPositions, "ServerZone": testServerZone,
-		"SourceBesideASink": testSourceBesideASink,
+		"UnvalidatedNotNull": testUnvalidatedNotNull,
+		"SourceBesideASink":  testSourceBesideASink,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

@@ -114,8 +114,10 @@ func (s *postgresReader) inspect(t *table, l *layout) ([]resultColumn, error) {
 	}
 	if !t.isQuery() {
 		var names []string
+		// From PostgreSQL 18 on, attnotnull is also true for NOT NULL … NOT VALID, under which old rows keep their nulls.
 		err = s.conn.QueryRow(s.ctx, `SELECT relkind IN ('r', 'p'),
-			ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnotnull),
+			ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnotnull AND NOT EXISTS (
+				SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'n' AND NOT convalidated AND attnum = ANY (conkey))),
 			ARRAY(SELECT attname::text FROM pg_attribute JOIN pg_index ON indrelid = attrelid AND attnum = ANY (indkey)
 				WHERE attrelid = c.oid AND indisprimary)
 			FROM pg_class c WHERE oid = $1::text::regclass`, l.from).Scan(&l.constrained, &names, &l.key)
