@@ -78,6 +78,17 @@ func keyFields(connector map[string]string, steps []plugin.Step) func(name strin
 	return func(name string) bool { return slices.Contains(names, name) }
 }
 
+// leaveKeysToSink takes the transforms of a JDBC sink, which knows better than they whether its table has keys that Kafka Connect made. It
+// reports whether one of them can make another key.
+func leaveKeysToSink(steps []task.Step) (converts bool) {
+	for _, s := range steps {
+		if t, can := s.Apply.(interface{ LeaveKeysToSink() bool }); can && t.LeaveKeysToSink() {
+			converts = true
+		}
+	}
+	return converts
+}
+
 // buildChain gives a task its converters and transforms. The caller closes the steps.
 func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[string]string) ([]plugin.Step, error) {
 	watch := func(part any) {

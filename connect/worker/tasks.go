@@ -168,6 +168,9 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 	s.KeySchemas = r.w.keySchemas(r.unit.Connector)
 	known := jdbc.Worker{Feeds: a.feeds, History: r.topicHistory(props), Subscription: subscription{a, r.unit.Connector, props},
 		CommitDone: s.CommitDone}
+	if class.Class == jdbc.Sink.Class || class.Class == jdbc.DebeziumSink.Class {
+		known.ConvertsKeys = leaveKeysToSink(spec.Steps)
+	}
 	return s.Run(jdbc.WithWorker(r.attemptCtx, known), r.control)
 }
 

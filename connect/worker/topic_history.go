@@ -42,6 +42,7 @@ func (r *run) readHistory(ctx context.Context, props map[string]string, before c
 	if err != nil {
 		return err
 	}
+	leaveKeysToSink(spec.Steps)
 	defer plugin.CloseChain(steps)
 	client, err := (&api{r.w}).scanClient(props, "connect-history-"+r.unit.Connector)
 	if err != nil {

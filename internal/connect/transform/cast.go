@@ -66,7 +66,7 @@ func newCast(c connect.Config, side *side) (change, error) {
 	if err != nil {
 		return nil, err
 	}
-	replace, caster := replaceNull.Get(c), caster{side, timeModeOf(c, castDigits)}
+	replace, caster := replaceNull.Get(c), caster{side, side.timeModeOf(c, castDigits)}
 	of := func(name string) *connect.Schema { // the last one counts
 		for _, cast := range slices.Backward(casts) {
 			if cast.field == name {

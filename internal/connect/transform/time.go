@@ -50,7 +50,7 @@ type timestamps struct {
 func newTimestamp(c connect.Config, side *side) (change, error) {
 	name, pattern, replace := timeField.Get(c), timeFormat.Get(c), replaceNull.Get(c)
 	t := &timestamps{side: side, field: name, target: timeTarget.Get(c), unit: unixUnits[timePrecision.Get(c)], unitIsSet: timePrecision.IsSet(c)}
-	mode := timeModeOf(c, timeDigits)
+	mode := side.timeModeOf(c, timeDigits)
 	t.inMillis = mode == timeModeConnect
 	t.bareNulls = replaceNull.IsSet(c) && !replace
 	if strings.TrimSpace(pattern) != "" {

@@ -45,6 +45,7 @@ type side struct {
 	name       string
 	isKey      bool
 	isKeyField func(name string) bool // see SetKeyFields; may be nil
+	keyCheck   keyCheck
 	change     change
 }
 

@@ -35,6 +35,8 @@ type Worker struct {
 	Subscription Subscription
 	// CommitDone commits the offsets of the records that are done, before it returns. Only Put may call it.
 	CommitDone func(context.Context) error
+	// ConvertsKeys says that a transform may give a record digits.ChangedKeyHeader.
+	ConvertsKeys bool
 }
 
 type workerKey struct{}

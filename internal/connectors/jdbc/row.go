@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/values/digits"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
@@ -41,6 +42,7 @@ type row struct {
 
 	// These are zero in a row that is no record of a topic.
 	mark         connect.Mark
+	changedKey   string // the value of digits.ChangedKeyHeader
 	checkCascade bool
 }
 
@@ -162,7 +164,9 @@ func (w *rowMapper) primaryKey(r *connect.SinkRecord) (out []field, err error) {
 	case "record_header":
 		var headers []field
 		for _, h := range r.Headers {
-			headers = append(headers, field{name: h.Key, schema: h.Value.Schema, value: h.Value.Value})
+			if h.Key != digits.ChangedKeyHeader {
+				headers = append(headers, field{name: h.Key, schema: h.Value.Schema, value: h.Value.Value})
+			}
 		}
 		if out, err = w.key(headers); err != nil {
 			return nil, fmt.Errorf("the headers: %w", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/digits"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
@@ -37,8 +38,7 @@ type sink struct {
 
 	rowTerms []string // the result of bind, whose memory the next row uses
 
-	coarseKeys map[[2]string]bool // whether checkKeyPrecision has found only coarse keys, by table and column
-
+	keys       keyRecords
 	collisions collisions
 	progress   progress
 
@@ -88,7 +88,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.evolves = autoEvolve.Get(c)
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
-	s.mapper.precision, s.coarseKeys = keyPrecision.Get(c), map[[2]string]bool{}
+	s.mapper.precision, s.keys = keyPrecision.Get(c), newKeyRecords(d.database())
 	s.mapper.keyDefaults = !nullDefaults.IsSet(c)
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
@@ -172,6 +172,7 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 		s.noteOrigin(&r, records[i].Value.Value)
 		r.change = s.changes[recordIDOf(records[i].Mark)]
 		r.mark = records[i].Mark
+		r.changedKey = header(&records[i], digits.ChangedKeyHeader).Str()
 		r.checkCascade = r.action != store && !allowCascades.Get(s.c) && !envelope.LacksCascades(&records[i].Record)
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}

@@ -14,6 +14,10 @@ import (
 	"github.com/millrace-io/millrace/internal/schema/logical"
 )
 
+// ChangedKeyHeader is how a transform tells its JDBC sink that it has made another key than Kafka Connect would. Its value describes the
+// problem and the remedy. It is never written to a topic.
+const ChangedKeyHeader = "__millrace.changed.key"
+
 // Rounds reports whether a value is a JSON number whose float64 is another number. That excludes a float64 that its writer has merely
 // printed with more digits than it needs, such as 0.10000000000000001.
 func Rounds(v connect.Value) bool {
