@@ -74,6 +74,8 @@ func testMySQLUnknownZone(t *testing.T, db *mysqlDatabase) {
 		SET GLOBAL time_zone = '-05:00'`)
 	defer db.exec("SET GLOBAL time_zone = DEFAULT")
 	const byTime = "mode=timestamp; timestamp.column.name="
+	db.source(byTime + "wall").expect("1")
+	db.exec("ALTER TABLE t MODIFY wall DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP")
 	mentions(t, db.source(byTime+"wall").Err().Error(), "-5h", "set db.timezone=UTC")
 	for _, settings := range []string{"at", "wall; db.timezone=UTC", "wall; db.timezone=GMT-05:00"} {
 		db.source(byTime + settings).expect("1")

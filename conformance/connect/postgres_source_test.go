@@ -146,7 +146,10 @@ func testServerZone(t *testing.T, db *database) {
 	db.exec("CREATE TABLE t (zoned timestamptz NOT NULL, local timestamp NOT NULL, v text); INSERT INTO t VALUES ('2020-01-01', '2020-01-01', 'a')")
 	const byTime = "mode=timestamp; timestamp.column.name="
 	db.exec("ALTER DATABASE " + db.name() + " SET timezone TO 'Europe/London'")
+	db.source(byTime + "local").expect("a")
+	db.exec("ALTER TABLE t ALTER local SET DEFAULT now()")
 	mentions(t, db.source(byTime+"local").Err().Error(), "Europe/London", "set db.timezone=UTC")
+	mentions(t, db.source(byTime+"local; query=SELECT * FROM t; topic.prefix=q").Err().Error(), "Europe/London")
 	for _, column := range []string{"zoned", "local; db.timezone=UTC", "local; db.timezone=Europe/London"} {
 		db.source(byTime + column).expect("a")
 	}

@@ -44,6 +44,10 @@ type reader interface {
 	serialColumn(t *table) (string, error)
 	// checkOrder reports what may make the order of a complete layout unreliable.
 	checkOrder(t *table, l *layout) error
+	// checkTimeDefaults returns localDefault for one of l.times that has no zone, and gets the server's local time by default.
+	checkTimeDefaults(t *table, l *layout) error
+	// serverOffsetAt returns how far the zone that other sessions have by default is east of UTC at a moment.
+	serverOffsetAt(time.Time) (time.Duration, error)
 	// idTerm and timeTerm return the SQL for a value of a position.
 	idTerm(q *selection, text string) string
 	timeTerm(q *selection, text string) string

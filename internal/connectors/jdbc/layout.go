@@ -57,6 +57,23 @@ const (
 
 // describe reads the layout of a table, and checks that it has the columns that the mode needs.
 func (s *source) describe(t *table) (*layout, error) {
+	l, err := s.orderedLayout(t)
+	if err != nil || t.isQuery() && mode.Get(s.c) == "bulk" {
+		return l, err
+	}
+	if err := s.db.checkOrder(t, l); err != nil {
+		return nil, err
+	}
+	if l.constrained {
+		if err := s.checkNulls(t, l); err != nil {
+			return nil, err
+		}
+	}
+	return l, s.checkNullRows(t, l)
+}
+
+// orderedLayout returns a layout with the columns that order the rows. It reads no row.
+func (s *source) orderedLayout(t *table) (*layout, error) {
 	l := &layout{db: s.db, columns: "*", from: s.db.quote(t.Schema, t.Name), zone: s.zone, notNull: map[string]bool{}}
 	if t.isQuery() {
 		l.from = "(" + strings.TrimRight(queryOf(s.c), "; \t\r\n") + "\n) AS query" // the line feed ends a comment
@@ -78,15 +95,10 @@ func (s *source) describe(t *table) (*layout, error) {
 			return nil, err
 		}
 	}
-	if err := s.db.checkOrder(t, l); err != nil {
-		return nil, err
+	if l.localTimes && !timezone.IsSet(s.c) {
+		return l, s.db.checkTimeDefaults(t, l)
 	}
-	if l.constrained {
-		if err := s.checkNulls(t, l); err != nil {
-			return nil, err
-		}
-	}
-	return l, s.checkNullRows(t, l)
+	return l, nil
 }
 
 func (s *source) findColumn(fields []resultColumn, name string) (resultColumn, error) {

@@ -34,13 +34,6 @@ func (s *source) hidesTransactions(t *table, cause, remedy string) error {
 		"transaction plus any replication lag")
 }
 
-// unknownZone is the error for a timestamp column without a time zone, if the server does not use UTC and db.timezone is not set.
-func unknownZone(serverZone, columnType string) error {
-	return errorf(fatal, "the server's time zone %s, so a %s may have local time or UTC, and the wrong choice shifts times and can miss "+
-		"rows. If this connector has already read rows, set db.timezone=UTC, as which it has stored its position; with another zone it "+
-		"would skip rows, unless you reset its offsets. Otherwise set db.timezone to the zone of the values", serverZone, columnType)
-}
-
 // nullCheckInterval limits the cost of checkNullRows, which may scan a table. A late check loses nothing, because the rows stay.
 const nullCheckInterval = time.Minute
 

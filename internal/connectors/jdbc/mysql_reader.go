@@ -137,6 +137,24 @@ func (s *mysqlReader) serialColumn(t *table) (string, error) {
 	return "", errorf(fatal, "there is no AUTO_INCREMENT column; set incrementing.column.name")
 }
 
+func (s *mysqlReader) checkTimeDefaults(t *table, l *layout) error {
+	for _, c := range s.declared[t] {
+		if s.serverOffset != 0 && c.declared == "datetime" && c.localDefault && slices.Contains(l.times, c.name) {
+			return localDefault(c.name, "has the offset "+(time.Duration(s.serverOffset)*time.Second).String())
+		}
+	}
+	return nil
+}
+
+func (s *mysqlReader) serverOffsetAt(t time.Time) (time.Duration, error) {
+	utc := mywire.String(t.UTC().Format(time.DateTime))
+	row, err := s.conn.One(s.ctx, "SELECT COALESCE(TIMESTAMPDIFF(SECOND, "+utc+", CONVERT_TZ("+utc+", '+00:00', @@global.time_zone)), 0)")
+	if err != nil {
+		return 0, err
+	}
+	return time.ParseDuration(row[0] + "s")
+}
+
 func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 	l.nullsFirst = l.id != "" && len(l.times) > 0 && !l.notNull[l.id]
 	if l.momentID { // its text changes with the session's offset
@@ -146,11 +164,8 @@ func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 		return errorf(fatal, "the timestamp columns are a DATETIME and a TIMESTAMP, which have one order only in UTC; "+
 			"name columns of one type")
 	}
-	if l.localTimes && s.serverOffset != s.offset && !timezone.IsSet(s.c) {
-		return unknownZone("has the offset "+(time.Duration(s.serverOffset)*time.Second).String(), "DATETIME")
-	}
-	if l.localTimes && s.serverOffset != s.offset {
-		// Verdict: setting db.timezone: The default fails the task.
+	if l.localTimes && s.serverOffset != s.offset && timezone.IsSet(s.c) {
+		// Verdict: setting db.timezone: The user has named the zone of the values.
 		s.warnOnce(t, "the server's time zone is not db.timezone; "+
 			"if the DATETIME columns have the server's time, set db.timezone to that zone",
 			"server's offset", time.Duration(s.serverOffset)*time.Second)

@@ -122,6 +122,7 @@ type mysqlColumn struct {
 	name string
 	columnType
 	serial, oneBit, invisible bool
+	localDefault              bool // its default or its ON UPDATE writes the local time
 }
 
 var mysqlDeclaration = regexp.MustCompile(`^(\w*)(?:\((\d+)(?:,(\d+))?\))?`)
@@ -133,6 +134,7 @@ func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mys
 		c := mysqlColumn{name: r[0], serial: strings.Contains(r[6], "auto_increment")}
 		c.notNull, c.primary, c.hasDefault, c.managed = r[3] == "NO", r[4] == "PRI", r[5] != "" || r[6] != "", r[8] == managedComment
 		c.spelling, c.declaration = r[0], r[1]
+		c.localDefault = writesLocalTime(r[5]) || writesLocalTime(r[6])
 		if r[2] != "" {
 			c.declaration += " COLLATE " + r[2]
 		}

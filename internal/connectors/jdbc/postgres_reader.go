@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -160,10 +161,43 @@ func (s *postgresReader) serialColumn(t *table) (name string, err error) {
 	return name, err
 }
 
-func (s *postgresReader) checkOrder(t *table, l *layout) error {
-	if l.localTimes && s.serverZone != "" {
-		return unknownZone("is "+s.serverZone, "TIMESTAMP")
+// checkTimeDefaults also finds the column that a query passes through.
+func (s *postgresReader) checkTimeDefaults(_ *table, l *layout) error {
+	if s.serverZone == "" {
+		return nil
 	}
+	described, err := s.conn.PgConn().Prepare(s.ctx, "", "SELECT * FROM "+l.from, nil)
+	if err != nil {
+		return err
+	}
+	for _, f := range described.Fields {
+		if f.DataTypeOID != pgtype.TimestampOID || !slices.Contains(l.times, f.Name) {
+			continue
+		}
+		var expression string
+		err := s.conn.QueryRow(s.ctx, `SELECT coalesce((SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = $1 AND adnum = $2), '')`,
+			f.TableOID, int16(f.TableAttributeNumber)).Scan(&expression)
+		if err != nil {
+			return err
+		}
+		if writesLocalTime(expression) {
+			return localDefault(f.Name, "is "+s.serverZone)
+		}
+	}
+	return nil
+}
+
+func (s *postgresReader) serverOffsetAt(t time.Time) (time.Duration, error) {
+	if s.serverZone == "" {
+		return 0, nil
+	}
+	var seconds int64
+	err := s.conn.QueryRow(s.ctx, "SELECT extract(epoch FROM (t AT TIME ZONE $2::text) - (t AT TIME ZONE 'UTC'))::bigint FROM to_timestamp($1::bigint) t",
+		t.Unix(), s.serverZone).Scan(&seconds)
+	return time.Duration(seconds) * time.Second, err
+}
+
+func (s *postgresReader) checkOrder(t *table, l *layout) error {
 	if s.standby {
 		err := s.hidesTransactions(t, "the server is a standby, which shows a transaction only after its first write", "Read from the primary")
 		if err != nil {

@@ -18,6 +18,7 @@ type source struct {
 	t       *connect.SourceContext
 	c       connect.Config
 	zone    zone
+	repeat  repeatedHour // of the server's zone, if db.timezone is not set
 	decoder decoder
 	tables  []*table
 	turn    int             // the index of the next table
@@ -56,6 +57,14 @@ func (t *table) String() string {
 }
 
 func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+	s, err := newSource(ctx, c, t)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (*source, error) {
 	s := &source{ctx: ctx, t: t, c: c, warned: map[string]bool{}, intake: rowReservation{ctx: ctx, memory: t.NewReservation()}}
 	d, err := parseAddress(address.Get(c))
 	if err != nil {
@@ -289,10 +298,13 @@ func (s *source) clock(l *layout, ago time.Duration) (string, error) {
 		return "", err
 	}
 	then := now.Add(-ago).In(s.zone.Location)
-	if l.localTimes {
+	switch {
+	case l.localTimes && timezone.IsSet(s.c):
 		then = s.zone.beforeRepeat(then)
+	case l.localTimes:
+		then, err = s.repeat.holdBack(then, s.db.serverOffsetAt)
 	}
-	return formatTimestamp(then), nil
+	return formatTimestamp(then), err
 }
 
 // warn writes to the log, and to the events of `millrace connect explain`.

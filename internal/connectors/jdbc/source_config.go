@@ -20,6 +20,7 @@ var Source = connect.Source{
 	Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: "1.0", Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector",
 		"PostgresSourceConnector"},
 	Doc: "The rows of tables in PostgreSQL, MySQL or MariaDB become records.", Validate: validateSource, Plan: plan, Watch: watch, Open: openSource,
+	Probe:       probeZone,
 	ExactlyOnce: usesID,
 	NeverWaits:  true,
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
