@@ -36,10 +36,15 @@ func testCascades(t *testing.T, db anyDatabase) {
 	const connector = "__debezium.context.connectorName"
 
 	sink("").Put(slices.Concat(changeEvent("c", 8), deletion(1), deletion(8), deletion(2), changeEvent("u", 3))...)
-	mentions(t, sink("").Err(deletion(3)...).Error(), "direct", `id="3"`, "delete.cascade.enabled")
-	mentions(t, sink("").Err(deletion(4)...).Error(), "indirect")
-	mentions(t, sink("").Err(truncation...).Error(), "foreign key")
-	mentions(t, sink("").Err(deletion(3, connector, "mysql", "__millrace.cascades", "logged")...).Error(), "direct")
+	for _, records := range [][]sdk.SinkRecord{deletion(3), deletion(4), truncation, deletion(3, connector, "mysql", "__millrace.cascades", "logged")} {
+		k := sink("")
+		k.Put(records...)
+		k.Commit()
+		if next := k.Committed(sdk.TopicPartition{Topic: records[0].Topic}); next == int64(len(records)) { // a tombstone can wait for its event
+			t.Errorf("the offset %d is committed, although the deletion must wait", next)
+		}
+		k.Crash()
+	}
 	sink("").Put(deletion(5, connector, "mariadb")...)
 	sink("delete.cascade.enabled=true").Put(deletion(6)...)
 	sink("topics=shop.t").Put(deletion(7)...)
@@ -47,9 +52,36 @@ func testCascades(t *testing.T, db anyDatabase) {
 	db.expect("SELECT * FROM shop_lines ORDER BY id", "(3,3,) (4,,4)")
 }
 
+// Another task writes shop_lines. The column c0 is unique, so the sink stores its progress.
+func testDeferredDeletions(t *testing.T, db anyDatabase) {
+	db.exec(`CREATE TABLE shop_t (id INT PRIMARY KEY, c0 VARCHAR(9) UNIQUE);
+		CREATE TABLE shop_lines (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop_t (id) ON DELETE CASCADE)`)
+	create := func(id int32, text string) []sdk.SinkRecord { return changeEvent("c", id, sdk.String(text)) }
+	k := (&simulatedWorker{topicID: 1, routes: map[string]string{"shop.lines": "shop.lines"}}).sink(t, db)
+	k.Put(slices.Concat(create(1, "a"), create(2, "b"))...)
+	k.Flush()
+	db.exec("INSERT INTO shop_lines VALUES (1), (2)")
+
+	k.Put(slices.Concat(changeEvent("d", 1), changeEvent("d", 2), create(3, "c"), create(2, "again"))...)
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(1,a) (2,again) (3,c)")
+	k.Commit()
+	k.Crash()
+
+	k.Put(slices.Concat(create(4, "a"), create(5, "e"))...) // the deleted row still has that value
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(1,a) (2,again) (3,c)")
+	db.exec("DELETE FROM shop_lines WHERE id = 1")
+	k.Flush()
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(2,again) (3,c) (4,a) (5,e)")
+	db.expect("SELECT * FROM shop_lines", "(2)")
+	if rejected := k.Rejected(); rejected != nil {
+		t.Errorf("the sink has rejected %v", rejected)
+	}
+}
+
 // simulatedWorker gives a task what only a worker knows.
 type simulatedWorker struct {
 	jdbc.Subscription
+	routes   map[string]string
 	topicID  byte
 	reset    bool
 	late     time.Duration // is added to the timestamps of records
@@ -64,7 +96,7 @@ func (w *simulatedWorker) commitDone(context.Context) (err error) {
 	return err
 }
 
-func (w *simulatedWorker) Routes(context.Context) (map[string]string, error) { return nil, nil }
+func (w *simulatedWorker) Routes(context.Context) (map[string]string, error) { return w.routes, nil }
 
 func (w *simulatedWorker) OwnOffsets(context.Context) (map[sdk.TopicPartition]int64, error) {
 	if w.reset {

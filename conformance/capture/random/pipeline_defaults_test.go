@@ -159,10 +159,7 @@ func (f *fanOut) replaceParent() {
 	f.exec("%s; %s; %s", deletion, successor, child)
 	f.await("the child is in its topic", func() bool { return strings.Contains(f.recordsOf("w_child"), `"id":4`) })
 	f.must("connect", "resume", f.name+"-keys")
-	if f.awaitSink("keys", "would change rows of .* drop the foreign key", f.keysDifference) {
-		f.execOn(f.sink, "ALTER TABLE %s DROP CONSTRAINT parent", f.copyOf("w_child"))
-		f.restart("keys")
-	}
+	f.awaitKeys()
 }
 
 func (f *fanOut) restart(sink string) {

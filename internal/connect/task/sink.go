@@ -243,6 +243,10 @@ func (r *sink) loop() error {
 			if r.flusher != nil && r.full() { // the next commit frees what was put
 				timer.Reset(0)
 			}
+		case <-r.retryDue():
+			if err := r.retryWaiting(); err != nil {
+				return err
+			}
 		case <-r.soon:
 			timer.Reset(0)
 		case <-timer.C:

@@ -10,13 +10,13 @@ import (
 )
 
 // Kafka does not order the records of two tables' topics relative to each other. So the deletion of a row can arrive after rows that belong
-// to its successor with the same key, and a foreign key with ON DELETE CASCADE would remove those for good. The sink therefore fails before
-// a deletion that would change rows of another of its tables. A copy of a MySQL database is exempt: it needs its cascades, because the
+// to its successor with the same key, and a foreign key with ON DELETE CASCADE would remove those for good. The sink therefore defers
+// a deletion that would change rows of another of its tables (deferral.go). A copy of a MySQL database is exempt: it needs its cascades, because the
 // binlog lacks their changes.
 
 var allowCascades = connect.Optional("delete.cascade.enabled", false,
-	"Whether a deletion may change rows of another table of this sink through a foreign key. With false the task fails first, unless "+
-		"the record is from a MySQL or MariaDB server that does not log cascades. Only Millrace has this key.")
+	"Whether a deletion may change rows of another table of this sink through a foreign key. With false it waits until those rows "+
+		"are gone, unless the record is from a MySQL or MariaDB server that does not log cascades. Only Millrace has this key.")
 
 // foreignKey is a constraint by which a deletion changes the rows of another table, its child.
 type foreignKey struct {
@@ -39,9 +39,9 @@ type cascades struct {
 // cascadesKept is how long it may take until the sink notices a new foreign key.
 const cascadesKept = time.Minute
 
-// checkCascades fails if a deletion would change rows of another table of the sink. It first locks the rows that it will delete, so that
-// no other task adds a reference to them meanwhile.
-func (s *sink) checkCascades(ctx context.Context, deletion *statement) error {
+// blockingKey returns the foreign key by which a deletion would change rows of another table of the sink, or nil. It first locks the rows
+// that it will delete, so that no other task adds a reference to them meanwhile.
+func (s *sink) blockingKey(ctx context.Context, deletion *statement) (*foreignKey, error) {
 	finds := func(query string) (bool, error) {
 		rows, err := s.db.selectAll(ctx, []*statement{{table: deletion.table, head: query, args: deletion.args}})
 		return len(rows) > 0, err
@@ -49,7 +49,7 @@ func (s *sink) checkCascades(ctx context.Context, deletion *statement) error {
 	deleted := " FROM " + deletion.table.name + deletion.tail
 	if deletion.row.action == remove {
 		if found, err := finds("SELECT 1" + deleted + " FOR UPDATE"); !found {
-			return err
+			return nil, err
 		}
 	}
 	for _, chain := range deletion.cascades {
@@ -59,17 +59,12 @@ func (s *sink) checkCascades(ctx context.Context, deletion *statement) error {
 		}
 		switch found, err := finds("SELECT 1" + rows + " LIMIT 1"); {
 		case err != nil:
-			return err
+			return nil, err
 		case found:
-			last := chain[len(chain)-1]
-			return errorf(fatal, "a deletion from %s (key: %s) would change rows of %s through the foreign key %s. The sink also writes that "+
-				"table, from a topic that has no order with this one, so those rows may be newer than the deletion. If the source is "+
-				"MariaDB or MySQL before 9.6, which send no changes of those rows, set delete.cascade.enabled=true. Otherwise drop the "+
-				"foreign key in this database",
-				deletion.table.name, s.keyOf(deletion.row), last.child.name, last.name)
+			return &chain[len(chain)-1], nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // cascadesOf returns the chains by which a deletion from a table reaches another table of the sink.

@@ -18,6 +18,7 @@ var DebeziumSink = connect.Sink{
 	Class: debeziumClass, Version: "1.0", Aliases: []string{"DebeziumJdbcSinkConnector"},
 	Doc:      "Debezium's change events are applied to tables in PostgreSQL, MySQL or MariaDB.",
 	Validate: validateDebezium, Open: openDebezium,
+	Async: true, // a deletion can wait beyond its Put
 	Config: connect.ConfigDef{
 		address, username, password, insertMode, primaryMode, primaryFields, applyDeletes, applyTruncates, unwritableMode, collection, evolution,
 		includeFields, excludeFields, quoteNames, useZone, flushSize, flushRetries, flushDelay, placeholderKey, trimErrors,

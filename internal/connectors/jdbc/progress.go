@@ -41,7 +41,8 @@ type progress struct {
 	table      *target // nil until it is looked up on this connection
 	refused    bool    // the database does not let the sink use it
 	// frozen stops the progress for the rest of a Put. Without it: 1. a record is rejected, 2. a later one is written, 3. the worker crashes
-	// before it has stored the finding or the dead-letter record, 4. both records are skipped.
+	// before it has stored the finding or the dead-letter record, 4. both records are skipped. A deferred deletion would be
+	// skipped likewise, so the progress stays frozen while a record waits.
 	frozen bool
 	// commitDue says that the task has written the first record of a partition that had no offset of its own, and has not committed since.
 	commitDue bool
@@ -103,6 +104,7 @@ func (s *sink) Assigned(ctx context.Context, partitions []connect.TopicPartition
 // Revoked implements connect.Assignee. A row that is ahead of the task stays, because the next task needs it.
 func (s *sink) Revoked(ctx context.Context, partitions []connect.TopicPartition, lost bool) error {
 	s.forgetChanges(partitions)
+	s.forgetWaiting(partitions)
 	for _, tp := range partitions {
 		p := s.progress.partitions[tp]
 		delete(s.progress.partitions, tp)
@@ -125,7 +127,7 @@ func (s *sink) forgetProgress(ctx context.Context, condition string) error {
 
 // withoutWritten completes the records that an earlier task has written, and returns the others.
 func (s *sink) withoutWritten(ctx context.Context, records []connect.SinkRecord) ([]connect.SinkRecord, error) {
-	s.progress.frozen = false
+	s.progress.frozen = s.deferrals.waiting()
 	skips := false
 	for i := range records {
 		m := records[i].Mark

@@ -44,6 +44,8 @@ type row struct {
 	mark         connect.Mark
 	changedKey   string // the value of digits.ChangedKeyHeader
 	checkCascade bool
+	record       *connect.SinkRecord // valid during the call of put
+	blockedBy    *foreignKey         // the last transaction has left the deletion out, because it would cascade
 }
 
 type action uint8

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +40,7 @@ type sink struct {
 	keys       keyRecords
 	collisions collisions
 	progress   progress
+	deferrals  deferrals
 
 	worker  Worker             // zero except in a worker's task
 	rounded map[[2]string]bool // the tables and columns that reportLoss has reported in this call of Put
@@ -115,12 +115,16 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 		return err
 	}
 	s.findIncompleteChanges(records)
-	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
-		if err := s.put(ctx, batch); err != nil {
-			return err
-		}
+	defer s.pauseWaiting()
+	if err := s.putUnlessStalled(ctx, records); err != nil {
+		return err
 	}
-	clear(s.changes)
+	if err := s.retryWaiting(ctx); err != nil {
+		return err
+	}
+	if len(s.deferrals.stalls) == 0 {
+		clear(s.changes)
+	}
 	return nil
 }
 
@@ -171,7 +175,7 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 		}
 		s.noteOrigin(&r, records[i].Value.Value)
 		r.change = s.changes[recordIDOf(records[i].Mark)]
-		r.mark = records[i].Mark
+		r.mark, r.record = records[i].Mark, &records[i]
 		r.changedKey = header(&records[i], digits.ChangedKeyHeader).Str()
 		r.checkCascade = r.action != store && !allowCascades.Get(s.c) && !envelope.LacksCascades(&records[i].Record)
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
@@ -195,8 +199,8 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		}
 	}
 	if err == nil {
-		for _, m := range marks[:count] {
-			s.t.Done(m)
+		for i := range count {
+			s.finish(&rows[i])
 		}
 		s.failures = 0
 		return s.write(ctx, rows[count:], marks[count:])
@@ -219,6 +223,9 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		s.failures = 0
 		if s.skipUnwritable(&rows[0], marks[0], err) {
 			return nil
+		}
+		if err := s.refusalWhileWaiting(&rows[0], err); err != nil {
+			return err
 		}
 		return s.reject(&rows[0], marks[0], fmt.Errorf("%w%s", s.explained(&rows[0], err), s.remedy(&rows[0])))
 	}
@@ -277,6 +284,7 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 	s.round++
 	all := make([]*statement, 0, len(rows))
 	for i := range rows {
+		rows[i].blockedBy = nil
 		if err := s.evolve(ctx, &rows[i], i == 0); err != nil {
 			return err
 		}
@@ -306,7 +314,7 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 	if err != nil {
 		return err
 	}
-	if err = s.commit(ctx, all, notes...); err == nil && notes != nil {
+	if err = s.commit(ctx, all, notes...); err == nil && notes != nil && !s.progress.frozen {
 		s.noteWritten(all)
 	}
 	return err
@@ -321,7 +329,7 @@ func (s *sink) commit(ctx context.Context, all []*statement, notes ...*statement
 		if err := s.sendAll(ctx, all); err != nil || len(all) == 1 && all[0].table.noRollback { // a retry would double that row
 			return err
 		}
-		if len(notes) > 0 {
+		if len(notes) > 0 && !s.progress.frozen { // sendAll may have deferred a deletion
 			if err := s.db.send(ctx, notes); err != nil {
 				return err
 			}
@@ -367,8 +375,16 @@ func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 			return r.change.refusal
 		}
 		if st.cascades != nil {
-			if err := s.checkCascades(ctx, st); err != nil {
+			var err error
+			switch r.blockedBy, err = s.blockingKey(ctx, st); {
+			case err != nil:
 				return err
+			case r.blockedBy != nil && r.action == removeAll:
+				return errBlockedTruncation
+			case r.blockedBy != nil:
+				s.progress.frozen = true
+				first = i + 1
+				continue
 			}
 		}
 		inherits := r.rekeyed && s.modeOf(r) != s.mode

@@ -13,6 +13,7 @@ import (
 var Sink = connect.Sink{
 	Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: "1.0", Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", "PostgresSinkConnector"},
 	Doc: "The fields of records become the columns of tables in PostgreSQL, MySQL or MariaDB.", Validate: validateSink, Open: openSink,
+	Async: true, // a deletion can wait beyond its Put
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		insertMode, batchSize, deleteEnabled, tableName, sinkTypes, keyMode, keyFields, valueFields, stringColumn, nullDefaults,
 		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors, placeholderKey, logicalMode, binaryStrings,

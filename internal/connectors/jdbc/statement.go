@@ -17,7 +17,7 @@ type statement struct {
 	// as an UPDATE, has found no row.
 	awaited bool
 
-	// cascades has the chains of foreign keys by which this DELETE could change rows in other tables of the sink. checkCascades checks them
+	// cascades has the chains of foreign keys by which this DELETE could change rows in other tables of the sink. blockingKey checks them
 	// before the statement is sent.
 	cascades []cascade
 }
