@@ -43,7 +43,12 @@ func (a *api) View(f func(*herder.Configs)) {
 	f(a.herder.Configs)
 }
 
-func (a *api) Do(ctx context.Context, r herder.Request) (herder.Outcome, error) { return a.do(ctx, r) }
+func (a *api) Do(ctx context.Context, r herder.Request) (herder.Outcome, error) {
+	if err := a.noteCreation(ctx, r); err != nil {
+		return herder.Outcome{}, err
+	}
+	return a.do(ctx, r)
+}
 
 func (a *api) Follow(ctx context.Context, out herder.Outcome) (context.Context, context.CancelFunc) {
 	return a.follow(ctx, out)
@@ -91,7 +96,8 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	}
 	hidden := secrets{worker: &w.own}
 	hidden.learn(w.providers, props, expanded)
-	rules := plugin.Rules{ExactlyOnce: keyExactlyOnce.Get(w.settings) == "enabled", Worker: w.props, Overrides: w.overrides, Stored: stored}
+	rules := plugin.Rules{ExactlyOnce: keyExactlyOnce.Get(w.settings) == "enabled", Overrides: w.overrides, Stored: stored,
+		Worker: w.reviewedDefaults(ctx, props["name"], expanded)}
 	if !stored {
 		rules.Providers, rules.Unresolved = w.unknownProviders(props), w.missingProviders(props)
 	}

@@ -37,7 +37,8 @@ func (a *api) storedFindings(connector string) (sentences []string) {
 		props = expanded
 	}
 	var found []connect.Finding
-	if err := recoverPanic(func() error { found = a.plugins.Review(props, a.props); return nil }); err != nil {
+	defaults := a.reviewedDefaults(a.ctx, connector, props)
+	if err := recoverPanic(func() error { found = a.plugins.Review(props, defaults); return nil }); err != nil {
 		sentences = append(sentences, "A plugin cannot check its settings: "+err.Error())
 	}
 	for _, f := range found {

@@ -357,7 +357,8 @@ func (r *run) runOnce(attempt context.Context, end context.CancelCauseFunc) erro
 	}
 	r.attemptCtx = connect.WithFactStore(r.attemptCtx, r.facts(class))
 	if r.unit.Task < 0 {
-		r.w.logFindings(r.w.plugins.Review(props, r.w.props), &r.secrets, "connector", r.unit.Connector)
+		defaults := r.w.reviewedDefaults(r.attemptCtx, r.unit.Connector, props)
+		r.w.logFindings(r.w.plugins.Review(props, defaults), &r.secrets, "connector", r.unit.Connector)
 		return r.connector(class, c)
 	}
 	if err := class.CheckOpen(); err != nil {

@@ -41,7 +41,11 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 	defer spec.Health.Loans.Close()
 	defer r.watch(spec.Health)()
 	defer r.storeLosses(spec.Losses)()
-	steps, err := buildChain(&spec, w.plugins, props, w.props)
+	defaults, err := w.defaultsFor(r.attemptCtx, r.unit.Connector, props, false)
+	if err != nil {
+		return err
+	}
+	steps, err := buildChain(&spec, w.plugins, props, defaults)
 	if errors.Is(err, connect.ErrRetriable) {
 		return err
 	} else if err != nil {

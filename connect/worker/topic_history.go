@@ -38,7 +38,11 @@ func (r *run) topicHistory(props map[string]string) jdbc.History {
 
 func (r *run) readHistory(ctx context.Context, props map[string]string, before connect.Mark, yield func(*connect.SinkRecord) bool) error {
 	spec := task.Spec{Stats: &task.Stats{}, Health: &task.Health{}}
-	steps, err := buildChain(&spec, r.w.plugins, props, r.w.props) // the task's own chain belongs to another goroutine
+	defaults, err := r.w.defaultsFor(ctx, r.unit.Connector, props, false)
+	if err != nil {
+		return err
+	}
+	steps, err := buildChain(&spec, r.w.plugins, props, defaults) // the task's own chain belongs to another goroutine
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,9 @@ type Config struct {
 	CrashFile string
 	// Report sends the worker's findings to its cluster, where `millrace doctor` shows them. Serve always does.
 	Report bool
+	// TypedJSON is for a worker whose default converters write plain JSON, as in `millrace up`. New JDBC and CDC sources then write envelopes
+	// with schemas, and sinks read both forms. A connector's own schemas.enable=false turns that off.
+	TypedJSON bool
 }
 
 // Worker runs connectors.
@@ -265,7 +268,7 @@ func (w *Worker) Create(ctx context.Context, props map[string]string) error {
 	if infos.ErrorCount > 0 {
 		return errors.New(infos.Message())
 	}
-	out, err := w.do(ctx, herder.Request{Op: herder.Put, Connector: name, Props: props})
+	out, err := (&api{w}).Do(ctx, herder.Request{Op: herder.Put, Connector: name, Props: props})
 	if err == nil && out.Status >= 400 {
 		err = errors.New(out.Message)
 	}

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -22,11 +23,11 @@ import (
 var JSON = connect.ConverterClass{
 	Class: "org.apache.kafka.connect.json.JsonConverter", Version: version,
 	Doc:    "JSON, with schemas.enable in an envelope that has the schema.",
-	Config: connect.ConfigDef{schemasEnable, schemasCacheSize, decimalFormat, replaceNull, schemaContent},
+	Config: connect.ConfigDef{schemasEnable, schemasCacheSize, decimalFormat, replaceNull, schemaContent, schemasDetect},
 	New: func(c connect.Config, use connect.Use) (connect.Converter, error) {
 		j := &jsonConverter{
 			use:     use,
-			schemas: schemasEnable.Get(c), cacheSize: schemasCacheSize.Get(c),
+			schemas: schemasEnable.Get(c), detects: schemasDetect.Get(c), cacheSize: schemasCacheSize.Get(c),
 			replaceNull: replaceNull.Get(c) || use == connect.ForKey && !replaceNull.IsSet(c),
 			numeric:     strings.EqualFold(decimalFormat.Get(c), "NUMERIC"),
 		}
@@ -61,12 +62,15 @@ var (
 	schemaContent = connect.Optional("schema.content", "", "A fixed schema for reading records that have no envelope. It does not "+
 		"affect writing.",
 		connect.NullDefault(), connect.Importance("HIGH"), connect.InGroup("Schemas", 2, "MEDIUM", "Schema Content"))
+	schemasDetect = connect.Optional("schemas.detect", false, "Whether a sink with schemas.enable=false reads envelopes too: objects that "+
+		"have only payload and a valid schema. Only Millrace has this key.", connect.Importance("LOW"))
 )
 
 type jsonConverter struct {
 	Losses
 	use                           connect.Use
 	schemas, numeric, replaceNull bool
+	detects                       bool // schemas.detect
 	fixed                         *connect.Schema
 
 	cacheSize int
@@ -118,7 +122,7 @@ func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	if !c.schemas {
+	if !c.schemas && !(c.detects && beginsLikeEnvelope(data)) {
 		return m.parseLazily(data)
 	}
 	if s, payload := c.last.split(data); s != nil && m.Take(footprint.JSON(payload)) {
@@ -130,7 +134,7 @@ func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 	if err := m.take(footprint.JSON(data)); err != nil { // for the members, the schema and the payload
 		return connect.Datum{}, err
 	}
-	if c.fixed != nil {
+	if c.fixed != nil && c.schemas {
 		return c.typed(m, c.fixed, data)
 	}
 	members, err := connect.SplitJSON(data)
@@ -138,6 +142,9 @@ func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 		return connect.Datum{}, err
 	}
 	if len(members) != 2 || members[0].Name == members[1].Name || !envelope(members[0].Name) || !envelope(members[1].Name) {
+		if !c.schemas {
+			return m.parseLazily(data)
+		}
 		return connect.Datum{}, fmt.Errorf(`with schemas.enable a record is an object with "schema" and "payload", and nothing more; %s`, remedy(c.use, data))
 	}
 	schema, payload := members[0].Value, members[1].Value
@@ -145,6 +152,9 @@ func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 		schema, payload = payload, schema
 	}
 	s, err := c.schema(m, schema)
+	if err != nil && !c.schemas && m.Err() == nil {
+		return m.parseLazily(data)
+	}
 	if err != nil {
 		return connect.Datum{}, fmt.Errorf("the schema of the record: %w", err)
 	}
@@ -153,6 +163,14 @@ func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 	}
 	c.last.remember(s, schema)
 	return c.typed(m, s, payload)
+}
+
+// beginsLikeEnvelope spares plain JSON the search for its members.
+func beginsLikeEnvelope(data []byte) bool {
+	const space = " \t\r\n"
+	rest, isObject := bytes.CutPrefix(bytes.TrimLeft(data, space), []byte("{"))
+	rest = bytes.TrimLeft(rest, space)
+	return isObject && (bytes.HasPrefix(rest, []byte(`"schema"`)) || bytes.HasPrefix(rest, []byte(`"payload"`)))
 }
 
 func envelope(name string) bool { return name == "schema" || name == "payload" }

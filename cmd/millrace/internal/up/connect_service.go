@@ -90,7 +90,8 @@ func connectService(all *servicePorts, d *servicePort) func(context.Context) (ho
 		properties["memory.budget.bytes"] = strconv.FormatInt(max(all.memory.Size(), 16<<20), 10)
 		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
-			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json"), Report: true})
+			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json"), Report: true,
+			TypedJSON: true})
 		if err != nil {
 			return nil, err
 		}

@@ -120,7 +120,7 @@ func freeOnLoopback(address string) (string, error) {
 
 func (j *javaWorker) URL() string { return "http://" + j.address }
 
-// properties are those of the other worker, so that a connector writes the same bytes on both.
+// properties are those of the other worker, so that a connector that moves there writes the same bytes.
 func (j *javaWorker) properties(brokers []string) (p config.Properties) {
 	all := upWorkerOn(brokers)
 	all["group.id"] += "-java"
