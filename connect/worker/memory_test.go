@@ -100,7 +100,8 @@ func TestEachPluginHasABoundOnItsMemory(t *testing.T) {
 			t.Errorf("a plugin has the type %T", c)
 		}
 	}
-	tests := testsIn(t, "..", "../../internal/connect", "../../internal/connectors", "../../conformance/connect", "../../conformance/capture")
+	tests := testsIn(t, "..", "../../internal/connect", "../../internal/connectors", "../../internal/values",
+		"../../conformance/connect", "../../conformance/capture")
 	for _, b := range bounds {
 		for class := range strings.FieldsSeq(b.classes) {
 			if !has[class] {
