@@ -17,10 +17,10 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
-// The peers in these tests advertise what release 0.6.0 does.
+// The peers in these tests advertise what release 0.9.0 does.
 const (
-	oldFeature, oldLevel = "millrace.version", 5
-	upgradeAdvice        = "Upgrade all nodes to 0.9.0 first, or stop all nodes"
+	oldFeature, oldLevel = "millrace.version", 7
+	upgradeAdvice        = "Upgrade all nodes to 0.10.0 first, or stop all nodes"
 )
 
 func TestUpgradeRefusesAnOldBroker(t *testing.T) {

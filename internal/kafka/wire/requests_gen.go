@@ -6179,7 +6179,6 @@ type BrokerHeartbeatRequest struct {
 	OfflineLogDirs        []kafka.UUID
 	CordonedLogDirs       []kafka.UUID
 	ObjectStorage         string
-	HandsOver             bool
 	Stamps                []BrokerHeartbeatRequestStamps
 	LogEnds               []BrokerHeartbeatRequestLogEnds
 	Objections            []BrokerHeartbeatRequestObjections
@@ -6216,8 +6215,6 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.CordonedLogDirs = r.uuids(true, allowed)
 		case tag == 20005:
 			m.ObjectStorage = r.String(true)
-		case tag == 20010:
-			m.HandsOver = r.Bool()
 		case tag == 20011:
 			m.Stamps = decodeArray[BrokerHeartbeatRequestStamps](r, version, true, never, 25)
 		case tag == 20012:
@@ -6254,10 +6251,6 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasObjectStorage := m.ObjectStorage != ""
 	if hasObjectStorage {
-		tags++
-	}
-	hasHandsOver := m.HandsOver
-	if hasHandsOver {
 		tags++
 	}
 	hasStamps := len(m.Stamps) > 0
@@ -6301,12 +6294,6 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20005)
 		at := len(dst)
 		dst = appendString(dst, m.ObjectStorage, true)
-		dst = closeTag(dst, at)
-	}
-	if hasHandsOver {
-		dst = openTag(dst, 20010)
-		at := len(dst)
-		dst = appendBool(dst, m.HandsOver)
 		dst = closeTag(dst, at)
 	}
 	if hasStamps {

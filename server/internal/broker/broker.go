@@ -163,7 +163,6 @@ func (b *Broker) live(ctx context.Context) {
 		request, wake := b.lifecycle.next(now)
 		heartbeat, isHeartbeat := request.(*wire.BrokerHeartbeatRequest)
 		if isHeartbeat {
-			_, heartbeat.HandsOver = b.replicas.(Leaders) // a controller of 0.9.0 requests no handover without it
 			b.beforeHeartbeat(heartbeat, now)
 		}
 		logs, reports := b.replicas.(Logs)
@@ -186,9 +185,6 @@ func (b *Broker) live(ctx context.Context) {
 				b.handleHeartbeatResponse(r)
 			}
 			b.handleResponse(response, err)
-			if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && err == nil {
-				b.noteDistrust(heartbeat, r)
-			}
 			continue
 		}
 		if wake.IsZero() {

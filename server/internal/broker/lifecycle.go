@@ -66,8 +66,6 @@ type lifecycle struct {
 	retired   bool  // Unregister was called
 	failure   error // why the broker must stop; set once
 	refusal   error // of the last registration that failed
-	// givesUpEligibility is true while a distrusted broker asks to be fenced, so that it can register again (distrust.go).
-	givesUpEligibility bool
 }
 
 func newLifecycle(registration wire.BrokerRegistrationRequest, c Config, now time.Time) *lifecycle {
@@ -99,7 +97,7 @@ func (l *lifecycle) next(now time.Time) (wire.Message, time.Time) {
 		BrokerID:              l.registration.BrokerID,
 		BrokerEpoch:           l.epoch,
 		CurrentMetadataOffset: l.offset,
-		WantFence:             l.fence || l.givesUpEligibility,
+		WantFence:             l.fence,
 		WantShutDown:          l.leaving,
 		OfflineLogDirs:        slices.Concat(l.offline, l.stalled),
 		CordonedLogDirs:       slices.Clone(l.cordoned),

@@ -265,7 +265,8 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	if changed {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
-	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop, KnowsDistrust: r.Distrusted}
+	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
+	response.KnowsDistrust = r.Distrusted // without it, a distrusted broker of 0.10.0 gives up its eligibility
 	// These steps repair partitions after a disk was, or may have been, restored from an older copy (restored_dirs.go,
 	// restored_metadata.go, distrusted.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image

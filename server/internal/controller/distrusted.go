@@ -6,7 +6,6 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
 // This file implements unclean.shutdown.trust.enable=false. A broker that has crashed with that setting registers as distrusted: its
@@ -31,26 +30,17 @@ func (v *view) isDistrusted(id int32) bool {
 }
 
 // evaluateShutdown reports whether a new incarnation of a broker is distrusted, and returns its registration with the previous broker epoch
-// that then applies. A clean restart does not end the distrust. A broker of the last release cannot take part in a comparison, so its logs
-// count as restored instead.
+// that then applies. A clean restart does not end the distrust.
 func evaluateShutdown(old *metadata.Broker, r wire.BrokerRegistrationRequest) (_ *wire.BrokerRegistrationRequest, distrusted bool) {
-	reportsLogs := slices.ContainsFunc(r.Features, func(f wire.BrokerRegistrationRequestFeatures) bool {
-		return f.Name == metadata.MillraceFeature && f.MaxSupportedVersion >= metadata.LogComparisonLevel
-	})
-	switch {
-	case old == nil || !r.Distrusted && !old.Distrusted:
-		return &r, false
-	case !reportsLogs:
-		r.PreviousBrokerEpoch = replication.UntrustedBrokerEpoch
-	case r.Distrusted:
-		r.PreviousBrokerEpoch = -1 // the broker has sent UntrustedBrokerEpoch only for a controller of the last release
+	if r.Distrusted {
+		r.PreviousBrokerEpoch = -1 // a broker of 0.10.0 sends replication.UntrustedBrokerEpoch with the mark
 	}
-	return &r, reportsLogs
+	return &r, old != nil && (r.Distrusted || old.Distrusted)
 }
 
 // appliedOffset returns the offset of the metadata that the sender of a heartbeat has applied.
 func appliedOffset(r *wire.BrokerHeartbeatRequest) int64 {
-	if r.Distrusted {
+	if r.Distrusted { // only a broker of 0.10.0 sets it
 		return r.DistrustedOffset
 	}
 	return r.CurrentMetadataOffset
@@ -122,9 +112,6 @@ func hasEligibleLog(p *metadata.Partition, logs []logEnd) bool {
 
 // electComparedLogs elects a leader for each partition in a heartbeat that has waited for a comparison, and now has the reports for it.
 func (v *view) electComparedLogs(r *wire.BrokerHeartbeatRequest, response *wire.BrokerHeartbeatResponse) (records []record) {
-	neverReports := func(id int32) bool {
-		return v.isActiveBroker(id) && v.image.Broker(id).Features[metadata.MillraceFeature].Max < metadata.LogComparisonLevel
-	}
 	elected := 0
 	for _, l := range r.LogEnds {
 		at := kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}
@@ -137,20 +124,13 @@ func (v *view) electComparedLogs(r *wire.BrokerHeartbeatRequest, response *wire.
 			continue
 		}
 		winner, certain := compareLogs(p, logs, len(unreported) == 0)
-		if !certain && !slices.ContainsFunc(unreported, neverReports) {
-			continue
-		}
 		c := v.newPartitionChange(at, p)
-		switch {
-		case !certain: // a broker of the last release reports its log only when no replica is eligible
-			c.lost, c.loss = slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !v.isDistrusted(id) }), lostSinceBackup
-		case c.mayLead(winner.broker) && !requestLogStart(at, winner, logs, r.BrokerID, response):
-			c.isr = []int32{winner.broker}
-			c.trust(winner.broker)
-			elected++
-		default:
+		if !certain || !c.mayLead(winner.broker) || requestLogStart(at, winner, logs, r.BrokerID, response) {
 			continue
 		}
+		c.isr = []int32{winner.broker}
+		c.trust(winner.broker)
+		elected++
 		if change, changed := c.record(); changed {
 			records = append(records, change)
 		}

@@ -31,7 +31,10 @@ func newThreeReplicas(t *testing.T, minISR string, elr bool) restores {
 func (k restores) restart(id int32, level int16, clean bool) {
 	r := k.registration(id, 1, "")
 	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: level})
-	r.PreviousBrokerEpoch, r.Distrusted = replication.UntrustedBrokerEpoch, level >= metadata.LogComparisonLevel
+	r.PreviousBrokerEpoch, r.Distrusted = -1, true
+	if level < metadata.OwnLevel {
+		r.PreviousBrokerEpoch = replication.UntrustedBrokerEpoch
+	}
 	if clean {
 		r.PreviousBrokerEpoch, r.Distrusted = k.log.committed.Broker(id).Epoch, false
 	}
@@ -42,7 +45,7 @@ func (k restores) restart(id int32, level int16, clean bool) {
 
 func (k restores) restartAfterCrash(ids ...int32) {
 	for _, id := range ids {
-		k.restart(id, metadata.LogComparisonLevel, false)
+		k.restart(id, metadata.OwnLevel, false)
 	}
 }
 
@@ -70,7 +73,7 @@ func TestADistrustedReplicaWaitsForASecondEligibleOne(t *testing.T) {
 	k.boot()
 	k.elect()
 	k.stop(2)
-	k.restart(2, metadata.LogComparisonLevel, true)
+	k.restart(2, metadata.OwnLevel, true)
 	k.reportEnd(1, 1, 20)
 	k.reportEnd(2, 0, 10)
 	k.expectLeader("after a preferred election, a new controller and a clean restart", kafka.NoNode)
@@ -172,29 +175,17 @@ func TestADistrustedReplicaLeavesTheISROfARunningLeader(t *testing.T) {
 	k.expect("once it is unfenced", "leader=1 isr=[1 3]")
 }
 
-func TestBrokersOfTheLastReleaseStillGetALeader(t *testing.T) {
-	const lastRelease = metadata.LogComparisonLevel - 1
-	t.Run("beside a distrusted broker", func(t *testing.T) {
-		k := newThreeReplicas(t, "2", true)
-		k.stopAll(1, 2, 3)
-		k.restartAfterCrash(3)
-		k.restart(1, lastRelease, false)
-		k.restart(2, lastRelease, false)
-		k.reportEnd(3, 0, 10)
-		k.expect("before the others report", "leader=-1 isr=[] recovering")
-		k.reportEnd(1, 0, 10)
-		k.reportEnd(2, 0, 20)
-		k.reportEnd(3, 0, 10)
-		k.expect("with all reports", "leader=2 isr=[2] recovering")
-	})
-	t.Run("after a rollback of a distrusted broker", func(t *testing.T) {
-		k := newThreeReplicas(t, "1", true)
-		k.stopAll(1, 2, 3)
-		k.restartAfterCrash(3)
-		k.stop(3)
-		k.restart(3, lastRelease, true)
-		k.expect("alone", "leader=-1 isr=[] recovering")
-	})
+func TestADistrustedBrokerOfTheLastReleaseStaysEligible(t *testing.T) {
+	k := newThreeReplicas(t, "2", true)
+	k.stopAll(1, 2, 3)
+	k.restart(3, metadata.MinPeerLevel, false)
+	k.expect("after its registration", "leader=-1 isr=[] elr=[2 3] last=[3]")
+	epoch := k.log.committed.Broker(3).Epoch
+	response, err := k.ask(&wire.BrokerHeartbeatRequest{BrokerID: 3, BrokerEpoch: epoch, CurrentMetadataOffset: -1,
+		Distrusted: true, DistrustedOffset: epoch})
+	if r, ok := response.(*wire.BrokerHeartbeatResponse); !ok || !r.IsCaughtUp || !r.KnowsDistrust {
+		t.Errorf("its heartbeat gets %+v, %v", response, err)
+	}
 }
 
 func TestACrashedReplicaWithoutFsyncIsNotEligible(t *testing.T) {

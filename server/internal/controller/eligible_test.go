@@ -70,7 +70,7 @@ func TestELRCannotBeDisabledWhileAPartitionWaitsForAnEligibleReplica(t *testing.
 	if r := disable(); r.ErrorCode != kafka.InvalidUpdateVersion || !strings.Contains(*r.ErrorMessage, "t-0 has no leader") {
 		t.Errorf("without a leader: %s", show(r))
 	}
-	k.restart(2, metadata.LogComparisonLevel, true)
+	k.restart(2, metadata.OwnLevel, true)
 	k.expectLeader("after the return of an eligible replica", 2)
 	if r := disable(); r.ErrorCode != kafka.None || k.log.committed.Feature(featureELR) != 0 {
 		t.Errorf("with a leader: %s", show(r))

@@ -18,8 +18,8 @@ func checkPeerLevel(level int16) error {
 	if level >= metadata.MinPeerLevel {
 		return nil
 	}
-	return fmt.Errorf("it runs Millrace 0.6.0 or earlier, which cannot be in one cluster with this release (it supports %s %d, and %d is "+
-		"required). Upgrade all nodes to 0.9.0 first, or stop all nodes and then start them with this release; see "+
+	return fmt.Errorf("it runs Millrace 0.9.0 or earlier, which cannot be in one cluster with this release (it supports %s %d, and %d is "+
+		"required). Upgrade all nodes to 0.10.0 first, or stop all nodes and then start them with this release; see "+
 		"docs/start/install.md#upgrades", metadata.MillraceFeature, level, metadata.MinPeerLevel)
 }
 

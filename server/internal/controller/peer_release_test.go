@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-const upgradeAdvice = "Upgrade all nodes to 0.9.0 first, or stop all nodes"
+const upgradeAdvice = "Upgrade all nodes to 0.10.0 first, or stop all nodes"
 
 func TestOnlyPeersFromTheMinimumLevelOnAreAdmitted(t *testing.T) {
 	for level := range int16(metadata.OwnLevel + 2) {
@@ -22,7 +22,7 @@ func TestOnlyPeersFromTheMinimumLevelOnAreAdmitted(t *testing.T) {
 				wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: level})
 		}
 		err, refusal := AdmitController(features), k.c.RefuseOldBroker(registration)
-		if admitted := level >= 7; (err == nil) != admitted || (refusal == nil) != admitted {
+		if admitted := level >= 8; (err == nil) != admitted || (refusal == nil) != admitted {
 			t.Fatalf("at level %d, a controller gets %v, and a broker %v", level, err, refusal)
 		}
 		if err != nil {

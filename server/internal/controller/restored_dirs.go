@@ -45,7 +45,7 @@ type logEnd struct {
 	offset    int64
 	// start is the log start offset, which breaks ties: the log with the lower start has missed a deletion.
 	start int64
-	// canAdvanceStart is true if the replica advances its log start offset when the controller requests it. Release 0.5.0 does not.
+	// canAdvanceStart is true if the replica advances its log start offset when the controller requests it.
 	canAdvanceStart bool
 }
 
@@ -139,8 +139,7 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 	if r.PreviousBrokerEpoch == replication.UntrustedBrokerEpoch {
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
-		v.log.Warn("a broker may have lost records: it has started without its metadata log, or with an earlier release after an "+
-			"unclean shutdown with unclean.shutdown.trust.enable=false. "+
+		v.log.Warn("a broker may have lost records: it has started without its metadata log. "+
 			"Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
 			"now has an empty ISR and ELR, start all brokers that host the partition, so that the replica with the longest log can be "+
 			"elected", "broker", r.BrokerID)
@@ -172,7 +171,7 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 }
 
 // reportedLogs returns the log ends that a partition's replicas have reported, in replica order. unreported are the registered
-// brokers without a report: they are down, their logs are damaged, or they run an earlier release.
+// brokers without a report: they are down, or their logs are damaged.
 func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (logs []logEnd, unreported []int32) {
 	for _, id := range p.Replicas {
 		var end logEnd

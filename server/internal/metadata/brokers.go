@@ -18,10 +18,6 @@ type DirectoryStamp struct {
 	Stamp     int64
 }
 
-// LogComparisonLevel is the level of MillraceFeature with which a broker registers if it reports its log ends for the partitions that
-// wait for a comparison (AwaitsComparison). The level is never finalized.
-const LogComparisonLevel = 8
-
 // AwaitsComparison reports whether a partition has no leader, and an eligible replica on a broker that is distrusted.
 func (i *Image) AwaitsComparison(p *Partition) bool {
 	distrusted := func(id int32) bool {

@@ -18,8 +18,8 @@ const (
 
 // The levels of MillraceFeature that tell the releases apart. They are not finalized.
 const (
-	// MinPeerLevel is the lowest level of a node that may run in one cluster with this one. Releases 0.7.0 to 0.9.0 have it.
-	MinPeerLevel = 7
+	// MinPeerLevel is the lowest level of a node that may run in one cluster with this one. Release 0.10.0 has it.
+	MinPeerLevel = 8
 	// OwnLevel is the level of this release. Each release raises it by one.
 	OwnLevel = 9
 )

@@ -281,7 +281,7 @@ func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakeList) {
 		tiered := p.tiering.Load() != nil
 		m.remove(p, wake)
 		if tiered {
-			m.tiers.Remove(p.tierLocation(p.currentRole()), p.currentRole().epoch, func() bool { return true })
+			m.tiers.Remove(p.tierLocation(p.currentRole()))
 		}
 	}
 	m.topics.remove(t)

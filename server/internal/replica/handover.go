@@ -175,8 +175,8 @@ func (p *Partition) releaseDelayedAcks() {
 }
 
 // handleHandoverResponse handles the controller's result for the AlterPartition request of a handover. The election of the successor
-// is reported as the error NEW_LEADER_ELECTED. No error means that the leader stays, because a controller of an earlier release does
-// not know handovers.
+// is reported as the error NEW_LEADER_ELECTED. No error means that the leader stays, because the successor is not in the ISR that
+// the request names.
 func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,11 +19,14 @@ func settingsOfT(pairs ...string) []wire.Message { return topicRecords("t", idT,
 
 var untieredSettings = []string{"remote.storage.enable", "false", "remote.log.delete.on.disable", "true"}
 
+// nextPeriod is what the controller adds to the settings of a topic that is tiered again.
+var nextPeriod = []string{metadata.TierPeriodKey, "1"}
+
 // tierElsewhere has another broker lead t in an epoch, and copy records to the store.
-func tierElsewhere(t *testing.T, store tier.Store, epoch int32) {
+func tierElsewhere(t *testing.T, store tier.Store, epoch int32, settings ...string) {
 	other := tieredNode(t, vfs.NewMem(), store, nil)
 	defer other.close()
-	other.apply(append(topicRecords("t", idT, 0, tieredSettings...), partitionRecord(idT, 0, epoch, 1))...)
+	other.apply(append(topicRecords("t", idT, 0, slices.Concat(tieredSettings, settings)...), partitionRecord(idT, 0, epoch, 1))...)
 	synctest.Wait()
 	other.fill("t", 0, 20)
 	other.copied("t")
@@ -54,17 +57,18 @@ func TestANewLeaderKeepsTheObjectsOfATopicThatIsTieredAgain(t *testing.T) {
 
 // A leader cannot reach object storage when tiered storage is turned off, and retries the deletion.
 func TestARetriedDeletionOfObjects(t *testing.T) {
+	tieredAgain := slices.Clip(settingsOfT(slices.Concat(nextPeriod, tieredSettings)...))
 	tieredOn := func(nodes ...int32) []wire.Message {
-		return append(settingsOfT(tieredSettings...), partitionRecord(idT, 0, 1, nodes...))
+		return append(tieredAgain, partitionRecord(idT, 0, 1, nodes...))
 	}
 	for name, c := range map[string]struct {
 		then []wire.Message
 		kept bool
 	}{
 		"continues while the topic is not tiered":  {then: []wire.Message{partitionRecord(idT, 0, 1, 2, 1)}},
-		"continues before this leader tiers again": {then: settingsOfT(tieredSettings...)},
-		"ends when another leader tiers again":     {then: tieredOn(2, 1), kept: true},
-		"ends when the replica has moved away":     {then: tieredOn(2), kept: true},
+		"continues before this leader tiers again": {then: tieredAgain},
+		"spares what another leader tiers":         {then: tieredOn(2, 1), kept: true},
+		"spares it if the replica has moved away":  {then: tieredOn(2), kept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -74,9 +78,13 @@ func TestARetriedDeletionOfObjects(t *testing.T) {
 				synctest.Wait()
 				n.apply(c.then...)
 				tierElsewhere(t, store, 0)
+				if c.kept {
+					tierElsewhere(t, store, 1, nextPeriod...)
+				}
 				reachable.Store(true)
 				time.Sleep(2 * time.Minute)
 				check(t, "objects are left", len(storedKeys(t, store)) > 0, c.kept)
+				check(t, "objects of the first period", len(keysWith(t, store, "/0/")), 0)
 			})
 		})
 	}
@@ -88,7 +96,7 @@ func TestADeletionSparesTheObjectsOfALaterLeader(t *testing.T) {
 		n, store, reachable := nodeWithoutItsStore(t)
 		defer n.close()
 		n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 1, 2))...)
-		tierElsewhere(t, store, 1)
+		tierElsewhere(t, store, 1, nextPeriod...)
 		want := len(storedKeys(t, store))
 		reachable.Store(true)
 		time.Sleep(2 * time.Minute)

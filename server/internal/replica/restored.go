@@ -118,10 +118,7 @@ func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 // followers, the objections of replicas to their leader epochs, and the log ends of leaderless replicas. It reads memory only.
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
-	r.Unreachable, r.Distrusted = len(m.UnreachableFrom()) > 0, m.isDistrusted()
-	if r.Distrusted { // a controller of 0.9.0 must not unfence this broker, and elect its replicas (broker/distrust.go)
-		r.CurrentMetadataOffset, r.DistrustedOffset = -1, r.CurrentMetadataOffset
-	}
+	r.Unreachable = len(m.UnreachableFrom()) > 0
 	s := &m.reports
 	s.mu.Lock()
 	for _, key := range sortedKeys(s.objections) {

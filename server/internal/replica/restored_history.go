@@ -84,7 +84,7 @@ func (d *logDir) loadHistory() {
 // RegistrationEpoch returns the previous broker epoch to send in BrokerRegistration. It is replication.UntrustedBrokerEpoch if the
 // controller must not assume that this broker's logs are complete.
 func (m *Manager) RegistrationEpoch() int64 {
-	if m.history.mustRegisterUntrusted || m.RegistersDistrusted() {
+	if m.history.mustRegisterUntrusted {
 		return replication.UntrustedBrokerEpoch
 	}
 	return m.PreviousBrokerEpoch()
@@ -96,20 +96,8 @@ func (m *Manager) RegistersDistrusted() bool {
 	return !m.history.mustRegisterUntrusted && m.broker.DistrustsUncleanStop && m.PreviousBrokerEpoch() < 0
 }
 
-// isDistrusted reports whether the metadata marks this incarnation of the broker as distrusted.
-func (m *Manager) isDistrusted() bool {
-	b := m.image.Load().Broker(m.nodeID)
-	return b != nil && b.Distrusted && b.Epoch == m.brokerEpoch.Load()
-}
-
-// BrokerEpoch returns the epoch for the marker of a clean shutdown. A distrusted broker writes -1, because after a rollback the next
-// controller would take the clean shutdown for proof that its logs are complete.
-func (d *logDir) BrokerEpoch() int64 {
-	if d.manager.isDistrusted() {
-		return -1
-	}
-	return d.manager.brokerEpoch.Load()
-}
+// BrokerEpoch returns the epoch for the marker of a clean shutdown.
+func (d *logDir) BrokerEpoch() int64 { return d.manager.brokerEpoch.Load() }
 
 // watchHistory maintains the marker file of a broker that started without metadata. It renames unregisteredFile to uncomparedFile at
 // once, because it first runs after a metadata image has shown the broker's registration. It removes uncomparedFile when all replicas

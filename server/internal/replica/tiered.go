@@ -85,13 +85,8 @@ func (p *Partition) updateTiering(r *role, changed bool) {
 	case c.Enabled && p.tiering.Load() != nil && len(r.isr) > 1:
 		p.tiering.Load().FollowersChanged()
 	case !c.Enabled && c.DeleteOnDisable && changed:
-		// Tiering was turned off, so the objects are deleted. A controller of an earlier release may turn tiering on again with the
-		// same location in object storage (tier.Era). In this leader epoch, new uploads then wait for the deletion. In any other, the
-		// leader may have uploaded new objects already. So the deletion continues only in this leader epoch, or while tiering is off.
-		s.Remove(p.tierLocation(r), r.epoch, func() bool {
-			now := p.role.Load()
-			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
-		})
+		// Tiering was turned off, so the objects are deleted. If it is turned on again, the new period has another location (tier.Era).
+		s.Remove(p.tierLocation(r))
 	}
 }
 

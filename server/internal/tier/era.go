@@ -83,9 +83,8 @@ func (p *Partition) DeleteEarlierEras(ctx context.Context) error {
 	return nil
 }
 
-// Delete deletes all that the store has of the partition up to this era, loaded or not, for the leader of an epoch. It leaves the era
-// alone if a later leader has stored a segment there: a controller of an earlier release begins no period when it tiers a topic again.
-func (p *Partition) Delete(ctx context.Context, epoch int32) error {
+// Delete deletes all that the store has of the partition up to this era, loaded or not.
+func (p *Partition) Delete(ctx context.Context) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
@@ -95,13 +94,11 @@ func (p *Partition) Delete(ctx context.Context, epoch int32) error {
 	}
 	p.objects = listing{}
 	var keys []string
-	later := false
 	err := p.t.options.Store.List(ctx, p.dir, func(o Object) error {
-		s, suffix, ok := parseKey(p.dir, strings.TrimPrefix(o.Key, p.dir))
-		keys, later = append(keys, o.Key), later || ok && suffix != floorSuffix && s.copied > epoch
+		keys = append(keys, o.Key)
 		return nil
 	})
-	if err == nil && !later {
+	if err == nil {
 		err = p.t.deleteKeys(ctx, keys)
 	}
 	if err != nil {

@@ -27,7 +27,7 @@ func TestADeletionLeavesLaterErasAlone(t *testing.T) {
 			}
 			upload(t, p, l.segment(0, 3, 1))
 		}
-		must(t, tier.Partition(orders, ordersID, deleter).Delete(t.Context(), 1))
+		must(t, tier.Partition(orders, ordersID, deleter).Delete(t.Context()))
 		if left := slices.DeleteFunc(slices.Clone(eras), func(e Era) bool { return loaded(e).Empty() }); !slices.Equal(left, want) {
 			t.Errorf("a deletion in the era %v leaves %v, want %v", deleter, left, want)
 		}

@@ -108,7 +108,7 @@ func TestAFloorOfALaterEpochDoesNotKeepADeletedPartition(t *testing.T) {
 	l.leader = 9
 	p := load(t, open(t, store), l)
 	keepAll(t, p)
-	must(t, p.Delete(t.Context(), 3))
+	must(t, p.Delete(t.Context()))
 	if len(store.objects) > 0 {
 		t.Errorf("%d objects are left", len(store.objects))
 	}

@@ -127,13 +127,6 @@ func (t *Partition) load() {
 	if t.ctx.Err() != nil {
 		return
 	}
-	s.mu.Lock()
-	_, removing := s.removing[t.location]
-	s.mu.Unlock()
-	if removing { // the objects from before tiered storage was turned off are still being deleted
-		s.later(removePause, &s.loads, t.load)
-		return
-	}
 	err := t.firstLoad()
 	if local := (logError{}); errors.As(err, &local) {
 		t.logFailed(local.error)

@@ -71,8 +71,8 @@ type Tiers struct {
 	armed  bool // there is a timer for the next round
 	// loads queues the listings of partitions, which readers wait for, and deletions. copies queues the uploads and the expiry of segments.
 	loads, copies lane
-	// removing are the partitions whose objects are being deleted, each with the latest arguments of Remove.
-	removing map[Location]removal
+	// removing are the partitions whose objects are being deleted.
+	removing map[Location]bool
 
 	fetchWait, offsetsWait atomic.Int64 // the current values of these two settings, which are dynamic
 
@@ -82,7 +82,7 @@ type Tiers struct {
 // New returns the tiered storage of a broker.
 func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{},
-		removing: map[Location]removal{}, loads: lane{limit: loadsAtOnce}, copies: lane{limit: max(1, settings.Copiers)}}
+		removing: map[Location]bool{}, loads: lane{limit: loadsAtOnce}, copies: lane{limit: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.SetWaits(settings)
 	return s
@@ -254,17 +254,11 @@ const (
 	removeTimeout = time.Hour // then tier.Sweep finds what is left of a deleted topic
 )
 
-type removal struct {
-	epoch  int32
-	wanted func() bool
-}
-
-// Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait. It asks wanted,
-// which must not block, before each attempt. epoch is the leader epoch of the caller.
-func (s *Tiers) Remove(key Location, epoch int32, wanted func() bool) {
+// Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait.
+func (s *Tiers) Remove(key Location) {
 	s.mu.Lock()
-	_, known := s.removing[key]
-	s.removing[key] = removal{epoch, wanted}
+	known := s.removing[key]
+	s.removing[key] = true
 	s.mu.Unlock()
 	if known {
 		return
@@ -272,15 +266,7 @@ func (s *Tiers) Remove(key Location, epoch int32, wanted func() bool) {
 	stored, pause, begun := s.tier.Partition(key.Name, key.ID, key.Era), removePause, time.Now()
 	var try func()
 	try = func() {
-		s.mu.Lock()
-		r := s.removing[key]
-		if !r.wanted() {
-			delete(s.removing, key)
-			s.mu.Unlock()
-			return
-		}
-		s.mu.Unlock()
-		err := stored.Delete(s.ctx, r.epoch)
+		err := stored.Delete(s.ctx)
 		if err != nil && time.Since(begun) < removeTimeout {
 			if pause == removePause {
 				// Verdict: harmless.

@@ -38,7 +38,7 @@ var privateTags = map[string][]string{
 	},
 	"the receiver acts as its release always has, and the sender takes no risk on the tag": {
 		"AlterPartition: hands_over handed_over successor",
-		"BrokerHeartbeat: object_storage hands_over stamps log_ends takes_start objections unreachable",
+		"BrokerHeartbeat: object_storage stamps log_ends takes_start objections unreachable",
 		"BrokerRegistration: tailless stamps distrusted",
 		"Envelope: broker_id listener_name ticket_epoch ticket_issued_ms ticket_topics ticket_since_offset ticket_waited_ms",
 		"Fetch: flushed_offset must_flush history_id last_timestamp",

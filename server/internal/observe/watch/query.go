@@ -26,8 +26,6 @@ const (
 	findingsLane peer.Lane = 61
 )
 
-var errEarlierRelease = kafka.UnsupportedVersion.Errorf("the controller runs an earlier release, which has no findings")
-
 // Respond implements api.Findings.
 func (f *Watcher) Respond(ctx context.Context, caller controller.Caller, question int8) []byte {
 	if question == grouplag.Question {
@@ -149,11 +147,7 @@ func (f *Watcher) call(ctx context.Context, id int32, request *wire.DescribeClus
 	if err != nil {
 		return nil, err
 	}
-	switch code := reply.(*wire.EnvelopeResponse).ErrorCode; code {
-	case kafka.None:
-	case kafka.InvalidRequest, kafka.NotController:
-		return nil, errEarlierRelease
-	default:
+	if code := reply.(*wire.EnvelopeResponse).ErrorCode; code != kafka.None {
 		return nil, code
 	}
 	_, body, err := wire.ParseResponseHeader(reply.(*wire.EnvelopeResponse).ResponseData, wire.KeyDescribeCluster, version)

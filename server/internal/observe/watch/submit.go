@@ -36,9 +36,6 @@ func (f *Watcher) Submit(ctx context.Context, caller controller.Caller, via api.
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	response, err := via.Forward(ctx, caller, &wire.DescribeClusterRequest{Submission: submission}, 0)
-	if kafka.CodeOf(err) == kafka.InvalidRequest {
-		return errEarlierRelease
-	}
 	if err != nil {
 		return err
 	}

@@ -122,8 +122,7 @@ func (l *Leader) sourceLeaderMayBeStale(sourceEpoch, localEpoch int32, now time.
 // cleaner of any replica may have removed an earlier value of a key in favor of a record that is now truncated.
 //
 // To empty a log, the leader asks the controller for a new link generation, a number in the metadata that marks all existing logs of
-// the partition as outdated. After a crash, nothing else would inform a replica that is down. The leader truncates all records itself
-// only if the controller is of an earlier release, and has merely raised the leader epoch.
+// the partition as outdated. After a crash, nothing else would inform a replica that is down.
 //
 // A tiered partition is never truncated, because this leader or a former one may be uploading the records to object storage under the
 // current generation.
@@ -146,7 +145,7 @@ func (l *Leader) handleDivergence(common int64, how string, log *Log) Action {
 	if l.fetch.truncating = n; l.config.Compact && common < log.ClientEnd {
 		a.Offset = 0
 	}
-	if a.Offset <= log.Start && !l.needsNewGeneration {
+	if a.Offset <= log.Start {
 		a.Step = StepSaveRecords
 	}
 	return l.shorten(a)

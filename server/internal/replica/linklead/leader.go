@@ -154,11 +154,10 @@ func (l *Leader) Evaluate(attempt Attempt, log Log, isrWithinLog, hasOpenTxn boo
 		return l.stopAndRetry(WaitsFor("open transactions have to end"))
 	case state == metadata.LinkBecomingReadOnly:
 		return l.reportDoneIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
-	case l.truncatedInEpoch == l.role.Epoch, l.needsNewGeneration && l.config.Stored.Generation != 0:
+	case l.truncatedInEpoch == l.role.Epoch, l.needsNewGeneration:
 		// This leader has truncated its log, or needs all replicas emptied. A new leader epoch makes consumers check whether the
 		// records that they have read still exist. A replica that is down may be unable to tell from the epochs that all its records
-		// must be removed, so that needs a new link generation. If the metadata has no generation, the controller may only raise the
-		// leader epoch, so a new generation is not requested again after that.
+		// must be removed, so that needs a new link generation.
 		return l.withAttempt(Action{Step: StepAlterPartition, Request: Request{Raise: l.role.Epoch + 1, Restart: l.needsNewGeneration}})
 	case l.epochToRequest > 0:
 		return l.withAttempt(Action{Step: StepAlterPartition, Request: Request{Raise: l.epochToRequest}})

@@ -155,15 +155,6 @@ func TestACutAsksForAnEpochAndAnEmptiedLogForAGeneration(t *testing.T) {
 	}
 }
 
-func TestTheLeaderCutsAllRecordsIfTheControllerOnlyRaisesTheEpoch(t *testing.T) {
-	config, other := Config{TruncateLimit: 10}, SourceLog{Epoch: 3, High: 20, Compared: true}
-	l := leading(copying, config)
-	l.Done(l.want(t, "first", l.Found(l.attempt, other, ten, Tail{}, now), "save, waiting"), ten)
-	l.ApplyRole(Role{Epoch: 64, State: metadata.LinkCopying, Link: "eu"}, config)
-	l.want(t, "in the new epoch", l.Evaluate(l.attempt, ten, true, false), "look up, diverged 10")
-	l.want(t, "again", l.Found(l.attempt, other, ten, Tail{}, now), "cut 0, diverged 10")
-}
-
 func TestFetched(t *testing.T) {
 	seam := answer(9, 2, "a", 9).First
 	flipped := answer(9, 2, "a", 10)

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replication"
 	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -228,8 +229,11 @@ func (n *node) beat() {
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
 		r.Features = append(r.Features,
-			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.LogComparisonLevel})
-		r.Distrusted = n.m.RegistersDistrusted() && w.Bug != ElectsLatestEpoch
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.OwnLevel})
+		r.Distrusted = n.m.RegistersDistrusted()
+		if r.Distrusted && w.Bug == ElectsLatestEpoch {
+			r.Distrusted, r.PreviousBrokerEpoch = false, replication.UntrustedBrokerEpoch
+		}
 		r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](n.m.Stamps())
 		response, err := w.head.call(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {
@@ -241,7 +245,7 @@ func (n *node) beat() {
 		return
 	}
 	r := &wire.BrokerHeartbeatRequest{BrokerID: n.id, BrokerEpoch: n.epoch, CurrentMetadataOffset: -1, OfflineLogDirs: n.offline}
-	r.HandsOver, r.WantShutDown = n.handsOver(), n.leaving
+	r.WantShutDown = n.leaving
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}

@@ -107,8 +107,7 @@ func (n *node) retier() {
 	w := n.w
 	location := tiering.Location{Name: partition, ID: topicID, Era: tier.Era{Period: w.period}}
 	if !w.tiered {
-		epoch := w.epoch
-		n.tiers.Remove(location, epoch, func() bool { return n.paused || n == w.leader && epoch == w.epoch || !w.tiered })
+		n.tiers.Remove(location)
 		return
 	}
 	n.lead = n.tiers.Lead(n, location, n.log, w.epoch)
