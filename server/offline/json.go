@@ -58,6 +58,7 @@ func (w *jsonWriter) fields(structure string, fields []*definitions.Field, v ref
 // hiddenTags are the private tags that every cluster has. Programs that read this output of Kafka's tools do not know them.
 var hiddenTags = map[string]bool{
 	"topic_stamp": true, "stamps": true, "born": true, "electors": true, "epoch_starts": true, "last_producer_epoch": true,
+	"crashed": true, "trusted": true,
 }
 
 // shownBehind maps each tagged field that Kafka shows among the regular fields to the field that it follows. On the wire, and in our schemas,

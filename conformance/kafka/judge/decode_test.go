@@ -56,7 +56,7 @@ func tame(random *definitions.Random, m wire.Message) {
 	case *wire.PartitionRecord:
 		m.Link, m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered = 0, 0, 0, 0, false, false
 	case *wire.RegisterBrokerRecord:
-		m.Distrusted = false
+		m.Distrusted, m.Crashed = false, false
 	case *wire.BrokerRegistrationChangeRecord:
 		m.Trusted = false
 	case *wire.OffsetCommitValue:

@@ -1591,6 +1591,7 @@ type RegisterBrokerRecord struct {
 	CordonedLogDirs      []kafka.UUID
 	Stamps               []RegisterBrokerRecordStamps
 	Distrusted           bool
+	Crashed              bool
 }
 
 func NewRegisterBrokerRecord() *RegisterBrokerRecord {
@@ -1631,6 +1632,8 @@ func (m *RegisterBrokerRecord) Decode(r *Reader, version int16) {
 			m.Stamps = decodeArray[RegisterBrokerRecordStamps](r, version, true, never, 25)
 		case tag == 20001:
 			m.Distrusted = r.Bool()
+		case tag == 20002:
+			m.Crashed = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -1675,6 +1678,10 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasDistrusted {
 		tags++
 	}
+	hasCrashed := m.Crashed
+	if hasCrashed {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLogDirs {
 		dst = openTag(dst, 0)
@@ -1701,6 +1708,12 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20001)
 		at := len(dst)
 		dst = appendBool(dst, m.Distrusted)
+		dst = closeTag(dst, at)
+	}
+	if hasCrashed {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendBool(dst, m.Crashed)
 		dst = closeTag(dst, at)
 	}
 	return dst

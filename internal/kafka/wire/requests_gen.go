@@ -6185,6 +6185,7 @@ type BrokerHeartbeatRequest struct {
 	Unreachable           bool
 	Distrusted            bool
 	DistrustedOffset      int64
+	WitnessLogs           []BrokerHeartbeatRequestWitnessLogs
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -6227,6 +6228,8 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.Distrusted = r.Bool()
 		case tag == 20017:
 			m.DistrustedOffset = r.Int64()
+		case tag == 20018:
+			m.WitnessLogs = decodeArray[BrokerHeartbeatRequestWitnessLogs](r, version, true, never, 47)
 		default:
 			r.skipTag()
 		}
@@ -6275,6 +6278,10 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasDistrustedOffset := m.DistrustedOffset != 0
 	if hasDistrustedOffset {
+		tags++
+	}
+	hasWitnessLogs := len(m.WitnessLogs) > 0
+	if hasWitnessLogs {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -6339,6 +6346,15 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20017)
 		at := len(dst)
 		dst = appendInt64(dst, m.DistrustedOffset)
+		dst = closeTag(dst, at)
+	}
+	if hasWitnessLogs {
+		dst = openTag(dst, 20018)
+		at := len(dst)
+		dst = appendArrayLen(dst, len(m.WitnessLogs), true, false)
+		for i := range m.WitnessLogs {
+			dst = m.WitnessLogs[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -6436,6 +6452,43 @@ func (m *BrokerHeartbeatRequestObjections) appendTo(dst []byte, version int16) [
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	dst = appendInt32(dst, m.LastEpoch)
+	dst = append(dst, 0)
+	return dst
+}
+
+// BrokerHeartbeatRequestWitnessLogs is witness_logs of BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestWitnessLogs struct {
+	TopicID        kafka.UUID
+	PartitionIndex int32
+	LeaderEpoch    int32
+	LastEpoch      int32
+	StartOffset    int64
+	EndOffset      int64
+	TakesStart     bool
+	Damaged        bool
+}
+
+func (m *BrokerHeartbeatRequestWitnessLogs) decode(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderEpoch = r.Int32()
+	m.LastEpoch = r.Int32()
+	m.StartOffset = r.Int64()
+	m.EndOffset = r.Int64()
+	m.TakesStart = r.Bool()
+	m.Damaged = r.Bool()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestWitnessLogs) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.PartitionIndex)
+	dst = appendInt32(dst, m.LeaderEpoch)
+	dst = appendInt32(dst, m.LastEpoch)
+	dst = appendInt64(dst, m.StartOffset)
+	dst = appendInt64(dst, m.EndOffset)
+	dst = appendBool(dst, m.TakesStart)
+	dst = appendBool(dst, m.Damaged)
 	dst = append(dst, 0)
 	return dst
 }

@@ -7894,18 +7894,19 @@ func (m *BrokerRegistrationResponse) AppendTo(dst []byte, version int16) []byte 
 
 // BrokerHeartbeatResponse is a response of API key 63, versions 0-2.
 type BrokerHeartbeatResponse struct {
-	ThrottleTimeMs int32
-	ErrorCode      kafka.ErrorCode
-	IsCaughtUp     bool
-	IsFenced       bool
-	ShouldShutDown bool
-	Leases         bool
-	LeaseMs        int32
-	WantsLoad      bool
-	HandOvers      []BrokerHeartbeatResponseHandOvers
-	LogStarts      []BrokerHeartbeatResponseLogStarts
-	Probe          []int32
-	KnowsDistrust  bool
+	ThrottleTimeMs  int32
+	ErrorCode       kafka.ErrorCode
+	IsCaughtUp      bool
+	IsFenced        bool
+	ShouldShutDown  bool
+	Leases          bool
+	LeaseMs         int32
+	WantsLoad       bool
+	HandOvers       []BrokerHeartbeatResponseHandOvers
+	LogStarts       []BrokerHeartbeatResponseLogStarts
+	Probe           []int32
+	KnowsDistrust   bool
+	TookWitnessLogs bool
 }
 
 func NewBrokerHeartbeatResponse() *BrokerHeartbeatResponse {
@@ -7944,6 +7945,8 @@ func (m *BrokerHeartbeatResponse) Decode(r *Reader, version int16) {
 			m.Probe = r.int32s(true, never)
 		case tag == 20016:
 			m.KnowsDistrust = r.Bool()
+		case tag == 20018:
+			m.TookWitnessLogs = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -7984,6 +7987,10 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasKnowsDistrust := m.KnowsDistrust
 	if hasKnowsDistrust {
+		tags++
+	}
+	hasTookWitnessLogs := m.TookWitnessLogs
+	if hasTookWitnessLogs {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -8033,6 +8040,12 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20016)
 		at := len(dst)
 		dst = appendBool(dst, m.KnowsDistrust)
+		dst = closeTag(dst, at)
+	}
+	if hasTookWitnessLogs {
+		dst = openTag(dst, 20018)
+		at := len(dst)
+		dst = appendBool(dst, m.TookWitnessLogs)
 		dst = closeTag(dst, at)
 	}
 	return dst

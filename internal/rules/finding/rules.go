@@ -61,6 +61,8 @@ type PartitionView struct {
 	MinInSync         int
 	// Uncompared are the running eligible replicas of a partition that has no leader until their logs are compared with others.
 	Uncompared []int32
+	// Distrusted is true if an eligible replica has crashed with unclean.shutdown.trust.enable=false, so that not every witness suffices.
+	Distrusted bool
 }
 
 // BalancerView says what blocks the balancer.
@@ -164,6 +166,11 @@ func (j *evaluation) comparisonChoices(p PartitionView) string {
 	eligible := brokers(p.Uncompared)
 	cause := "the log on " + eligible + " may be restored, after a crash with unclean.shutdown.trust.enable=false"
 	elect := fmt.Sprintf("`millrace kafka-leader-election --election-type unclean --topic %s --partition %d`", p.Topic, p.Partition)
+	if !p.Distrusted {
+		others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == p.Uncompared[0] })
+		return fmt.Sprintf("%s has crashed, and leads when a second replica has reported its log. Start one of %s. If that is impossible, "+
+			"%s elects it, which loses no record unless its disk was restored from a snapshot", brokers(p.Uncompared[:1]), brokers(others), elect)
+	}
 	if down := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !j.nodes[id].Down }); len(down) > 0 {
 		return fmt.Sprintf("%s. Start %s, so that the logs can be compared. If that is impossible, %s accepts that log", cause, brokers(down), elect)
 	}

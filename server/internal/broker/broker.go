@@ -182,7 +182,7 @@ func (b *Broker) live(ctx context.Context) {
 				b.afterHeartbeat(heartbeat, now, response, offset, err)
 			}
 			if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && err == nil {
-				b.handleHeartbeatResponse(r)
+				b.handleHeartbeatResponse(heartbeat, r)
 			}
 			b.handleResponse(response, err)
 			continue

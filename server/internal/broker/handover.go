@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
@@ -27,7 +28,7 @@ const (
 )
 
 // handleHeartbeatResponse does what the response to a heartbeat asks for.
-func (b *Broker) handleHeartbeatResponse(r *wire.BrokerHeartbeatResponse) {
+func (b *Broker) handleHeartbeatResponse(heartbeat *wire.BrokerHeartbeatRequest, r *wire.BrokerHeartbeatResponse) {
 	b.reportIfDue(r.WantsLoad)
 	if leaders, ok := b.replicas.(Leaders); ok && b.Image() != nil {
 		leaders.HandOver(r.HandOvers)
@@ -35,6 +36,9 @@ func (b *Broker) handleHeartbeatResponse(r *wire.BrokerHeartbeatResponse) {
 	}
 	if logs, ok := b.replicas.(Logs); ok && b.Image() != nil {
 		logs.TakeStarts(r.LogStarts)
+		if len(heartbeat.WitnessLogs) > 0 && r.ErrorCode == kafka.None && !r.TookWitnessLogs {
+			logs.PromptElections(heartbeat.WitnessLogs)
+		}
 	}
 }
 

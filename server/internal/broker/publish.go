@@ -73,6 +73,8 @@ type Logs interface {
 	FillHeartbeat(*wire.BrokerHeartbeatRequest)
 	// TakeStarts begins to advance the log start offsets that the response to a heartbeat asks for.
 	TakeStarts([]wire.BrokerHeartbeatResponseLogStarts)
+	// PromptElections takes the log ends of a heartbeat that a controller of 0.10.0 has ignored.
+	PromptElections([]wire.BrokerHeartbeatRequestWitnessLogs)
 }
 
 var _ Logs = (*replica.Manager)(nil)

@@ -153,6 +153,7 @@ func (w *Watch) View(status quorum.Status, minInSync func(*metadata.Image, strin
 			view.Partitions = append(view.Partitions, finding.PartitionView{
 				Topic: t.Name, Partition: int32(i), Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR,
 				Moving: slices.Concat(p.Adding, p.Removing), Adding: len(p.Adding), MinInSync: minISR, Uncompared: uncompared(image, p),
+				Distrusted: image.AwaitsComparison(p),
 			})
 			nodes.addUnregistered(p.Replicas)
 		}
@@ -225,11 +226,12 @@ func (nodes nodeSet) addQuorum(status quorum.Status, now time.Time) {
 
 // uncompared returns the running eligible replicas of a partition that waits for a comparison of logs.
 func uncompared(image *metadata.Image, p *metadata.Partition) []int32 {
-	if !image.AwaitsComparison(p) {
+	if p.Leader != kafka.NoNode || len(p.Replicas) < 2 {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(id int32) bool {
 		b := image.Broker(id)
-		return b == nil || b.Fenced || !b.Distrusted
+		dir, _ := p.Directory(id)
+		return b == nil || b.Fenced || !b.Distrusted && (!b.Crashed || len(p.Replicas) < 3 || !slices.Contains(b.LogDirs, dir))
 	})
 }

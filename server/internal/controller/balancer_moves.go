@@ -65,7 +65,7 @@ func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafk
 	}
 	current, mayLead := assignmentOf(p), v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode)
 	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.electionRules(t.Name).minISR, elrEnabled: v.elrEnabled(),
-		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResortRank, witness: v.requiredWitness}
 	requested := false
 	switch move.Kind {
 	case balance.Reassign:

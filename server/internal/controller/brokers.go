@@ -43,7 +43,7 @@ const (
 //     may lack its tail, as it may after a change of the topic's durability.
 //
 // A replica whose log directory is missing loses its membership. So does one whose directory was restored from an older copy
-// (restored_dirs.go), unless it is the only replica of its partition. distrusted.go describes unclean.shutdown.trust.enable=false.
+// (restored_dirs.go), unless it is the only replica of its partition. After a crash, it may need a witness (distrusted.go).
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
 	fail := func(err error) (decision, error) {
 		// Verdict: harmless.
@@ -93,10 +93,11 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		// and its state.
 		registration.BrokerEpoch, registration.Fenced, registration.InControlledShutdown = old.Epoch, old.Fenced, old.InControlledShutdown
 		registration.Stamps = metadata.ConvertStamps[wire.RegisterBrokerRecordStamps](old.Stamps)
-		registration.Distrusted = old.Distrusted
+		registration.Distrusted, registration.Crashed = old.Distrusted, old.Crashed
 		records = v.directoriesReturned(old, r.LogDirs)
 	default: // includes a broker that was unregistered: its replicas are still assigned, and it may return with other disks
 		r, registration.Distrusted = evaluateShutdown(old, *r)
+		registration.Crashed = v.marksAsCrashed(old, r)
 		records = v.endIncarnation(old, r)
 	}
 	if old == nil || old.Incarnation != r.IncarnationID {
@@ -205,6 +206,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	}
 	b := v.image.Broker(r.BrokerID)
 	v.sessions.storeLogReports(r)
+	v.storeWitnessLogs(r)
 	caughtUp := appliedOffset(r) >= b.Epoch
 	fenced, leaving, mayStop := b.Fenced, b.InControlledShutdown, false
 	var records []record
@@ -267,8 +269,9 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	}
 	response := &wire.BrokerHeartbeatResponse{IsCaughtUp: caughtUp, IsFenced: fenced, ShouldShutDown: mayStop}
 	response.KnowsDistrust = r.Distrusted // without it, a distrusted broker of 0.10.0 gives up its eligibility
+	response.TookWitnessLogs = len(r.WitnessLogs) > 0
 	// These steps repair partitions after a disk was, or may have been, restored from an older copy (restored_dirs.go,
-	// restored_metadata.go, distrusted.go).
+	// restored_metadata.go, witness.go).
 	if len(records) == 0 && !fenced { // a second change of the same partition cannot be computed from the same image
 		records = slices.Concat(v.replaceIncompleteLeaders(r), v.raiseLeaderEpochs(r), v.electLongestLogs(r, response),
 			v.electComparedLogs(r, response))
@@ -338,7 +341,7 @@ func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record
 		}
 		c.mayLead = v.mayLeadAssuming(c.Partition, kafka.NoNode, b.ID)
 		c.bumpEpoch = c.Leader == b.ID
-		if c.needsComparison(b.ID) && slices.Contains(c.ISR, b.ID) {
+		if c.isDistrusted(b.ID) && c.Leader != kafka.NoNode && slices.Contains(c.ISR, b.ID) {
 			c.isr = notNil(without(slices.Clone(c.ISR), b.ID))
 		}
 		return c.Leader == kafka.NoNode || c.bumpEpoch || c.isr != nil
@@ -360,7 +363,7 @@ func (v *view) changePartitionsOf(broker int32, prepare func(c *partitionChange,
 			rules = v.electionRules(topic.Name)
 		}
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
-			minISR: rules.minISR, elrEnabled: elr, version: version, recovery: -1, lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+			minISR: rules.minISR, elrEnabled: elr, version: version, recovery: -1, lastResort: v.lastResortRank, witness: v.requiredWitness}
 		if rules.unclean {
 			// electsAddingReplicas is a deliberate bug that only builds with the tag "planted" have, to test that the simulator
 			// finds it.
@@ -442,6 +445,8 @@ type sessions map[int32]*session
 // session is what the active controller knows from the heartbeats of one broker.
 type session struct {
 	hadHeartbeat bool // false while a session that was inherited from the previous controller has had no heartbeat
+	// firstHeardAt is when the first heartbeat arrived. The reports of a broker that has just started follow it (witness.go).
+	firstHeardAt time.Time
 	// newProcessWaiting is true if a new process of the broker is waiting to register until this session expires.
 	newProcessWaiting bool
 	// colocated is true if the broker runs in the controller's own process and has sent the controller a heartbeat. Such a session
@@ -466,6 +471,8 @@ type session struct {
 	// (restored_dirs.go).
 	stamps  []metadata.DirectoryStamp
 	logEnds map[kafka.TopicIDPartition]logEnd
+	// witnessLogs are the log ends of the other leaderless partitions, which arrive in pages (witness.go).
+	witnessLogs map[kafka.TopicIDPartition]logEnd
 }
 
 // newSessions gives every unfenced broker a fresh session. A controller calls it when it becomes active.
@@ -488,6 +495,8 @@ func (s sessions) recordHeartbeat(id int32, now time.Time) *session {
 	}
 	if e.hadHeartbeat {
 		e.heartbeatInterval = max(now.Sub(e.lastContact), e.heartbeatInterval/2)
+	} else {
+		e.firstHeardAt = now
 	}
 	e.hadHeartbeat, e.newProcessWaiting, e.lastContact, e.earlyDeadline = true, false, now, time.Time{}
 	e.extension = 0

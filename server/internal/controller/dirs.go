@@ -58,7 +58,7 @@ func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadat
 	}
 	directories[slices.Index(p.Replicas, broker)] = dir
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: rules.minISR, elrEnabled: v.elrEnabled(), version: max(1, v.partitionVersion()),
-		directories: directories, recovery: -1, lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+		directories: directories, recovery: -1, lastResort: v.lastResortRank, witness: v.requiredWitness}
 	here, mayLead := v.isActiveBroker(broker) && v.isDirOnline(broker, dir), v.mayLeadAssuming(p, broker, kafka.NoNode)
 	c.mayLead = func(id int32) bool { return id == broker && here || mayLead(id) }
 	if dir == kafka.LostDirectory && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(other int32) bool { return other != broker }) {

@@ -82,14 +82,15 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.electionRules(name).minISR, elrEnabled: v.elrEnabled(),
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+		lastResort: v.lastResortRank, witness: v.requiredWitness}
 	if kind == electionUnclean {
 		c.election, c.mayElectAdding = electUnclean, true // the operator has given up on the replicas that are down
+		c.forgoAnyWitness()
 		logs, unreported := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
 		switch {
 		case len(logs) == 0 || slices.ContainsFunc(unreported, c.mayLead): // a live replica that has not reported may have a longer log
 		case hasEligibleLog(p, logs):
-			winner, _ := compareLogs(p, logs, false)
+			winner, _ := compareLogs(p, logs, eligibleWitness, false)
 			c.longestLogReplica = []int32{winner.broker}
 		default:
 			c.longestLogReplica = []int32{longestLog(logs).broker}

@@ -14,7 +14,7 @@ import (
 // may turn out to be damaged.
 func TestAnElectionOfAnEligibleReplicaKeepsTheISREligible(t *testing.T) {
 	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{2}, Leader: kafka.NoNode, LeaderEpoch: 4, ReassignmentAndELR: &metadata.ReassignmentAndELR{ELR: []int32{3}}}
-	c := partitionChange{Partition: p, distrusted: noBroker, minISR: 2, elrEnabled: true, version: 1, recovery: -1, mayLead: func(id int32) bool { return id == 3 }}
+	c := partitionChange{Partition: p, witness: needsNoWitness, minISR: 2, elrEnabled: true, version: 1, recovery: -1, mayLead: func(id int32) bool { return id == 3 }}
 	r, _ := c.record()
 	change := r.message.(*wire.PartitionChangeRecord)
 	if change.Leader != 3 || !slices.Equal(change.Isr, []int32{3}) || !slices.Equal(change.EligibleLeaderReplicas, []int32{2}) {
@@ -25,7 +25,7 @@ func TestAnElectionOfAnEligibleReplicaKeepsTheISREligible(t *testing.T) {
 // The log of an unclean leader is the partition's from then on. A replica that was eligible before may lack its records.
 func TestAnUncleanElectionLeavesNoReplicaEligible(t *testing.T) {
 	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, Leader: kafka.NoNode, ReassignmentAndELR: &metadata.ReassignmentAndELR{ELR: []int32{2}}}
-	c := partitionChange{Partition: p, distrusted: noBroker, minISR: 2, elrEnabled: true, version: 1, recovery: -1, election: electUnclean,
+	c := partitionChange{Partition: p, witness: needsNoWitness, minISR: 2, elrEnabled: true, version: 1, recovery: -1, election: electUnclean,
 		mayLead: func(id int32) bool { return id == 3 }}
 	r, _ := c.record()
 	change := r.message.(*wire.PartitionChangeRecord)
@@ -48,7 +48,7 @@ func TestAMoveOfOneReplicaLeavesNoStaleCopyToElect(t *testing.T) {
 	} {
 		c.state.Adding, c.state.Removing = []int32{2, 3}, []int32{1, 3}
 		p := &metadata.Partition{Replicas: []int32{2, 1, 3}, Leader: kafka.NoNode, ReassignmentAndELR: &c.state}
-		change := partitionChange{Partition: p, distrusted: noBroker, minISR: 1, elrEnabled: true, election: electUnclean, mayElectAdding: c.byOperator,
+		change := partitionChange{Partition: p, witness: needsNoWitness, minISR: 1, elrEnabled: true, election: electUnclean, mayElectAdding: c.byOperator,
 			mayLead: func(id int32) bool { return id == 1 }}
 		if leader, _, _ := change.elect(assignmentOf(p), nil, p.ELR); leader != c.leader {
 			t.Errorf("%s: the leader is %d, want %d", name, leader, c.leader)
@@ -77,4 +77,4 @@ func TestELRCannotBeDisabledWhileAPartitionWaitsForAnEligibleReplica(t *testing.
 	}
 }
 
-func noBroker(int32) bool { return false }
+func needsNoWitness(*partitionChange, int32) witnessRule { return noWitness }

@@ -109,7 +109,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elrEnabled: v.elrEnabled(),
 		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, directoryFor: v.dirForNewReplica,
-		leaderHandsOver: from.HandsOver, lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+		leaderHandsOver: from.HandsOver, lastResort: v.lastResortRank, witness: v.requiredWitness}
 	if r.HandedOver {
 		c.election, c.successor = electSuccessor, r.Successor
 	}

@@ -47,8 +47,10 @@ const (
 //
 //  1. The current leader, if it is in the wanted ISR and may lead.
 //  2. The first replica in the ISR.
-//  3. The first replica in the ELR, which then becomes the only member of the ISR. A distrusted one waits (distrusted.go).
+//  3. The first replica in the ELR, which then becomes the only member of the ISR.
 //  4. The last known leader if the ISR and ELR are empty, or with electUnclean any live replica. Both begin an unclean recovery.
+//
+// In steps 2 and 3, a replica whose broker has crashed may have to wait for a witness (witness.go).
 //
 // A replica that a reassignment is adding may have copied almost nothing, and its election would delete the records of the others. So
 // it is elected uncleanly only if mayElectAdding is set.
@@ -68,8 +70,8 @@ type partitionChange struct {
 	mayLead func(broker int32) bool
 	// lastResort ranks the brokers that should lead only if no other can, such as demoted ones; see view.lastResortRank.
 	lastResort func(broker int32) resortRank
-	// distrusted reports whether a broker has crashed with unclean.shutdown.trust.enable=false; see view.isDistrusted.
-	distrusted func(broker int32) bool
+	// witness says what the election of a replica needs, if its broker has crashed; see view.requiredWitness.
+	witness    func(c *partitionChange, broker int32) witnessRule
 	minISR     int
 	elrEnabled bool
 	version    int16
@@ -114,8 +116,11 @@ func (c *partitionChange) record() (record, bool) {
 		isr = slices.Clone(c.isr)
 	}
 	isr = without(isr, c.lost...)
-	if c.Leader == kafka.NoNode { // no leader has checked these members, so they must not share the ISR with the next one
-		isr = slices.DeleteFunc(isr, c.needsComparison)
+	var withDistrusted []int32
+	if c.Leader == kafka.NoNode && slices.ContainsFunc(isr, c.isDistrusted) {
+		// No leader has checked these members, so they must not share the ISR with the next one.
+		withDistrusted = slices.Clone(isr)
+		isr = slices.DeleteFunc(isr, c.isDistrusted)
 	}
 	to := c.assignment
 	if to == nil {
@@ -160,6 +165,9 @@ func (c *partitionChange) record() (record, bool) {
 				elr = nil
 			}
 		}
+	}
+	if leader == kafka.NoNode && !c.elrEnabled && withDistrusted != nil {
+		isr = to.filterAssigned(withDistrusted) // without ELR, only the ISR can keep them eligible until the election
 	}
 	if len(isr) == 0 && !c.elrEnabled {
 		isr = to.filterAssigned(c.ISR) // without ELR the last members stay in the ISR, to record which replicas may be elected
@@ -222,7 +230,9 @@ func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int3
 // isr, and unclean whether its election may lose committed records.
 func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32, fromISR, unclean bool) {
 	replicas := to.replicas
-	good := func(r int32) bool { return slices.Contains(isr, r) && c.mayLead(r) }
+	good := func(r int32) bool {
+		return slices.Contains(isr, r) && c.mayLead(r) && (c.Leader != kafka.NoNode || !c.needsComparison(r))
+	}
 	if c.election == electPreferred && len(replicas) > 0 && good(replicas[0]) {
 		return replicas[0], true, false
 	}
@@ -231,6 +241,12 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	}
 	if c.Leader != kafka.NoNode && good(c.Leader) {
 		return c.Leader, true, false
+	}
+	if r := c.crashedCandidate(isr, elr); r != kafka.NoNode {
+		if c.needsComparison(r) {
+			return kafka.NoNode, false, false
+		}
+		return r, slices.Contains(isr, r), false
 	}
 	if r := firstChoice(replicas, good, c.lastResort); r != kafka.NoNode {
 		return r, true, false

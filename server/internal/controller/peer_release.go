@@ -23,6 +23,16 @@ func checkPeerLevel(level int16) error {
 		"docs/start/install.md#upgrades", metadata.MillraceFeature, level, metadata.MinPeerLevel)
 }
 
+// registeredLevel returns the highest level of metadata.MillraceFeature that a registering broker supports.
+func registeredLevel(r *wire.BrokerRegistrationRequest) int16 {
+	for _, f := range r.Features {
+		if f.Name == metadata.MillraceFeature {
+			return f.MaxSupportedVersion
+		}
+	}
+	return 0
+}
+
 // AdmitController is peer.Options.Admit for the connections to controllers.
 func AdmitController(features []wire.ApiVersionsResponseSupportedFeatures) error {
 	for _, f := range features {
@@ -45,13 +55,7 @@ func (c *Controller) RefuseOldBroker(request wire.Message) wire.Message {
 	}
 	switch r := request.(type) {
 	case *wire.BrokerRegistrationRequest:
-		var level int16
-		for _, f := range r.Features {
-			if f.Name == metadata.MillraceFeature {
-				level = f.MaxSupportedVersion
-			}
-		}
-		if err := checkPeerLevel(level); err != nil {
+		if err := checkPeerLevel(registeredLevel(r)); err != nil {
 			// Verdict: harmless.
 			c.log.Warn("the controller rejected a broker registration, because the broker's release is not supported", logged.RegistrationRejected,
 				"broker", r.BrokerID, "reason", err)

@@ -59,7 +59,7 @@ func (v *view) preferredLeaders(maxElections int) (records []record, requested i
 				continue
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.electionRules(t.Name).minISR, elrEnabled: elr, version: version,
-				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank, witness: v.requiredWitness}
 			if !c.mayLead(first) || v.lastResortRank(first) != notLastResort {
 				continue
 			}

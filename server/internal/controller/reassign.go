@@ -68,7 +68,7 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 	current, rules := assignmentOf(p), v.electionRules(name)
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elrEnabled: v.elrEnabled(),
 		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), directoryFor: v.dirForNewReplica,
-		lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+		lastResort: v.lastResortRank, witness: v.requiredWitness}
 	if r.Replicas == nil {
 		if err := v.cancelReassignment(&c, current, rules); err != nil {
 			return nil, err

@@ -47,6 +47,8 @@ type logEnd struct {
 	start int64
 	// canAdvanceStart is true if the replica advances its log start offset when the controller requests it.
 	canAdvanceStart bool
+	// damaged is true if a part of the log cannot be read.
+	damaged bool
 }
 
 func (e logEnd) compare(other logEnd) int {
@@ -66,7 +68,7 @@ func (s sessions) storeLogReports(r *wire.BrokerHeartbeatRequest) {
 	}
 	for _, l := range r.LogEnds {
 		at := kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}
-		e.logEnds[at] = logEnd{r.BrokerID, l.LeaderEpoch, l.LastEpoch, l.EndOffset, l.StartOffset, l.TakesStart}
+		e.logEnds[at] = logEnd{r.BrokerID, l.LeaderEpoch, l.LastEpoch, l.EndOffset, l.StartOffset, l.TakesStart, false}
 	}
 }
 
@@ -296,6 +298,6 @@ func (v *view) newPartitionChange(at kafka.TopicIDPartition, p *metadata.Partiti
 	return partitionChange{
 		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.electionRules(v.image.TopicByID(at.TopicID).Name).minISR,
 		elrEnabled: v.elrEnabled(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
-		lastResort: v.lastResortRank, distrusted: v.isDistrusted,
+		lastResort: v.lastResortRank, witness: v.requiredWitness,
 	}
 }

@@ -75,7 +75,7 @@ func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 			continue
 		}
 		c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: rules.minISR, elrEnabled: v.elrEnabled(), version: v.partitionVersion(),
-			recovery: -1, election: electUnclean, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank, distrusted: v.isDistrusted}
+			recovery: -1, election: electUnclean, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResortRank, witness: v.requiredWitness}
 		if r, changed := c.record(); changed {
 			records = append(records, r)
 		}

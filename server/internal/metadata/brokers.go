@@ -62,7 +62,7 @@ func (d *Delta) replayRegisterBroker(m *wire.RegisterBrokerRecord) error {
 		ID: m.BrokerID, Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID, Rack: m.Rack, Fenced: m.Fenced,
 		InControlledShutdown: m.InControlledShutdown, LogDirs: slices.Clip(m.LogDirs), CordonedDirs: m.CordonedLogDirs,
 		Endpoints: make([]Endpoint, len(m.EndPoints)), Features: make(map[string]FeatureRange, len(m.Features)),
-		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[DirectoryStamp](m.Stamps), Distrusted: m.Distrusted,
+		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[DirectoryStamp](m.Stamps), Distrusted: m.Distrusted, Crashed: m.Crashed,
 	}
 	for i, e := range m.EndPoints {
 		b.Endpoints[i] = Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol}
@@ -112,7 +112,7 @@ func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error
 			b.Stamps = ConvertStamps[DirectoryStamp](m.Stamps)
 		}
 		if m.Trusted {
-			b.Distrusted = false
+			b.Distrusted, b.Crashed = false, false
 		}
 	})
 }

@@ -310,6 +310,9 @@ type Broker struct {
 	// Distrusted is true from a crash with unclean.shutdown.trust.enable=false until none of the broker's replicas is eligible on the
 	// strength of its earlier log. Without it, a new controller would elect a restored replica unchecked (controller/distrusted.go).
 	Distrusted bool
+	// Crashed is the same mark for any unclean shutdown, after which any second replica suffices as a witness. Release 0.10.0 ignores it,
+	// and omits it from its snapshots, so only the active controller may act on it.
+	Crashed bool
 
 	migratingZk bool // kept so that a snapshot loses nothing
 }

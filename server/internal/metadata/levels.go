@@ -20,6 +20,9 @@ const (
 const (
 	// MinPeerLevel is the lowest level of a node that may run in one cluster with this one. Release 0.10.0 has it.
 	MinPeerLevel = 8
+	// WitnessLevel is the lowest level of a broker that reports the log ends of all its leaderless replicas. A broker of 0.10.0 does so
+	// only beside a distrusted one.
+	WitnessLevel = 9
 	// OwnLevel is the level of this release. Each release raises it by one.
 	OwnLevel = 9
 )

@@ -46,7 +46,7 @@ func (i *Image) emitNodes(emit func(wire.Message) bool) bool {
 		m := &wire.RegisterBrokerRecord{
 			BrokerID: b.ID, IsMigratingZkBroker: b.migratingZk, IncarnationID: b.Incarnation, BrokerEpoch: b.Epoch, Rack: b.Rack,
 			Fenced: b.Fenced, InControlledShutdown: b.InControlledShutdown, LogDirs: b.LogDirs, CordonedLogDirs: b.CordonedDirs,
-			Stamps: ConvertStamps[wire.RegisterBrokerRecordStamps](b.Stamps), Distrusted: b.Distrusted,
+			Stamps: ConvertStamps[wire.RegisterBrokerRecordStamps](b.Stamps), Distrusted: b.Distrusted, Crashed: b.Crashed,
 		}
 		for _, e := range b.Endpoints {
 			m.EndPoints = append(m.EndPoints, wire.RegisterBrokerRecordEndPoints{Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.Protocol})

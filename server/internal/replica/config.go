@@ -215,9 +215,9 @@ func BrokerKeys() []config.Key {
 		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.High, Update: config.ClusterWide,
 			Doc: "The default of the topic setting unclean.leader.election.enable."},
 		{Name: "unclean.shutdown.trust.enable", Extension: true, Type: config.Bool, Default: config.Value("true"), Importance: config.Medium,
-			Doc: "Whether a broker's replicas can be elected unchecked after an unclean shutdown. Set it to false where volumes are " +
-				"restored from snapshots. A partition whose in-sync replicas have all crashed then waits until a second eligible replica " +
-				"or all replicas are running, and compares their logs."},
+			Doc: "Whether any second replica suffices to check the log of a broker that has crashed, before that broker leads a partition " +
+				"with three or more replicas. Set it to false where volumes are restored from snapshots. Every replicated partition " +
+				"whose in-sync replicas have all crashed then waits until a second eligible replica or all replicas are running."},
 		{Name: "max.incremental.fetch.session.cache.slots", Type: config.Int, Default: config.Value("1000"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "How many incremental fetch sessions are kept (KIP-227)."},
 		{Name: "replica.lag.time.max.ms", Type: config.Long, Default: config.Value("30000"), Importance: config.High,

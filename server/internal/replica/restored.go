@@ -15,7 +15,8 @@ import (
 // that:
 //
 //   - the stamp of each log directory, a rising timestamp by which the controller recognizes an older copy,
-//   - the log end offsets of partitions without a trusted electable replica, so that the controller can compare the logs,
+//   - the log end offsets of partitions without a trusted electable replica, so that the controller can compare the logs
+//     (witness_logs.go has those that a controller of 0.10.0 must not see),
 //   - objections of followers to a leader that lacks records which may be committed.
 //
 // controller/restored_dirs.go has the controller's side.
@@ -31,6 +32,8 @@ type heartbeatReports struct {
 	// refusedStarts are the leaderless replicas that have refused, in their current role, to advance their log start offset
 	// (restored_start.go).
 	refusedStarts map[*Partition]bool
+	// unsent are the leaderless replicas that the current series of pages has yet to report (witness_logs.go).
+	unsent []kafka.TopicIDPartition
 }
 
 // objection asks the controller to end a leader epoch. It comes either from a follower whose leader lacks records that may be
@@ -138,6 +141,7 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 			LastEpoch: p.log.LastEpoch(), StartOffset: p.log.SavedStart(), EndOffset: p.log.EndOffset(), TakesStart: s.acceptsStart(p),
 		})
 	}
+	r.WitnessLogs = s.nextWitnessLogs(image, leaderless)
 }
 
 // reportsLogEnd reports whether the controller needs the log end of this replica, whose partition has no leader, and can rely on it.
@@ -148,9 +152,14 @@ func (p *Partition) reportsLogEnd(image *metadata.Image) bool {
 	if r := p.currentRole(); len(r.isr)+len(r.elr) == 0 {
 		return true
 	}
-	// The election after a comparison is clean, so a crash must not shorten the log that has won it.
 	part := image.Partition(p.topic.id, p.index)
-	return part != nil && image.AwaitsComparison(part) && (!p.flushAwaited() || p.log.Flushed() >= p.log.EndOffset())
+	return part != nil && image.AwaitsComparison(part) && p.hasDurableEnd()
+}
+
+// hasDurableEnd reports whether the log may take part in a comparison. The election after it is clean, so a crash must not shorten the
+// log that has won it.
+func (p *Partition) hasDurableEnd() bool {
+	return !p.flushAwaited() || p.log.Flushed() >= p.log.EndOffset()
 }
 
 // raiseStamps begins to write a new stamp, the timestamp by which the controller recognizes an older copy, in each log directory, so

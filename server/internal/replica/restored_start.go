@@ -6,7 +6,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
 
-// When a partition has no trusted electable replica left, the controller compares the logs (controller/restored_dirs.go, distrusted.go).
+// When a partition has no trusted electable replica left, the controller compares the logs (controller/restored_dirs.go, witness.go).
 // The winner may have missed a DeleteRecords, and deleted records would then reappear. So the controller first asks it to adopt the
 // highest log start offset of all replicas. This file handles that request.
 
@@ -50,7 +50,9 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 			"partition", p.tp(), "start", a.StartOffset)
 	}
 	p.dir.SaveLogStartOffsetsAsync(func(err error) {
-		if err != nil {
+		if r := p.currentRole(); err != nil && len(r.isr)+len(r.elr) > 0 && !p.dir.manager.broker.DistrustsUncleanStop {
+			p.dir.manager.reports.refuseStart(p) // by default, a full disk must not keep the partition without a leader
+		} else if err != nil {
 			// Verdict: harmless.
 			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying. "+
 				"Check the disk", logged.RecoveryLogStartOffsetNotSaved, "partition", p.tp(), "err", err)

@@ -106,6 +106,19 @@ func init() {
 				s.await("the election", func() bool { return s.leader("orders", 0) == 1 })
 				s.byHand("Start a broker that has a replica", func() { s.cluster.StartNode(2) })
 			}},
+		scenario{code: finding.PartitionNoLeader, name: "a lone survivor has crashed", nodes: 3, controllers: 1,
+			properties: settings{"default.replication.factor": "3"}, play: func(s *scene) {
+				s.cluster.CreateTopic("orders", 1, "min.insync.replicas", "1")
+				s.cluster.StopNode(2)
+				s.cluster.StopNode(3)
+				s.cluster.KillNode(1)
+				s.cluster.StartNode(1)
+				s.seeSaying("topic/orders/partition/0", "--election-type unclean --topic orders --partition 0` elects it")
+				s.millrace("kafka-leader-election", "--bootstrap-server", s.bootstrap(),
+					"--election-type", "unclean", "--topic", "orders", "--partition", "0")
+				s.await("the election", func() bool { return s.leader("orders", 0) == 1 })
+				s.byHand("Start a broker that has a replica", func() { s.cluster.StartNode(2) })
+			}},
 		scenario{code: finding.PartitionBelowMinISR, nodes: 2, controllers: 1,
 			alerts: []string{"MillraceUnderMinISR", "MillraceUnderReplicated"}, play: func(s *scene) {
 				s.cluster.CreateTopic("orders", 1, "min.insync.replicas", "2")

@@ -22,7 +22,7 @@ var privateTags = map[string][]string{
 	},
 	"the tag asks for more in the response, and the sender sees that it is missing": {
 		"AlterReplicaLogDirs: recopy",
-		"BrokerHeartbeat: distrusted distrusted_offset",
+		"BrokerHeartbeat: distrusted distrusted_offset witness_logs",
 		"DescribeCluster: processes findings submission",
 		"DescribeCluster: clients usage inspect",
 		"DescribeConfigs: link",
@@ -72,7 +72,7 @@ var privateResponseTags = map[string][]string{
 		"DescribeShareGroupOffsets: waiting",
 	},
 	"only nodes send the request, or that form of it": {
-		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts probe knows_distrust",
+		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts probe knows_distrust took_witness_logs",
 		"Envelope: metadata_offset",
 		"Fetch: flush_awaited basis doubt history_id",
 		"FetchSnapshot: raft_index",

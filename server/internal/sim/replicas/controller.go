@@ -57,6 +57,9 @@ func newHead(w *world) *head {
 	h.c = h.newController()
 	var features [][]byte
 	for _, name := range []string{"metadata.version", "eligible.leader.replicas.version"} {
+		if name != "metadata.version" && w.mix != nil && w.mix.withoutELR {
+			continue
+		}
 		features = append(features, wire.AppendMetadataRecord(nil, &wire.FeatureLevelRecord{Name: name, FeatureLevel: metadata.ServedFeatures()[name].Max}, 0))
 	}
 	h.waiting = append(h.waiting, proposal{features, int64(len(features)) - 1, func(int64, error) {}})

@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka/record"
@@ -14,10 +16,14 @@ import (
 // failoverRounds is how often a run has some leaders fail, and then all brokers.
 const failoverRounds = 8
 
-// RunWithFailovers runs one seed inside the fault model, with few records and many elections.
+// RunWithFailovers runs one seed inside the fault model, with few records and many elections. The brokers of an odd seed have
+// unclean.shutdown.trust.enable=false. The even seeds have the default, and also min.insync.replicas=1, no ELR or mixed releases.
 func RunWithFailovers(seed uint64, o Options) (Report, error) {
 	w := newWorld(new(timeline), seed, Options{Brokers: 3, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
-	w.mix = &mix{inside: true, factor: 3, minISR: 2, calm: 1, wary: !w.one(4)}
+	w.mix = &mix{inside: true, factor: 3, minISR: 2, calm: 1, wary: seed%2 == 1, mixedReleases: seed%8 == 7}
+	if !w.mix.wary {
+		w.mix.varyElections(seed / 2)
+	}
 	w.report.Mix = w.mix.String()
 	return w.outcome(seed, w.failoverStory)
 }
@@ -86,8 +92,24 @@ func (w *world) failAll() {
 	if w.one(2) {
 		w.head.stop(controllerDown, w.between(100*time.Millisecond, time.Second))
 	}
-	for _, i := range w.rng.Perm(len(w.nodes)) {
+	for returned, i := range w.rng.Perm(len(w.nodes)) {
 		w.run(w.now + w.between(0, 2*time.Second))
+		if returned == 2 && !w.mix.wary && w.one(2) {
+			w.awaitWithin(witnessBound, w.leadsIfEligible)
+		}
 		w.nodes[i].repair()
 	}
+}
+
+// witnessBound covers the session of a dead broker, and the heartbeats of a comparison.
+const witnessBound = 10 * time.Second
+
+// leadsIfEligible requires a running leader for partition 0 if an eligible replica runs. The caller has started a second broker.
+func (w *world) leadsIfEligible() error {
+	part := w.head.partition(0)
+	runs := func(id int32) bool { return id > 0 && w.nodes[id-1].m != nil }
+	if !runs(part.Leader) && slices.ContainsFunc(slices.Concat(part.ISR, part.ELR), runs) {
+		return fmt.Errorf("partition 0 waits for its third broker; it is %s", w.describe(0))
+	}
+	return nil
 }

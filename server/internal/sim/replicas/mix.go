@@ -32,6 +32,12 @@ type mix struct {
 	slow bool
 	// wary is true if the brokers have unclean.shutdown.trust.enable=false.
 	wary bool
+	// withoutELR is true if the cluster has no eligible leader replicas.
+	withoutELR bool
+	// mixedReleases is true if each start of a broker draws whether it runs 0.10.0.
+	mixedReleases bool
+	// unexcused is true if a restored disk excuses no loss, even if the controller cannot notice it (outside_model.go).
+	unexcused bool
 	// unmanned is true if no operator acts.
 	unmanned bool
 	// acksOne is how many of four records are written with acks=1.
@@ -87,12 +93,19 @@ func (w *world) drawWary(wary bool) {
 	}
 }
 
+// varyElections gives a run the settings that matter to elections after a crash. Eight successive variants have min.insync.replicas of 1
+// and 2, each twice with ELR, once without, and once with mixed releases.
+func (m *mix) varyElections(variant uint64) {
+	m.minISR, m.withoutELR, m.mixedReleases = 1+int(variant%2), variant/2%4 == 3, variant/2%4 == 1
+}
+
 func (m *mix) String() string {
 	words := []string{fmt.Sprintf("replicas=%d", m.factor), fmt.Sprintf("min.insync.replicas=%d", m.minISR),
 		fmt.Sprintf("acks1=%d/4", m.acksOne)}
 	for word, drawn := range map[string]bool{
 		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache,
 		"slow": m.slow, "wary": m.wary, "forgets": m.forgets != nil, "tiered-later": m.tieredLater,
+		"without-elr": m.withoutELR, "mixed-releases": m.mixedReleases,
 	} {
 		if drawn {
 			words = append(words, word)

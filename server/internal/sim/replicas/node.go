@@ -65,6 +65,11 @@ type node struct {
 	responseTime time.Duration
 	harmed       bool
 
+	// lastRelease is true while the broker registers and reports as one of 0.10.0 does.
+	lastRelease bool
+	// wantsFence is true while it asks to be fenced, as one with a stalled disk does.
+	wantsFence bool
+
 	// after is the state of the disk after a power failure in the middle of an event.
 	after *vfs.Mem
 }
@@ -89,6 +94,10 @@ func (n *node) start() {
 		return
 	}
 	n.generation++
+	n.lastRelease = n.lastRelease || w.LastRelease
+	if w.mix != nil && w.mix.mixedReleases {
+		n.lastRelease = w.one(3)
+	}
 	n.epoch, n.image, n.updatePending, n.offline, n.assigns, n.assigning, n.fetching = -1, nil, false, nil, nil, false, map[int32]bool{}
 	n.lease, n.renewsAt = metadata.Lease{}, 0
 	n.file, n.stopping, n.leaving, n.abrupt = n.nextFile, false, false, false
@@ -229,10 +238,10 @@ func (n *node) beat() {
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
 		r.Features = append(r.Features,
-			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: metadata.OwnLevel})
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.MillraceFeature, MaxSupportedVersion: n.level()})
 		r.Distrusted = n.m.RegistersDistrusted()
-		if r.Distrusted && w.Bug == ElectsLatestEpoch {
-			r.Distrusted, r.PreviousBrokerEpoch = false, replication.UntrustedBrokerEpoch
+		if r.Distrusted && (n.lastRelease || w.Bug == ElectsLatestEpoch) {
+			r.Distrusted, r.PreviousBrokerEpoch = w.Bug != ElectsLatestEpoch, replication.UntrustedBrokerEpoch
 		}
 		r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](n.m.Stamps())
 		response, err := w.head.call(r)
@@ -245,12 +254,15 @@ func (n *node) beat() {
 		return
 	}
 	r := &wire.BrokerHeartbeatRequest{BrokerID: n.id, BrokerEpoch: n.epoch, CurrentMetadataOffset: -1, OfflineLogDirs: n.offline}
-	r.WantShutDown = n.leaving
+	r.WantShutDown, r.WantFence = n.leaving, n.wantsFence
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}
 	n.m.FillHeartbeat(r)
 	n.objections = r.Objections
+	if n.lastRelease {
+		r.WitnessLogs = nil
+	}
 	response, offset, err := w.head.decide(nil, r)
 	if err != nil {
 		return
@@ -284,6 +296,14 @@ func (n *node) beat() {
 		next = metadata.RenewAfter(n.heartbeatInterval(), term)
 		n.renewsAt = w.now + next
 	}
+}
+
+// level returns the level of metadata.MillraceFeature with which the broker registers.
+func (n *node) level() int16 {
+	if n.lastRelease {
+		return metadata.MinPeerLevel
+	}
+	return metadata.OwnLevel
 }
 
 // probe is replica.Manager.Probe.

@@ -67,7 +67,7 @@ func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image, l
 	unmoved := slices.EqualFunc(before.Topic(topic).Partitions, w.head.image.Topic(topic).Partitions, func(a, b *metadata.Partition) bool {
 		return slices.Equal(a.Replicas, b.Replicas)
 	})
-	noticed := w.mix.wary || len(known) > 0 && known[0].Stamp > stamp
+	noticed := w.mix.wary || w.mix.unexcused || len(known) > 0 && known[0].Stamp > stamp
 	if n.m != nil || !unmoved || !noticed && lacksTruncation || w.short != ([partitions]*shortfall{}) {
 		return
 	}

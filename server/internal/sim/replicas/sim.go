@@ -28,6 +28,8 @@ type Options struct {
 	// DrawsSettings has the seed draw the numeric settings, and runs the adaptive parts of the write path. Without it the settings are
 	// fixed and those parts idle, so that the known seeds of rare bugs stay valid when a setting is added.
 	DrawsSettings bool
+	// LastRelease makes the brokers register and report as those of 0.10.0 do, so that by default no logs are compared after a crash.
+	LastRelease bool
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
 	Broken replica.PlantedBugs
 	Bug    Bug

@@ -134,7 +134,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 }
 
 // Each rule that is broken on purpose is found out within 3,000 seeds. To be quick the search begins at a seed that finds it
-// now.
+// now. The brokers compare no logs after a crash, since the election of the longest one could hide a bug.
 func TestPlantedBugsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
@@ -152,7 +152,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			first := number("SIM_SEED", bug.first)
 			for seed := first; seed < first+3000; seed++ {
-				if _, err := Run(seed, Options{Brokers: 3, RecordsOnly: true, Broken: bug.broken}); err != nil {
+				if _, err := Run(seed, Options{Brokers: 3, RecordsOnly: true, LastRelease: true, Broken: bug.broken}); err != nil {
 					t.Logf("found by %v", err)
 					return
 				}
