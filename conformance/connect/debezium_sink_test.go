@@ -12,7 +12,7 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // anyDatabase is a database of PostgreSQL or MySQL.
@@ -38,7 +38,7 @@ var commonCases = map[string]func(*testing.T, anyDatabase){
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {
-	return newSinkTask(t, postgres.DebeziumSink, db.settings(
+	return newSinkTask(t, jdbc.DebeziumSink, db.settings(
 		"insert.mode=upsert; primary.key.mode=record_key; schema.evolution=basic; errors.tolerance=all;"+more))
 }
 
@@ -138,15 +138,15 @@ func testChangeEvents(t *testing.T, db anyDatabase) {
 
 // A record without all columns of a row does not decide the shape of a new table.
 func testFirstRecord(t *testing.T, db anyDatabase) {
-	k := newSinkTask(t, postgres.Sink, db.settings(upsertByID+"pk.fields=a,b; auto.create=true; auto.evolve=true"))
+	k := newSinkTask(t, jdbc.Sink, db.settings(upsertByID+"pk.fields=a,b; auto.create=true; auto.evolve=true"))
 	k.rejects(jsonRows(t, "pairs", `{"a":1,"b":null}`, `{"a":1,"b":1}`, `{"a":1,"b":2}`), `"b" of the primary key is null`)
 	db.expect("SELECT a, b FROM pairs ORDER BY b", "(1,1) (1,2)")
 
 	all := jsonRows(t, "t", "null", `{"v":2}`)
 	all[0].Key, all[1].Key = sdk.Int32(1), sdk.Int32(1)
 	const deleting = upsertByID + "pk.mode=record_key; delete.enabled=true;"
-	mentions(t, newSinkTask(t, postgres.Sink, db.settings(deleting)).Err(all[0]).Error(), "no table t")
-	newSinkTask(t, postgres.Sink, db.settings(deleting+"auto.create=true")).Put(all...)
+	mentions(t, newSinkTask(t, jdbc.Sink, db.settings(deleting)).Err(all[0]).Error(), "no table t")
+	newSinkTask(t, jdbc.Sink, db.settings(deleting+"auto.create=true")).Put(all...)
 	db.expect("SELECT * FROM t", "(1,2)")
 }
 

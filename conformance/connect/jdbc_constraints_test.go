@@ -10,7 +10,6 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connectors/jdbc"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
 )
 
 // The sink has the topics of shop_t and shop_lines. Their keys reach shop_lines directly, and through a table that the sink does not write.
@@ -128,9 +127,9 @@ func (w *simulatedWorker) sink(t *testing.T, db anyDatabase) sinkTask {
 }
 
 func (w *simulatedWorker) sinkWithBatchesOf(t *testing.T, db anyDatabase, size string) sinkTask {
-	class := postgres.DebeziumSink
+	class := jdbc.DebeziumSink
 	class.Open = func(ctx context.Context, c sdk.Config, host *sdk.SinkContext) (sdk.SinkTask, error) {
-		task, err := postgres.DebeziumSink.Open(jdbc.WithWorker(ctx, jdbc.Worker{Subscription: w, CommitDone: w.commitDone}), c, host)
+		task, err := jdbc.DebeziumSink.Open(jdbc.WithWorker(ctx, jdbc.Worker{Subscription: w, CommitDone: w.commitDone}), c, host)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // withEachClass runs a test with both sinks. The function that it gets opens one that upserts by the field id into the table t.
@@ -16,8 +16,8 @@ func withEachClass(t *testing.T, db anyDatabase, test func(t *testing.T, open fu
 		class    sdk.Sink
 		settings string
 	}{
-		"Confluent": {postgres.Sink, "pk.mode=record_value; pk.fields=id; auto.create=true; auto.evolve=true;"},
-		"Debezium":  {postgres.DebeziumSink, "primary.key.mode=record_value; primary.key.fields=id; schema.evolution=basic;"},
+		"Confluent": {jdbc.Sink, "pk.mode=record_value; pk.fields=id; auto.create=true; auto.evolve=true;"},
+		"Debezium":  {jdbc.DebeziumSink, "primary.key.mode=record_value; primary.key.fields=id; schema.evolution=basic;"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db.exec("DROP TABLE IF EXISTS t")
@@ -103,18 +103,18 @@ func testKeysOfExistingRows(t *testing.T, db anyDatabase) {
 func testNanosecondsInKeys(t *testing.T, db anyDatabase) {
 	at := sdk.String("2026-06-15 10:00:00.123456789")
 	db.exec("CREATE TABLE t (id " + inDialect(db, "timestamp(6); datetime(6)") + " PRIMARY KEY, c1 int)")
-	k := newSinkTask(t, postgres.Sink, db.settings(""))
+	k := newSinkTask(t, jdbc.Sink, db.settings(""))
 	k.Put(rowOfT(at, sdk.Int32(1)))
 	k.expectLosses("rounded id")
 	const upsert = "insert.mode=upsert; pk.mode=record_key; pk.fields=id; delete.enabled=true;"
 	change := rowOfT(at, sdk.Int32(2))
 	change.Key = at
 	if _, isPostgres := db.(*database); isPostgres {
-		newSinkTask(t, postgres.Sink, db.settings(upsert)).fails(change, "id", "key.precision.mode=connect")
+		newSinkTask(t, jdbc.Sink, db.settings(upsert)).fails(change, "id", "key.precision.mode=connect")
 	} else { // MySQL has rounded the inserted time, and the sink cuts a key
 		db.exec("DELETE FROM t")
 	}
-	k = newSinkTask(t, postgres.Sink, db.settings(upsert+"key.precision.mode=connect"))
+	k = newSinkTask(t, jdbc.Sink, db.settings(upsert+"key.precision.mode=connect"))
 	k.Put(change, change)
 	db.expect("SELECT c1 FROM t", "(2)")
 	change.Value = sdk.Datum{}
@@ -127,7 +127,7 @@ func testDefaultBeyondADay(t *testing.T, db anyDatabase) {
 	const hour = 3600_000_000
 	shift := logical("time.MicroTime", sdk.Int64(hour))
 	shift.Schema = shift.Schema.WithDefault(sdk.Int64Value(838 * hour))
-	k := newSinkTask(t, postgres.DebeziumSink, db.settings("primary.key.mode=record_value; primary.key.fields=id; schema.evolution=basic"))
+	k := newSinkTask(t, jdbc.DebeziumSink, db.settings("primary.key.mode=record_value; primary.key.fields=id; schema.evolution=basic"))
 	k.Put(rowOfT(sdk.Int32(1), shift))
 	db.exec("INSERT INTO t (id) VALUES (2)")
 	db.expect("SELECT count(*) FROM t WHERE id = 1 AND c1 = '01:00:00' OR id = 2 AND c1 = '838:00:00'", "(2)")
@@ -164,7 +164,7 @@ func testAvroTimes(t *testing.T, db anyDatabase) {
 		db.expect("SELECT c1, c2, c3, c4 FROM t", integers)
 	})
 	db.exec("DROP TABLE t")
-	newSinkTask(t, postgres.Sink, db.settings("auto.create=true; timestamp.fields.list=id,c1")).Put(rowOfT(values[0], values[3]))
+	newSinkTask(t, jdbc.Sink, db.settings("auto.create=true; timestamp.fields.list=id,c1")).Put(rowOfT(values[0], values[3]))
 	db.expect("SELECT count(*) FROM t WHERE id = '2026-06-15 10:00:00.123456' AND c1 = id", "(1)")
 }
 
@@ -186,14 +186,14 @@ func testLongNumbers(t *testing.T, db anyDatabase) {
 		k.fails(rowOfT(number("1.1234567890123456789")), "id", "more digits")
 	})
 	db.exec("DELETE FROM t")
-	newSinkTask(t, postgres.Sink, db.settings("")).Put(jsonRows(t, "t", `{"id":1234567890123456.78}`)...)
+	newSinkTask(t, jdbc.Sink, db.settings("")).Put(jsonRows(t, "t", `{"id":1234567890123456.78}`)...)
 	db.expect("SELECT id FROM t", "(1234567890123456.780000000000000000)")
 }
 
 func testRoundedDecimals(t *testing.T, db anyDatabase) {
 	cents := sdk.Datum{Schema: sdk.Decimal(2), Value: sdk.DecimalValue(big.NewInt(125))}
 	db.exec("CREATE TABLE t (id int, c1 numeric(5,1))")
-	k := newSinkTask(t, postgres.Sink, db.settings(""))
+	k := newSinkTask(t, jdbc.Sink, db.settings(""))
 	k.Put(rowOfT(sdk.Int32(1), sdk.Float64(1.26)))
 	k.expectLosses("rounded c1")
 	if _, isPostgres := db.(*database); !isPostgres {
@@ -203,10 +203,10 @@ func testRoundedDecimals(t *testing.T, db anyDatabase) {
 	k.fails(rowOfT(sdk.Int32(2), cents), "c1", "more digits")
 	db.exec("ALTER TABLE t ADD c2 numeric(5,1)[]")
 	array := sdk.Datum{Schema: sdk.ArrayOf(cents.Schema), Value: sdk.ArrayValue(sdk.Value{}, cents.Value)}
-	newSinkTask(t, postgres.DebeziumSink, db.settings("")).fails(rowOfT(sdk.Int32(3), sdk.Int32(1), array), "c2", "more digits")
+	newSinkTask(t, jdbc.DebeziumSink, db.settings("")).fails(rowOfT(sdk.Int32(3), sdk.Int32(1), array), "c2", "more digits")
 	db.expect("SELECT id, c1 FROM t", "(1,1.3)")
 	db.exec("DELETE FROM t; ALTER TABLE t ADD c3 numeric(10,0)")
-	k = newSinkTask(t, postgres.Sink, db.settings(""))
+	k = newSinkTask(t, jdbc.Sink, db.settings(""))
 	k.Put(jsonRows(t, "t", `{"id":1,"c2":[1,0.30000000000000004],"c3":1998.9999999999998}`, `{"id":2,"c2":[null,0.26],"c3":1}`)...)
 	db.expect("SELECT c2[2], c3 FROM t ORDER BY id", "(0.3,1999) (0.3,1)")
 	k.expectLosses("rounded c2", "rounded c3")

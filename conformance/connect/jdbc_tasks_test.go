@@ -17,7 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // Tasks with different keys create, extend and fill one table at the same time. None of them needs a retry.
@@ -93,12 +93,12 @@ func testDroppedTask(t *testing.T, db anyDatabase) {
 
 // putWhileConfirmed puts the row N with N confirmations, and expects these results.
 func putWhileConfirmed(t *testing.T, db anyDatabase, results ...error) {
-	config, err := postgres.Sink.Config.Parse(db.settings("max.retries=0"))
+	config, err := jdbc.Sink.Config.Parse(db.settings("max.retries=0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	host := &droppingHost{}
-	task, err := postgres.Sink.Open(t.Context(), config, sdk.NewSinkContext(slog.Default(), "sink", 0, host))
+	task, err := jdbc.Sink.Open(t.Context(), config, sdk.NewSinkContext(slog.Default(), "sink", 0, host))
 	if err != nil {
 		t.Fatal(err)
 	}

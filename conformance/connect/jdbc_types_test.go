@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // capturedValue is what a source sends for a literal.
@@ -92,7 +92,7 @@ func checkCells(t *testing.T, db anyDatabase, column string, v capturedValue, ce
 	for i, way := range []struct {
 		class   sdk.Sink
 		records []sdk.SinkRecord
-	}{{postgres.DebeziumSink, typed}, {postgres.Sink, typed}, {postgres.Sink, jsonRows(t, "t", string(row.Value.AppendJSON(nil)))}} {
+	}{{jdbc.DebeziumSink, typed}, {jdbc.Sink, typed}, {jdbc.Sink, jsonRows(t, "t", string(row.Value.AppendJSON(nil)))}} {
 		t.Run(fmt.Sprint(column, "/", i), func(t *testing.T) { // its end closes the connection
 			k := newSinkTask(t, way.class, db.settings(""))
 			if cells[i] != "exact" {
@@ -112,7 +112,7 @@ func testIntendedText(t *testing.T, db anyDatabase) {
 	for _, c := range []struct{ encoding, text, want string }{
 		{"unknown", "a te", "a te"}, {"text", "teas", "teas"}, {"base64", "dGVh", "tea"}, {"hex", "746561", "tea"},
 	} {
-		k := newSinkTask(t, postgres.Sink, db.settings("binary.string.encoding="+c.encoding))
+		k := newSinkTask(t, jdbc.Sink, db.settings("binary.string.encoding="+c.encoding))
 		k.Put(jsonRows(t, "t", fmt.Sprintf(`{"b":%q,"n":"1234","d":%q}`, c.text, inDialect(db, "2 hours; 02:00")))...)
 		db.expect("SELECT n, d FROM t WHERE b = '"+c.want+"'", "(1234.00,02:00:00)")
 		if c.text != c.want {

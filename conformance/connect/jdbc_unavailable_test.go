@@ -10,7 +10,7 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // keyChange returns the deletion, the tombstone and the new row. Headers have no schemas, as from the default converter.
@@ -26,7 +26,7 @@ func keyChange(from, to int32, large string) []sdk.SinkRecord {
 func testUnavailableValues(t *testing.T, db anyDatabase) {
 	const absent, rows = "__debezium_unavailable_value", "SELECT * FROM shop_t ORDER BY id"
 	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT); INSERT INTO shop_t VALUES (1, 'large'), (5, 'a')")
-	newSinkTask(t, postgres.Sink, db.settings(upsertByID)).Put(jsonRows(t, "shop_t", `{"id":1,"c0":"`+absent+`"}`)...)
+	newSinkTask(t, jdbc.Sink, db.settings(upsertByID)).Put(jsonRows(t, "shop_t", `{"id":1,"c0":"`+absent+`"}`)...)
 	db.expect(rows, "(1,large) (5,a)")
 
 	intolerant := func() sinkTask {
@@ -164,9 +164,9 @@ func (r rebalancing) Close() error { return r.SinkTask.(io.Closer).Close() }
 // The user follows the advice while the partition is with another task.
 func testRevokedKeyChange(t *testing.T, db *database) {
 	db.exec(oneDeadlock)
-	class := postgres.DebeziumSink
+	class := jdbc.DebeziumSink
 	class.Open = func(ctx context.Context, c sdk.Config, host *sdk.SinkContext) (sdk.SinkTask, error) {
-		task, err := postgres.DebeziumSink.Open(ctx, c, host)
+		task, err := jdbc.DebeziumSink.Open(ctx, c, host)
 		return rebalancing{task, func() { db.exec("UPDATE shop_t SET id = 2 WHERE id = 1") }}, err
 	}
 	k := newSinkTask(t, class, db.settings("insert.mode=upsert; primary.key.mode=record_key; delete.enabled=true; flush.retry.delay.ms=0"))

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // Without client_encoding, PostgreSQL takes and sends text in the encoding of the database.
@@ -31,7 +31,7 @@ func testEncoding(t *testing.T, admin *database) {
 // PostgreSQL would read the milliseconds of 00:02 as 12:00, and these seconds since 1970 as a day of the year 170000.
 func testNumbersForTimes(t *testing.T, db *database) {
 	db.exec("CREATE TABLE t (clock TIME, at TIMESTAMPTZ, day DATE)")
-	k := newSinkTask(t, postgres.Sink, db.settings(""))
+	k := newSinkTask(t, jdbc.Sink, db.settings(""))
 	k.rejects(jsonRows(t, "t", `{"clock":120000}`), "clock", "without a logical type")
 	k.rejects(jsonRows(t, "t", `{"at":1700000101}`, `{"day":20240101}`), "without a logical type")
 	db.expect("SELECT * FROM t", "(,,2024-01-01)")

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
@@ -138,7 +138,7 @@ func (db *mysqlDatabase) settings(text string) map[string]string {
 func (db *mysqlDatabase) source(text string, parameters ...string) *sourceTask {
 	log, props := &taskLog{TB: db.t}, db.settings("poll.interval.ms=0;"+text)
 	props["connection.url"] = strings.Join(append([]string{props["connection.url"]}, parameters...), "&")
-	return &sourceTask{connecttest.NewSource(log, postgres.Source, props), log, text}
+	return &sourceTask{connecttest.NewSource(log, jdbc.Source, props), log, text}
 }
 
 // sinkTask is a task of a sink, with its log.
@@ -153,7 +153,7 @@ func newSinkTask(t *testing.T, class sdk.Sink, props map[string]string) sinkTask
 }
 
 func (db *mysqlDatabase) sink(text string) sinkTask {
-	return newSinkTask(db.t, postgres.Sink, db.settings("retry.backoff.ms=10;"+text))
+	return newSinkTask(db.t, jdbc.Sink, db.settings("retry.backoff.ms=10;"+text))
 }
 
 // rejects puts records, and checks that one of them is rejected with these words.

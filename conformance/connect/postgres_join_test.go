@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
@@ -24,7 +24,7 @@ func numberedRows(t *testing.T, n int, format string) (rows []sdk.SinkRecord) {
 func testJoinedRows(t *testing.T, db *database) {
 	for _, mode := range []string{"insert", "upsert"} {
 		db.exec("DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, v varchar(3) UNIQUE)")
-		k := newSinkTask(t, postgres.Sink, db.settings("pk.mode=record_value; pk.fields=id; insert.mode="+mode))
+		k := newSinkTask(t, jdbc.Sink, db.settings("pk.mode=record_value; pk.fields=id; insert.mode="+mode))
 		k.Put(numberedRows(t, 100, `{"id":%d,"v":"%[1]d"}`)...)
 		db.expect(statementsQuery, "(100,7)")
 
@@ -56,7 +56,7 @@ func testJoinedRowsWithEqualKeys(t *testing.T, db *database) {
 	const settings = "pk.mode=record_key; pk.fields=id; insert.mode=upsert; delete.enabled=true; table.name.format="
 	var rejected [2][]sdk.Mark
 	for i, table := range []string{"t", "twin"} {
-		k := newSinkTask(t, postgres.Sink, db.settings(settings+table))
+		k := newSinkTask(t, jdbc.Sink, db.settings(settings+table))
 		k.Put(rows...)
 		for _, r := range k.Rejected() {
 			rejected[i] = append(rejected[i], r.Mark)
@@ -81,7 +81,7 @@ func testJoinedDeletions(t *testing.T, db *database) {
 	} {
 		db.exec("DROP TABLE IF EXISTS t, child; " + sql + "; INSERT INTO t SELECT generate_series(0, 20)")
 		earlier.exec("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t")
-		newSinkTask(t, postgres.Sink, db.settings("pk.mode=record_key; pk.fields=id; delete.enabled=true")).Put(tombstones...)
+		newSinkTask(t, jdbc.Sink, db.settings("pk.mode=record_key; pk.fields=id; delete.enabled=true")).Put(tombstones...)
 		earlier.expect("SELECT count(DISTINCT (xmax::text, cmax::text)) FROM t WHERE id < 20 /* "+sql+" */", fmt.Sprintf("(%d)", statements))
 		earlier.exec("COMMIT")
 		db.expect("SELECT id FROM t /* "+sql+" */", "(20)")
@@ -106,7 +106,7 @@ func testUnjoinedRows(t *testing.T, db *database) {
 		plain + "CREATE RULE r AS ON INSERT TO t DO ALSO NOTIFY t":                                 4,
 	} {
 		db.exec("DROP TABLE IF EXISTS t; " + sql)
-		newSinkTask(t, postgres.Sink, db.settings("")).Put(numberedRows(t, 4, `{"id":%d}`)...)
+		newSinkTask(t, jdbc.Sink, db.settings("")).Put(numberedRows(t, 4, `{"id":%d}`)...)
 		db.expect(statementsQuery+" /* "+sql+" */", fmt.Sprintf("(4,%d)", statements))
 	}
 }

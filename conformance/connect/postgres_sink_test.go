@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 var shopOrder = sdk.StructOf("order", sdk.Field{Name: "id", Schema: sdk.Int32Schema}, sdk.Field{Name: "name", Schema: sdk.StringSchema.Optional()},
@@ -24,7 +24,7 @@ func bought(id int32, name string) sdk.SinkRecord {
 }
 
 func testSinkThroughCrashes(t *testing.T, db *database) {
-	k := connecttest.NewSink(t, postgres.Sink, map[string]string{"connection.url": db.jdbc(), "insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id",
+	k := connecttest.NewSink(t, jdbc.Sink, map[string]string{"connection.url": db.jdbc(), "insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id",
 		"auto.create": "true", "auto.evolve": "true", "delete.enabled": "true", "retry.backoff.ms": "10", "batch.size": "7"})
 	k.Put(bought(1, "tea"))
 	const tea = `(1,tea,12.34,1970-01-02,"2023-11-14 22:13:20.123","{""a \\""b\\"""",""c,\\\\d""}","\\x00ff")`
@@ -59,7 +59,7 @@ func testSinkThroughCrashes(t *testing.T, db *database) {
 }
 
 func testSinkWithoutTable(t *testing.T, db *database) {
-	k := connecttest.NewSink(t, postgres.Sink, map[string]string{"connection.url": db.jdbc(), "table.name.format": "t_${topic}"})
+	k := connecttest.NewSink(t, jdbc.Sink, map[string]string{"connection.url": db.jdbc(), "table.name.format": "t_${topic}"})
 	if err := k.Err(bought(1, "tea")); !strings.Contains(err.Error(), "no table t_orders, and auto.create is false") {
 		t.Error(err)
 	}
@@ -180,6 +180,6 @@ func testTableOfAnotherTask(t *testing.T, db *database) {
 		CREATE FUNCTION other() RETURNS event_trigger LANGUAGE plpgsql AS
 			$$ BEGIN IF nextval('calls') = 1 THEN CREATE TABLE t (id INT PRIMARY KEY); END IF; END $$;
 		CREATE EVENT TRIGGER other ON ddl_command_start EXECUTE FUNCTION other()`)
-	newSinkTask(t, postgres.Sink, db.settings(upsertByID+"auto.create=true; auto.evolve=true")).Put(jsonRows(t, "t", `{"id":1,"v":2}`)...)
+	newSinkTask(t, jdbc.Sink, db.settings(upsertByID+"auto.create=true; auto.evolve=true")).Put(jsonRows(t, "t", `{"id":1,"v":2}`)...)
 	db.expect("SELECT * FROM t", "(1,2)")
 }

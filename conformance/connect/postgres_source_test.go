@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 func testSourceThroughCrashes(t *testing.T, db *database) {
@@ -22,7 +22,7 @@ func testSourceThroughCrashes(t *testing.T, db *database) {
 		}
 		return p
 	}
-	all := connecttest.NewSource(t, postgres.Source, props("bulk")).Poll(100)
+	all := connecttest.NewSource(t, jdbc.Source, props("bulk")).Poll(100)
 	const first = `{"id":1,"name":"n1","changed":1704067200123,"price":"fQ==","small":1,"d":19782,"ok":false,"raw":"AP8=","any_number":"1.234567","doc":"{\"a\": 1}","f":1.5,"tm":3723004}`
 	if got := all[0].Value.Text(); got != first || all[0].Topic != "db-items" {
 		t.Errorf("%s: %s\nwant %s", all[0].Topic, got, first)
@@ -38,9 +38,9 @@ func testSourceThroughCrashes(t *testing.T, db *database) {
 	var sources []*connecttest.Source
 	for i, p := range modes {
 		for seed := range uint64(4) {
-			connecttest.NewSource(t, postgres.Source, p).SurvivesCrashes(seed, want)
+			connecttest.NewSource(t, jdbc.Source, p).SurvivesCrashes(seed, want)
 		}
-		s := connecttest.NewSource(t, postgres.Source, p)
+		s := connecttest.NewSource(t, jdbc.Source, p)
 		if got := s.Poll(100); got[99].At == nil {
 			t.Errorf("mode %d: the last record has no position", i)
 		}
@@ -61,7 +61,7 @@ func testSourceThroughCrashes(t *testing.T, db *database) {
 			t.Errorf("mode %d: %s came, want %s", i, got, want)
 		}
 	}
-	q := connecttest.NewSource(t, postgres.Source, map[string]string{"connection.url": db.jdbc(), "mode": "incrementing", "incrementing.column.name": "id", "topic.prefix": "q", "query": "SELECT id, name FROM items"})
+	q := connecttest.NewSource(t, jdbc.Source, map[string]string{"connection.url": db.jdbc(), "mode": "incrementing", "incrementing.column.name": "id", "topic.prefix": "q", "query": "SELECT id, name FROM items"})
 	if got := q.Poll(101); got[0].Topic != "q" || got[0].Value.Text() != `{"id":1,"name":"n1"}` {
 		t.Errorf("the query gave %s %s", got[0].Topic, got[0].Value.Text())
 	}
@@ -253,9 +253,9 @@ func testStoredOffsets(_ *testing.T, db *database) {
 		{"mode=timestamp+incrementing; timestamp.column.name=local", `{"incrementing":1,` + at + "}", "b c"},
 		{"mode=timestamp+incrementing; timestamp.column.name=at", "{" + at + "}", "a b c"},
 	} {
-		class := postgres.Source
+		class := jdbc.Source
 		class.Open = func(ctx context.Context, c sdk.Config, t *sdk.SourceContext) (sdk.SourceTask, error) {
-			return postgres.Source.Open(ctx, c, sdk.NewSourceContext(t.Log, t.Connector, 0, storedOffset{partition: db.name() + ".public.t", at: test[1]}))
+			return jdbc.Source.Open(ctx, c, sdk.NewSourceContext(t.Log, t.Connector, 0, storedOffset{partition: db.name() + ".public.t", at: test[1]}))
 		}
 		db.sourceOf(class, "db.timezone=Europe/Berlin;"+test[0]).expect(test[2])
 	}

@@ -16,7 +16,7 @@ import (
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 )
 
 // TestPostgres runs the JDBC connectors against a real PostgreSQL, each case in a database of its own.
@@ -146,7 +146,7 @@ func pairs(text string) map[string]string {
 
 func (db *database) sink(text string) *connecttest.Sink {
 	db.t.Helper()
-	return connecttest.NewSink(db.t, postgres.Sink, db.settings("retry.backoff.ms=10;"+text))
+	return connecttest.NewSink(db.t, jdbc.Sink, db.settings("retry.backoff.ms=10;"+text))
 }
 
 // sourceTask is a task of the source, with its log.
@@ -182,7 +182,7 @@ func (s *sourceTask) logged(text string) bool { return strings.Contains(s.log.St
 // source starts a source as a user without special rights.
 func (db *database) source(text string) *sourceTask {
 	db.t.Helper()
-	return db.sourceOf(postgres.Source, text)
+	return db.sourceOf(jdbc.Source, text)
 }
 
 func (db *database) sourceOf(class sdk.Source, text string) *sourceTask {

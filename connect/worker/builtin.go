@@ -13,12 +13,12 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/elastic"
 	"github.com/millrace-io/millrace/internal/connectors/file"
 	"github.com/millrace-io/millrace/internal/connectors/http"
+	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 	"github.com/millrace-io/millrace/internal/connectors/logs/beats"
 	listener "github.com/millrace-io/millrace/internal/connectors/logs/listen"
 	"github.com/millrace-io/millrace/internal/connectors/logs/logfile"
 	"github.com/millrace-io/millrace/internal/connectors/logs/pipeline"
 	"github.com/millrace-io/millrace/internal/connectors/logs/syslog"
-	"github.com/millrace-io/millrace/internal/connectors/postgres"
 	"github.com/millrace-io/millrace/internal/connectors/s3"
 	"github.com/millrace-io/millrace/internal/connectors/view"
 )
@@ -26,9 +26,9 @@ import (
 // builtin lists the plugin classes that every worker has. The file connectors are confined to directories, the value of
 // file.connectors.directories.
 func builtin(directories []string) []any {
-	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, postgres.Sink, postgres.Source, s3.Sink, syslog.Source}
+	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, jdbc.Sink, jdbc.Source, s3.Sink, syslog.Source}
 	classes = append(classes, capture.Source, mysql.Source, mysql.MariaDBSource, view.Source)
-	classes = slices.Insert(classes, 0, any(postgres.DebeziumSink)) // first, so that the short name JdbcSinkConnector is Confluent's
+	classes = slices.Insert(classes, 0, any(jdbc.DebeziumSink)) // first, so that the short name JdbcSinkConnector is Confluent's
 	if slices.Equal(directories, []string{file.None}) {
 		why := file.Directories.Info().Name + " is " + file.None
 		classes = append(classes, plugin.DisabledClass{Class: file.Source.Class, Why: why}, plugin.DisabledClass{Class: file.Sink.Class, Why: why},
