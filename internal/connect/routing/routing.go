@@ -158,6 +158,8 @@ func (c Chain) Follow(p Path) Path {
 		p.unwrapped = p.unwrapped || slices.Contains(unwrappers, s.class)
 		if p.unwrapped {
 			p.Hidden = append(p.Hidden, p.Columns(s.hiddenFields())...)
+		} else {
+			p.Hidden = append(p.Hidden, transform.ColumnsAmong(s.hiddenFields())...)
 		}
 		p.applied = append(p.applied, s)
 		switch {

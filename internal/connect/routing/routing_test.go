@@ -23,15 +23,16 @@ const settings = `transforms.row.type ExtractNewRecordState  transforms.flat.typ
 func TestWhatAChainDoesToATable(t *testing.T) {
 	const maskIf, negated = " transforms.mask.predicate ", " transforms.mask.negate true"
 	for chain, want := range map[string]string{
-		"row,mask":        "users ssn",
-		"mask,row":        "users",
-		"row,key":         "users",
-		"flat,drop":       "users after.pin pin",
-		"row,rename,mask": "users tax",
-		"row,mask,rename": "users ssn",
-		"row,sql,mask":    "users a b",
-		"row,star,mask":   "users ssn",
-		"logical":         "all",
+		"row,mask":                               "users ssn",
+		"mask,row":                               "users ssn",
+		"mask transforms.mask.fields source,pin": "users pin",
+		"row,key":                                "users",
+		"flat,drop":                              "users after.pin pin",
+		"row,rename,mask":                        "users tax",
+		"row,mask,rename":                        "users ssn",
+		"row,sql,mask":                           "users a b",
+		"row,star,mask":                          "users ssn",
+		"logical":                                "all",
 
 		"row,mask" + maskIf + "users":                         "users ssn",
 		"row,mask" + maskIf + "others":                        "users",

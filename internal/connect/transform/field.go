@@ -245,7 +245,8 @@ func newReplace(c connect.Config) (change, error) {
 		return old, true
 	}
 	var schemas memo[picked]
-	return marking(func(_ *connect.Record, d *connect.Datum) error {
+	rows := &rowHider{names: exclude}
+	return rows.before(marking(func(_ *connect.Record, d *connect.Datum) error {
 		if d.IsNull() {
 			return nil
 		}
@@ -271,7 +272,7 @@ func newReplace(c connect.Config) (change, error) {
 		}
 		*d = p.of(d, replace)
 		return nil
-	}, afterRenaming(name)), nil
+	}, afterRenaming(name))), nil
 }
 
 // picked is a schema with a subset of the fields of another schema.

@@ -38,7 +38,14 @@ func newMask(c connect.Config, side *side) (change, error) {
 	}
 	type key struct{ fields string }
 	var cacheKey any = key{fmt.Sprintf("%q", names)}
-	return marking(func(r *connect.Record, d *connect.Datum) error {
+	rows := &rowHider{names: names, mask: func(r *connect.Record, name string, s *connect.Schema, v connect.Value) (connect.Value, error) {
+		masked, err := mask(r, name, s, v)
+		if _, is := errors.AsType[unmaskableError](err); is {
+			return blank(s), nil
+		}
+		return masked, err
+	}}
+	return rows.before(marking(func(r *connect.Record, d *connect.Datum) error {
 		if d.Schema == nil {
 			if err := isMap(d, "mask fields"); err != nil {
 				return err
@@ -72,7 +79,7 @@ func newMask(c connect.Config, side *side) (change, error) {
 		d.Schema = s.Cached(cacheKey, func() any { return withPlainStrings(s, names) }).(*connect.Schema)
 		d.Value = connect.StructValue(d.Schema, values...)
 		return nil
-	}, afterRenaming(func(name string) (string, bool) { return name, !slices.Contains(names, name) })), nil
+	}, afterRenaming(func(name string) (string, bool) { return name, !slices.Contains(names, name) }))), nil
 }
 
 // withPlainStrings removes the logical types that ProtobufConverter's header has given to masked strings, because a masked value is no longer a
@@ -103,27 +110,41 @@ func (s *side) replacementMisfits(r *connect.Record, field string, t connect.Typ
 	return nil
 }
 
+// unmaskableError is the error for a value that has no mask of its type.
+type unmaskableError string
+
+func (e unmaskableError) Error() string { return string(e) }
+
+func unmaskable(format string, args ...any) error {
+	return unmaskableError(fmt.Sprintf(format, args...))
+}
+
 func maskEmpty(s *connect.Schema, v connect.Value) (connect.Value, error) {
-	switch t := v.Type(); t {
-	case connect.TypeFloat32:
-		return connect.Float32Value(0), nil
-	case connect.TypeFloat64:
-		return connect.Float64Value(0), nil
-	case connect.TypeString:
-		return connect.StringValue(""), nil
-	case connect.TypeArray:
-		return connect.ArrayValue(), nil
-	case connect.TypeMap:
-		return connect.MapValue(), nil
-	case connect.TypeBytes:
-		if s != nil && s.IsDecimal() {
-			return connect.DecimalValue(new(big.Int)), nil
-		}
-		return v, fmt.Errorf("Cannot mask value of type: %s", t)
-	case connect.TypeStruct:
-		return v, fmt.Errorf("Cannot mask value of type: %s", t)
+	switch t := v.Type(); {
+	case t == connect.TypeBytes && s != nil && s.IsDecimal():
+		return connect.DecimalValue(new(big.Int)), nil
+	case t == connect.TypeBytes, t == connect.TypeStruct:
+		return v, unmaskable("Cannot mask value of type: %s", t)
 	default:
-		return integer(0, t), nil
+		return emptyOf(t), nil
+	}
+}
+
+// emptyOf returns zero, false or the empty value of a type other than bytes and struct.
+func emptyOf(t connect.Type) connect.Value {
+	switch t {
+	case connect.TypeFloat32:
+		return connect.Float32Value(0)
+	case connect.TypeFloat64:
+		return connect.Float64Value(0)
+	case connect.TypeString:
+		return connect.StringValue("")
+	case connect.TypeArray:
+		return connect.ArrayValue()
+	case connect.TypeMap:
+		return connect.MapValue()
+	default:
+		return integer(0, t)
 	}
 }
 
@@ -135,16 +156,16 @@ func maskWith(s *connect.Schema, v connect.Value, replacement string) (connect.V
 		return connect.StringValue(replacement), nil
 	}
 	if !decimal && (t > connect.TypeFloat64 || logical.Of(s).IsKafka()) {
-		return v, fmt.Errorf("Cannot mask value of type %s with custom replacement.", t)
+		return v, unmaskable("Cannot mask value of type %s with custom replacement.", t)
 	}
 	number, ok := new(big.Rat).SetString(replacement)
 	if _, exponent, _ := strings.Cut(strings.ToLower(replacement), "e"); !ok || strings.ContainsAny(replacement, "/_xXbBoOpP") || len(exponent) > 4 {
-		return v, fmt.Errorf("Unable to convert %s to number", replacement)
+		return v, unmaskable("Unable to convert %s to number", replacement)
 	}
 	if decimal {
 		scaled := new(big.Rat).Mul(number, new(big.Rat).SetFrac(new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(max(s.Scale(), 0))), nil), big.NewInt(1)))
 		if !scaled.IsInt() || s.Scale() < 0 {
-			return v, fmt.Errorf("the replacement %s is no number with %d digits after the point", replacement, s.Scale())
+			return v, unmaskable("the replacement %s is no number with %d digits after the point", replacement, s.Scale())
 		}
 		return connect.DecimalValue(scaled.Num()), nil
 	}
