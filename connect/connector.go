@@ -34,6 +34,9 @@ type Source struct {
 	// Probe asks the other system whether a new or changed configuration can run, after all other checks have passed. It is not called
 	// when a worker starts with a configuration, because the other system may be down then. May be nil.
 	Probe func(ctx context.Context, c Config) []KeyError
+	// Describe says in sentences what a valid configuration would do in the other system, for a user who asks for that with the
+	// validation. It changes nothing. May be nil.
+	Describe func(ctx context.Context, c Config) ([]string, error)
 	// Inspect reports what the connector holds in the other system. The worker calls it about twice a minute, also while the connector
 	// is paused or stopped and while its tasks have failed. May be nil.
 	Inspect func(ctx context.Context, c Config) (Report, error)

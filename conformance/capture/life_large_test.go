@@ -115,17 +115,17 @@ func signalBeforeANarrowSnapshot(r rig) {
 
 // The worker may reserve 256 MiB, and a value needs four times its size.
 func testRowsBeyondTheMemory(r rig) {
-	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*` +
+	const failure = `has failed.*table public.a, column body: the value has 66.*` +
 		`memory.budget.bytes.*column.exclude.list.*stays failed`
 	r.exec("CREATE TABLE a (body text, id int PRIMARY KEY); INSERT INTO a VALUES ('', 1), (repeat('x', 70000000), 2)")
 	r.put()
-	r.says(fmt.Sprintf(failure, 2))
+	r.says(failure)
 	r.exec("DELETE FROM a WHERE id = 2")
 	r.call("POST", "/restart?includeTasks=true")
 	r.says("It runs")
 	r.drain()
 	r.exec("INSERT INTO a VALUES (repeat('x', 70000000), 3), ('', 4)")
-	r.says(fmt.Sprintf(failure, 3))
+	r.says(failure)
 	r.put("event.processing.failure.handling.mode=warn")
 	r.says("It runs.*skipped 1 record")
 	r.drain()

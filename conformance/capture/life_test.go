@@ -32,6 +32,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"topic created again": topicCreatedAgain, "restart with a slot behind": restartBehind, "many tables": manyTables,
 		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
 		"staged and altered": stagedAndAltered, "quiet migrations": quietMigrations, "held tables": heldTables,
+		"copied columns": copiedColumns, "copied tables": copiedTables, "reset of a masked connector": resetOfAMaskedConnector,
+		"new columns and tables": newColumnsAndTables, "copy in a snapshot": copyInASnapshot, "excepted table": exceptedTable,
 		"renamed excluded tables": renamedExcludedTables, "masked key": maskedKey,
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
 		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
@@ -364,7 +366,7 @@ func badRow(r rig) {
 	r.put("event.converting.failure.handling.mode=fail")
 	r.drain()
 	r.exec("INSERT INTO a VALUES (1, 'NaN'), (2, 2)")
-	r.says(`has failed.*table public.a, column n, key \(id=1\)`)
+	r.says(`has failed.*table public.a, column n: `)
 	r.put("event.converting.failure.handling.mode=fail", "event.processing.failure.handling.mode=skip")
 	r.says("It runs.*skipped 1 record")
 	r.drain()

@@ -25,6 +25,7 @@ func TestMySQLLife(t *testing.T) {
 			{"heartbeats", heartbeatsWithAQuery, false},
 			{"doubt", droppedPartition, false},
 			{"reread", transactionsThatAreReadAgain, false},
+			{"copies", copiesOfHiddenData, false},
 			{"renewed", resetThatReusesGTIDs, false},
 		} {
 			t.Run(life.name, func(t *testing.T) {

@@ -112,7 +112,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	}
 	defer admin.Close()
 	p.Kafka = verifyKafka{a, admin, a.offsets.Of(source).Load, groupOf(step.Sink, sinkProps), sinkProps}
-	return p.Do(ctx, step)
+	return p.Do(connect.WithFactStore(ctx, a.factsOf(source, from).readOnly()), step)
 }
 
 // sinkAdmin returns a client that lists the topics of a sink and reads its offsets. Only a sink with a dead-letter queue needs admin

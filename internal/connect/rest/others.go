@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/connect/herder"
+	"github.com/millrace-io/millrace/internal/connect/plugin"
 )
 
 // Version is the Kafka version whose REST API is implemented. GET / reports it together with Commit.
@@ -213,7 +214,16 @@ func (s *server) validate(r *request) error {
 		return err
 	}
 	warn(r.w.Header(), infos.Warnings)
-	return r.respond(http.StatusOK, infos)
+	response := struct {
+		plugin.Infos
+		Notes []string `json:"notes,omitempty"` // only on request, because Kafka's clients may refuse an unknown field
+	}{Infos: infos}
+	if infos.ErrorCount == 0 && r.URL.Query().Get("notes") == "true" {
+		if response.Notes, err = s.w.Describe(r.Context(), config); err != nil {
+			return err
+		}
+	}
+	return r.respond(http.StatusOK, response)
 }
 
 // plan answers with the tasks that a configuration would get. Kafka's worker lacks this route.

@@ -31,6 +31,8 @@ type Worker interface {
 	Ready() bool
 	Plugins() *plugin.Set
 	Validate(ctx context.Context, props map[string]string) (plugin.Infos, error)
+	// Describe returns the result of connect.Source.Describe for a valid configuration.
+	Describe(ctx context.Context, props map[string]string) ([]string, error)
 	// Preview returns the keys that each task of a valid configuration would get from its connector.
 	Preview(ctx context.Context, props map[string]string) ([]map[string]string, error)
 

@@ -67,6 +67,9 @@ func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Val
 	if slices.Contains(f.skipped, c.op) || w.maskedKey != "" {
 		return dst
 	}
+	if w.copies.shown != nil {
+		w.notePublished()
+	}
 	headers := f.headers
 	if c.header.Key != "" {
 		headers = slices.Clip(append([]connect.Header{c.header}, headers...))

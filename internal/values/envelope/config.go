@@ -83,6 +83,7 @@ func (d Dialect) withKeys(schema, naming string, own ...connect.Setting) *Dialec
 	d.Config = slices.Concat(connect.ConfigDef{
 		TopicPrefix, topicDelimiter, transactionTopic, heartbeatPrefix, heartbeatName,
 		d.schemas.include, d.schemas.exclude, tableLists.include, tableLists.exclude, columnLists.include, columnLists.exclude,
+		PublishedColumns,
 		connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
 			"io.debezium.schema."+naming),
 	}, own, recordKeys)

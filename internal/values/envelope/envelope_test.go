@@ -192,12 +192,12 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	f, log := newFrame("")
 	w := must(f.Table(orders()))
 	expect(t, "an optional column", show(t, apply(w, nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:null} __millrace.lost=n")
-	expectPart(t, log, `table=public.orders column=n key="(id=7)"`)
+	expectPart(t, log, `table=public.orders column=n`)
 	apply(w, nil, "u 8,a,~")
 	expectPart(t, log, "an update lacks a large value")
-	expectPart(t, log, `table=public.orders column=n key="(id=8)"`)
+	expectPart(t, log, `table=public.orders column=n`)
 	_, err := w.Row(cells("x,a,1"))
-	expectPart(t, err, "table public.orders, column id, key (id=x)")
+	expectPart(t, err, "table public.orders, column id:")
 	_, err = w.Row(cells("1,a"))
 	expectPart(t, err, "has 3 columns")
 
@@ -208,7 +208,7 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	expect(t, "a required column", show(t, apply(must(f.Table(required)), nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:0} __millrace.lost=n")
 	for _, w := range []*Writer{must(strict.Table(orders())), must(f.Table(stale))} {
 		_, err = w.Row(cells("7,a,NaN"))
-		expectPart(t, err, "table public.orders, column n, key (id=7)")
+		expectPart(t, err, "table public.orders, column n:")
 	}
 	if !errors.Is(err, ErrStale) {
 		t.Errorf("%v has lost its class", err)

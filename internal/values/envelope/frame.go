@@ -53,6 +53,8 @@ type Frame struct {
 	SharesTopic func(schema, table string) bool
 	// HiddenColumns returns the columns that the connector's transforms mask or remove in the records of a topic. It may be nil.
 	HiddenColumns func(topic string) []string
+	// Inheritance lets copies of hidden columns be hidden too. It may be nil.
+	Inheritance Inheritance
 
 	placeholder []connect.Header // the result of placeholderHeader
 	// ReportLoss gets each column that has had an ErrZeroDate. It may be nil.
@@ -67,11 +69,13 @@ type Frame struct {
 	source                           *connect.Schema
 	headers                          []connect.Header // shared by the records of all tables
 
-	schemas, tables, columns, messages filter
-	typedColumns, typedTypes           Patterns
-	keyRules                           []keyRule
-	masks                              []mask
-	schemaNames, fieldNames            adjustment
+	schemas, tables, messages filter
+	included, published       Patterns // columns
+	excluded                  columnPatterns
+	typedColumns, typedTypes  Patterns
+	keyRules                  []keyRule
+	masks                     []mask
+	schemaNames, fieldNames   adjustment
 
 	skipped                                         []string
 	tombstones, skipUnchanged, transactions, strict bool
@@ -86,7 +90,9 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 	r := patternReader{c: c}
 	f = &Frame{
 		log: log, dialect: d, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
-		schemas: r.filter(d.schemas), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
+		schemas: r.filter(d.schemas), tables: r.filter(tableLists), messages: r.filter(messageLists),
+		included: r.patterns(columnLists.include), excluded: columnPatterns{Patterns: r.patterns(columnLists.exclude)},
+		published:    r.patterns(PublishedColumns),
 		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
@@ -169,8 +175,17 @@ func (f *Frame) CapturesSchema(schema string) bool {
 
 // CapturesColumn is Captures for the lists of columns. For a column of the key, see Writer.KeyError.
 func (f *Frame) CapturesColumn(schema, table, column string) bool {
-	ok, _ := f.columns.passes(schema + "." + table + "." + column)
+	ok, _ := f.capturesColumn(schema+"."+table+"."+column, false)
 	return ok
+}
+
+// capturesColumn is filter.passes for the lists of columns.
+func (f *Frame) capturesColumn(name string, inKey bool) (bool, error) {
+	if included, err := (filter{include: f.included}).passes(name); !included || err != nil {
+		return included, err
+	}
+	excluded, err := f.excluded.forKey(inKey).Match(name)
+	return !excluded, err
 }
 
 // CapturesMessage is Captures for the prefix of a message.

@@ -25,7 +25,8 @@ import (
 // mask hides or shortens the values of some columns. Unlike Debezium's, it neither truncates nor hashes Column.Unavailable, which a sink
 // would then take for a value.
 type mask struct {
-	columns   Patterns
+	setting   string // its key, without the salt
+	columns   columnPatterns
 	param     connect.Param // marks the schemas of the columns
 	truncates bool          // it shortens bytes and text to length
 	length    int
@@ -62,11 +63,11 @@ func parseMasks(c connect.Config) (masks []mask, err error) {
 		}
 		m, err := parseMask(key)
 		if err == nil {
-			m.columns, err = ParsePatterns(props[key])
+			m.columns.Patterns, err = ParsePatterns(props[key])
 		}
+		m.setting, _, _ = strings.Cut(key, ".salt.")
 		if err != nil {
-			withoutSalt, _, _ := strings.Cut(key, ".salt.")
-			return nil, fmt.Errorf("%s: %w", withoutSalt, err)
+			return nil, fmt.Errorf("%s: %w", m.setting, err)
 		}
 		masks = append(masks, m)
 	}

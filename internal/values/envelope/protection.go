@@ -34,7 +34,7 @@ func (f *Frame) hiddenByTransform(name string) bool {
 
 // HasProtections reports whether any setting masks or excludes columns.
 func (f *Frame) HasProtections() bool {
-	return len(f.masks)+len(f.columns.exclude) > 0 || f.HiddenColumns != nil
+	return len(f.masks)+len(f.excluded.Patterns) > 0 || f.HiddenColumns != nil
 }
 
 // Excludes reports whether any setting keeps a schema, a table or a column out of the topics, or masks a column. An include list of
@@ -44,16 +44,21 @@ func (f *Frame) Excludes() bool {
 }
 
 // HidesColumns reports whether any setting masks a column or keeps it out of the topics.
-func (f *Frame) HidesColumns() bool { return f.HasProtections() || len(f.columns.include) > 0 }
+func (f *Frame) HidesColumns() bool { return f.HasProtections() || len(f.included) > 0 }
 
 // ExcludesTable reports whether an exclude list names a table or its schema.
 func (f *Frame) ExcludesTable(schema, table string) bool {
 	return f.schemas.exclude.matchesAny(schema) || f.tables.exclude.matchesAny(schema+"."+table)
 }
 
-// Protects reports whether a setting masks, truncates or excludes a column. Truncation counts only if its values may be strings.
+// Protects reports whether a setting masks, truncates or excludes a column or its donor. Truncation counts only if its values may be strings.
 func (f *Frame) Protects(name string, text bool) bool {
-	return f.columns.exclude.matchesAny(name) || f.hiddenByTransform(name) ||
+	return f.names(name, text) || slices.ContainsFunc(f.donorsOf(name), func(donor string) bool { return f.names(donor, false) })
+}
+
+// names is Protects without the donor.
+func (f *Frame) names(name string, text bool) bool {
+	return f.excluded.matchesAny(name) || f.hiddenByTransform(name) ||
 		slices.ContainsFunc(f.masks, func(m mask) bool { return (text || !m.truncates) && m.columns.matchesAny(name) })
 }
 
@@ -68,25 +73,47 @@ func (f *Frame) Hides(names ...string) bool {
 }
 
 // ExcludesColumn reports whether column.exclude.list matches one of the names of a column.
-func (f *Frame) ExcludesColumn(names ...string) bool { return f.columns.exclude.matchesAny(names...) }
+func (f *Frame) ExcludesColumn(names ...string) bool { return f.excluded.matchesAny(names...) }
+
+// hidesKey reports whether a mask or an exclusion matches one of the names of a column of a table's key. See columnPatterns.forKey for full.
+func (f *Frame) hidesKey(table, column string, names []string, full bool) bool {
+	masked := slices.ContainsFunc(f.masks, func(m mask) bool { return !m.truncates && m.columns.forKey(full).matchesAny(names...) })
+	return masked || f.excluded.forKey(full).matchesAny(names...) && !f.namesKey(table, column)
+}
 
 // namesKey reports whether message.key.columns names a column of a table. The user then wants it in keys, even if values lack it.
 func (f *Frame) namesKey(table, column string) bool {
 	return slices.ContainsFunc(f.keyRules, func(r keyRule) bool { return r.tables.matchesAny(table) && r.columns.matchesAny(column) })
 }
 
-// Withholds reports whether a column is left out because of one of its former names. A transform cannot follow a column.
+// Withholds reports whether a column is left out because of one of its former names, or because of its donor.
 func (f *Frame) Withholds(name string, former []string) bool {
-	return f.columns.exclude.matchesAny(former...) || slices.ContainsFunc(former, f.hiddenByTransform) && !f.hiddenByTransform(name)
+	return f.withholds(name, slices.Concat(former, f.donorsOf(append([]string{name}, former...)...)), false)
+}
+
+// withholds reports whether a column is left out because of one of some other names. A transform cannot follow a column.
+func (f *Frame) withholds(name string, others []string, inKey bool) bool {
+	return f.excluded.forKey(inKey).matchesAny(others...) || slices.ContainsFunc(others, f.hiddenByTransform) && !f.hiddenByTransform(name)
+}
+
+// donorsOf returns the donors of a column of the writer's table.
+func (w *Writer) donorsOf(at int) []string {
+	if w.InKey(at) {
+		return nil
+	}
+	return w.frame.donorsOf(w.namesOf(&w.columns[at])...)
 }
 
 // withholds is Frame.Withholds, with a warning unless a related name explains it.
-func (w *Writer) withholds(c *Column) bool {
-	name := w.id + "." + c.Name
+func (w *Writer) withholds(at int) bool {
+	c := &w.columns[at]
+	name, inKey, donors := w.id+"."+c.Name, w.InKey(at), w.donorsOf(at)
 	switch {
-	case w.frame.Withholds(name, c.Related):
-	case w.frame.Withholds(name, c.Former):
+	case w.frame.withholds(name, c.Related, inKey):
+	case w.frame.withholds(name, c.Former, inKey):
 		w.warnOfFormerName(c)
+	case !w.frame.names(name, false) && w.frame.withholds(name, donors, inKey):
+		w.warnOfHeir(c, donors)
 	default:
 		return false
 	}
@@ -100,16 +127,30 @@ const MaskedKeyAdvice = "Choose other key columns with message.key.columns, make
 // KeyError returns an error if a mask or an exclusion matches a column of the key. The writer then makes no records: a key in clear text
 // would publish the value, and a key without it would merge rows.
 func (w *Writer) KeyError() error {
-	if w.maskedKey == "" {
+	return w.keyError(w.maskedKey)
+}
+
+// KeyRefusal is KeyError for a new or changed configuration. It also counts a pattern that lacks the schema.
+func (w *Writer) KeyRefusal() error {
+	for _, f := range w.key.fields {
+		if w.frame.hidesKey(w.id, f.Name, w.namesOf(f.Column), false) {
+			return w.keyError(f.Name)
+		}
+	}
+	return nil
+}
+
+func (w *Writer) keyError(column string) error {
+	if column == "" {
 		return nil
 	}
 	return fmt.Errorf("a mask or an exclusion matches the column %s of %s, which is in the key of its records and cannot be hidden. %s",
-		w.maskedKey, w.id, MaskedKeyAdvice)
+		column, w.id, MaskedKeyAdvice)
 }
 
 // FormerNameWarning is the message about a column that only a former name protects.
 const FormerNameWarning = "a renamed column stays masked or excluded, because a connector setting matches its former name. If the " +
-	"column is sensitive, add its new name to that setting, or an offset reset will expose its values. If it is not sensitive, change " +
+	"column is sensitive, add its new name to that setting. If it is not sensitive, change " +
 	"the setting so that it no longer matches the former name. Then send the missing values with `millrace capture copy`, or with " +
 	"`millrace capture verify --repair` for JDBC sinks"
 

@@ -1,12 +1,9 @@
 package envelope
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -43,10 +40,16 @@ const errUnknownType = Caution("a column of an unknown type has a value, which t
 
 var errUnavailable = errors.New("an update lacks a large value that did not change, and its type has no placeholder")
 
-// Row decodes cells. A value that cannot be converted is returned as an error or logged, with its table, column and key.
+// Row decodes cells. A value that cannot be converted is returned as an error or logged, with its table and column.
+// No message has a value or a key, because its readers may lack the permission to read the topic.
 func (w *Writer) Row(cells []Cell) (Row, error) {
 	if len(cells) != len(w.columns) {
 		return nil, fmt.Errorf("table %s has %d columns, and a row has %d", w.id, len(w.columns), len(cells))
+	}
+	if w.frame.Inheritance != nil {
+		if err := w.inherit(cells); err != nil {
+			return nil, err
+		}
 	}
 	w.lost, w.zeroDates, w.substituted, w.unchanged = nil, 0, nil, nil
 	row := make(Row, len(cells))
@@ -110,13 +113,13 @@ func (w *Writer) report(cells []Cell, at int, err error) error {
 		} else if !slices.Contains(w.cautioned, at) {
 			w.cautioned = append(w.cautioned, at)
 			// Verdict: stops: The record names the column in a header, and sinks stop at it.
-			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name, "key", w.KeyText(cells))
+			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name)
 		}
 		return nil
 	}
-	c, key := &w.columns[at], w.KeyText(cells)
+	c := &w.columns[at]
 	if w.frame.strict || w.InKey(at) || errors.Is(err, ErrStale) {
-		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
+		return fmt.Errorf("table %s, column %s: %w", w.id, c.Name, err)
 	}
 	w.lost = append(w.lost, c.Name)
 	if cells[at].Unchanged {
@@ -124,28 +127,13 @@ func (w *Writer) report(cells []Cell, at int, err error) error {
 		w.frame.log.Warn("an update lacks a large value (TOAST) that it did not change, so a sink stops at it unless it keeps its stored "+
 			"value. The WAL omits the value, and the column's type has no placeholder for it. To send the value again, snapshot the table with "+
 			"`millrace capture copy`. Advice for this table: "+w.wholeRows,
-			"table", w.id, "column", c.Name, "key", key)
+			"table", w.id, "column", c.Name)
 		return nil
 	}
 	// Verdict: stops: The record names the column in a header, and sinks stop at it.
 	w.frame.log.Warn("a value cannot be converted, so the change event is sent without the value of this column, and sinks stop at it",
-		"table", w.id, "column", c.Name, "key", key, "error", err)
+		"table", w.id, "column", c.Name, "error", err)
 	return nil
-}
-
-// KeyText returns the key of a row for a message.
-func (w *Writer) KeyText(cells []Cell) string {
-	if w.key.schema == nil {
-		return "(none)"
-	}
-	parts := make([]string, len(w.key.fields))
-	for i, f := range w.key.fields {
-		parts[i] = fmt.Sprintf("%s=%.200s", f.Name, cells[f.at].Text)
-		if !utf8.Valid(cells[f.at].Text) || bytes.IndexByte(cells[f.at].Text, 0) >= 0 {
-			parts[i] = fmt.Sprintf("%s=0x%.100x", f.Name, cells[f.at].Text)
-		}
-	}
-	return "(" + strings.Join(parts, ", ") + ")"
 }
 
 // of returns the struct of a row, and null without a row.

@@ -36,6 +36,7 @@ type Column struct {
 	Zero        connect.Value // replaces null where the schema forbids it, as in the old row of a deletion; otherwise null
 	Unavailable connect.Value // replaces a value that the database did not send; null if the type has no placeholder
 	Omitted     bool          // an old row may have null in place of the value
+	Unreadable  bool          // the rows have null in place of the value, because the database user may not read it
 
 	TypeName      string // as the database declares it
 	Length, Scale int    // or Undeclared
@@ -58,6 +59,7 @@ type Writer struct {
 	blank        []bool   // by column: a mask replaces its values with null or zero, so they are not decoded
 	missed       []int    // see Misses
 	maskedKey    string   // a column of the key that a mask or an exclusion hides, or ""; see KeyError
+	copies       copyWatch
 
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
@@ -88,9 +90,15 @@ func (f *Frame) Table(t Table) (*Writer, error) {
 	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
 	w.schema, w.name, w.blank = t.Schema, t.Name, make([]bool, len(t.Columns))
 	w.partialKeys, w.wholeRows = map[string]*connect.Schema{}, t.WholeRows
+	if f.Inheritance != nil {
+		w.copies = copyWatch{table: t, version: f.Inheritance.Version()}
+	}
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue(t)); err != nil {
 		return nil, fmt.Errorf("table %s: %w", w.id, err)
+	}
+	if f.Inheritance != nil {
+		w.watchCopies()
 	}
 	w.value.schema = w.value.schema.Optional()
 	w.envelope = connect.StructOf(f.schemaNames.schema(w.topic+".Envelope"),
@@ -123,12 +131,15 @@ func (w *Writer) projectKey(t Table) error {
 				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
 		}
 		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
-		if w.frame.dialect.loosensKeys && !w.frame.CapturesColumn(t.Schema, t.Name, name) {
+		if captured, _ := w.frame.capturesColumn(w.id+"."+name, true); w.frame.dialect.loosensKeys && !captured { // projectValue has the error
 			f.schema = f.schema.Optional()
 		}
-		known := slices.Concat([]string{w.id + "." + name}, f.Related, f.Former)
-		if w.frame.Hides(known...) || w.frame.ExcludesColumn(known...) && !w.frame.namesKey(w.id, name) {
+		if w.frame.hidesKey(w.id, name, w.namesOf(f.Column), true) {
 			w.maskedKey = name
+		} else if w.frame.hidesKey(w.id, name, w.namesOf(f.Column), false) {
+			// Verdict: exception: A key cannot be hidden, and withholding a published table would lose its deletions. Validation refuses this.
+			w.frame.log.Warn("a mask or an exclusion without a schema names a column of the records' key, which is published because a key "+
+				"cannot be hidden. "+MaskedKeyAdvice, "table", w.id, "column", name)
 		}
 		w.key.fields = append(w.key.fields, f)
 	}
@@ -137,10 +148,10 @@ func (w *Writer) projectKey(t Table) error {
 
 func (w *Writer) projectValue(t Table) error {
 	for at, c := range w.columns {
-		switch ok, err := w.frame.columns.passes(w.id + "." + c.Name); {
+		switch ok, err := w.frame.capturesColumn(w.id+"."+c.Name, w.InKey(at)); {
 		case err != nil:
 			return err
-		case ok && c.Schema != nil && w.withholds(&c):
+		case ok && c.Schema != nil && w.withholds(at):
 		case ok && c.Schema != nil:
 			f := field{Column: &w.columns[at], at: at, schema: c.Schema}
 			if err := errors.Join(w.addMask(&f), w.addType(&f)); err != nil {
@@ -151,7 +162,7 @@ func (w *Writer) projectValue(t Table) error {
 			// Verdict: stops: The record names the column in a header, and sinks stop at it.
 			w.frame.log.Warn("leaving out a column of an unknown type; include.unknown.datatypes=true captures it as bytes",
 				"table", w.id, "column", c.Name, "type", c.TypeName)
-			if t.WantsUnknown && !w.frame.ProtectsAny(slices.Concat([]string{w.id + "." + c.Name}, c.Related, c.Former)...) {
+			if t.WantsUnknown && !w.frame.ProtectsAny(w.namesOf(&c)...) {
 				w.missed = append(w.missed, at)
 			}
 		}
@@ -176,16 +187,24 @@ func (w *Writer) describe(p *projection, suffix string) error {
 // addMask gives a field the first mask that names its column. A mask that hides has no text for a value of another type, so that value
 // becomes null, or Column.Zero. The field keeps its type, which the registry and the sinks may require.
 func (w *Writer) addMask(f *field) error {
+	donors := w.donorsOf(f.at)
+	if w.frame.names(w.id+"."+f.Name, false) {
+		donors = nil
+	}
 	for _, m := range w.frame.masks {
+		m.columns = m.columns.forKey(w.InKey(f.at))
 		named, err := m.columns.Match(w.id + "." + f.Name)
 		if err != nil {
 			return err
 		}
 		named = named || !m.truncates && m.columns.matchesAny(f.Related...)
-		if !named && !m.columns.matchesAny(f.Former...) || m.truncates && f.Length != Undeclared && f.Length <= m.length {
+		renamed, inherited := m.columns.matchesAny(f.Former...), !m.truncates && m.columns.matchesAny(donors...)
+		if !named && !renamed && !inherited || m.truncates && f.Length != Undeclared && f.Length <= m.length {
 			continue
 		}
-		if !named && !w.frame.Protects(w.id+"."+f.Name, true) {
+		if !named && !renamed {
+			w.warnOfHeir(f.Column, donors)
+		} else if !named && !w.frame.names(w.id+"."+f.Name, true) {
 			w.warnOfFormerName(f.Column)
 		}
 		t := f.Schema.Type()

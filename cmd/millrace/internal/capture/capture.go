@@ -95,6 +95,9 @@ func (a *adder) run(cmd *cobra.Command, url string) error {
 	if err := check(cmd, a.Setup, props, tables); err != nil {
 		return err
 	}
+	if err := a.printHiding(cmd, props); err != nil {
+		return err
+	}
 	out, name := cmd.OutOrStdout(), props["name"]
 	what := fmt.Sprintf("%s into the topics %s.%s.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"], db.level)
 	if a.manifest {
@@ -119,6 +122,19 @@ func (a *adder) run(cmd *cobra.Command, url string) error {
 	return await(cmd, a.Setup, name, func(r *connect.Report) (string, error) {
 		return ifCommitted(cmd, a.Setup, name, 0, db.outcomeOf(r, follows))
 	})
+}
+
+// printHiding says which columns the masks and exclusions match, if there may be any. The standard output may be a manifest.
+func (a *adder) printHiding(cmd *cobra.Command, props map[string]string) error {
+	hides := func(key string) bool { return strings.HasPrefix(key, "column.") || key == "transforms" }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(props)), hides) {
+		return nil
+	}
+	notes, err := a.Notes(cmd, props)
+	for _, note := range notes {
+		fmt.Fprintln(cmd.ErrOrStderr(), note)
+	}
+	return err
 }
 
 // faultsOf has the worker validate a configuration that must capture a table for each of some regular expressions.

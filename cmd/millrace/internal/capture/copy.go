@@ -17,6 +17,7 @@ import (
 
 const (
 	signalsKey = "signal.list"
+	publishKey = "column.publish.list"
 	lastSignal = "capture_last_signal"
 	remaining  = "capture_snapshot_tables_remaining"
 )
@@ -26,6 +27,7 @@ type signaler struct {
 	connect.Setup
 	name, where string
 	noWait      bool
+	published   []string // columns
 	patterns    []string // for the tables of the command line
 }
 
@@ -55,6 +57,8 @@ The command changes the connector's signal.list, so its task restarts.`,
 		Args: command.Arguments(1, 1<<20, "a table"), ValidArgsFunction: cobra.NoFileCompletions, RunE: s.copy,
 	}
 	command.WhereFlag(cmd.Flags(), &s.where, "copy only the rows for which this `SQL` is true")
+	cmd.Flags().StringSliceVar(&s.published, "publish", nil,
+		"publish these `COLUMNS` of the tables, which the connector hides because they seem to be copies of hidden columns")
 	cmd.Flags().BoolVar(&s.noWait, "no-wait", false, "do not wait for the snapshot to complete")
 	s.flags(cmd)
 	return cmd
@@ -234,6 +238,11 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 	list = slices.DeleteFunc(list, func(earlier signal) bool { return earlier.ID <= report.Figures[lastSignal] })
 	text, _ := json.Marshal(append(list, signal{id, kind, s.data()})) // numbers, texts and valid JSON
 	props[signalsKey] = string(text)
+	for _, table := range s.patterns {
+		for _, column := range s.published {
+			props[publishKey] = extended(props[publishKey], []string{table + `\.` + patternOf(column)})
+		}
+	}
 	if command.DryRun(cmd) {
 		return id, nil
 	}

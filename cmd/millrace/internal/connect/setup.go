@@ -121,3 +121,14 @@ func (s Setup) Validate(cmd *cobra.Command, props map[string]string) (faults []s
 	}
 	return faults, nil
 }
+
+// Notes returns what the worker says that a valid configuration would do.
+func (s Setup) Notes(cmd *cobra.Command, props map[string]string) ([]string, error) {
+	text, err := s.call(cmd, "PUT", "/connector-plugins/"+url.PathEscape(props["connector.class"])+"/config/validate?notes=true", props)
+	if err != nil {
+		return nil, err
+	}
+	var response struct{ Notes []string }
+	err = json.Unmarshal(text, &response)
+	return response.Notes, err
+}

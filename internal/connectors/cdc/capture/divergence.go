@@ -142,8 +142,11 @@ func (c *Snapshots[ID]) CopyBegun(table ID, name uint32) {
 	}
 }
 
-// CopyEnded notes that such a snapshot has written its last chunk.
+// CopyEnded notes that such a snapshot has written its last chunk. It has not sent the deletions that a masked key has withheld.
 func (c *Snapshots[ID]) CopyEnded(table ID) {
+	if slices.Contains(c.Divergences, Divergence[ID]{Table: table, Cause: MaskedKey, Copying: true}) {
+		c.AddDivergence(Divergence[ID]{Table: table, Cause: RemovedRows, At: "the time when a hidden key withheld its changes"})
+	}
 	c.Divergences = slices.DeleteFunc(c.Divergences, func(d Divergence[ID]) bool { return d.Table == table && d.Copying })
 }
 
@@ -190,7 +193,8 @@ func (c *Snapshots[ID]) finding(d Divergence[ID], connector, table string) strin
 		return d.Finding(connector, table) + c.caution(d)
 	}
 	return fmt.Sprintf("The topic of %s lacks the table's existing rows and its changes. The table is held, because it was excluded "+
-		"under another name, is a migration's copy of an excluded or held table, is or was a partition of an excluded or masked table, or has "+
+		"under another name, has the columns of an excluded table, is a migration's copy of an excluded or held table, "+
+		"is or was a partition of an excluded or masked table, or has "+
 		"had an excluded partition. To exclude it, add it to table.exclude.list, or make table.include.list stop matching it. To publish it, "+
 		"check the masks and run `millrace capture copy %s --name %s`. That sends no deletions; for a JDBC sink, `capture verify --repair` does.",
 		table, shellword.Quote(table), shellword.Quote(connector))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 // The settings that a Task reads.
@@ -36,6 +37,7 @@ type Task struct {
 	Handed   connect.Fields       // the position of the last batch that Poll took; at first the stored one
 	Memory   *connect.Reservation // covers the large rows of the next batch
 	Refusal  string               // a finding about the last request for a snapshot, or ""
+	Lineage  *Lineage             // nil unless the connector hides something
 	failures int                  // of sessions, in a row
 
 	lag     lag
@@ -58,6 +60,14 @@ func NewTask(c connect.Config, host *connect.SourceContext, partition connect.Fi
 	return t
 }
 
+// LoadLineage reads the task's Lineage, and gives it to the frame. system is that of connect.Facts.
+func (t *Task) LoadLineage(ctx context.Context, frame *envelope.Frame, system string) (err error) {
+	if t.Lineage, err = LoadLineage(ctx, t.Config, frame, system); err != nil || t.Lineage != nil {
+		return err
+	}
+	return forgetLineage(ctx, system)
+}
+
 // Poll implements connect.SourceTask.
 func (t *Task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	t.polled.Release()
@@ -75,6 +85,9 @@ func (t *Task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 
 // Hand waits until Poll has taken some records, which may be none, and the position after them. It calls waiting each second.
 func (t *Task) Hand(ctx context.Context, records []connect.SourceRecord, at connect.Fields, waiting func(waited time.Duration)) error {
+	if err := t.Lineage.Flush(ctx); err != nil {
+		return err
+	}
 	if len(records) > 0 {
 		t.Succeeded()
 	} else {

@@ -33,9 +33,9 @@ type Form struct {
 	Decode func(text []byte) (connect.Value, error)
 }
 
-// Malformed returns the result of Form.Decode for a text that is not what it should be.
-func Malformed(text []byte, what string) (connect.Value, error) {
-	return connect.Value{}, fmt.Errorf("%.60q is not %s", string(text), what)
+// Malformed returns the result of Form.Decode for a text that is not what it should be. Errors do not quote values.
+func Malformed(what string) (connect.Value, error) {
+	return connect.Value{}, fmt.Errorf("the value is not %s", what)
 }
 
 var carriers = map[types.Carrier]*connect.Schema{

@@ -26,7 +26,7 @@ func integer[T int8 | int16 | int32 | int64](s *connect.Schema, value func(T) co
 	return Form{s, func(text []byte) (connect.Value, error) {
 		n, err := strconv.ParseInt(string(text), 10, 64)
 		if err != nil || int64(T(n)) != n {
-			return Malformed(text, "an "+s.Type().String())
+			return Malformed("an " + s.Type().String())
 		}
 		return value(T(n)), nil
 	}}
@@ -36,7 +36,7 @@ func float[T float32 | float64](s *connect.Schema, bits int, value func(T) conne
 	return Form{s, func(text []byte) (connect.Value, error) {
 		f, err := strconv.ParseFloat(string(text), bits)
 		if err != nil {
-			return Malformed(text, "a "+s.Type().String())
+			return Malformed("a " + s.Type().String())
 		}
 		if math.IsNaN(f) {
 			f = math.Float64frombits(0x7FF8 << 48) // Java's bits, which Avro shows
@@ -111,5 +111,5 @@ func Unscaled(text []byte, scale int) (connect.Value, error) {
 }
 
 func notDecimal(text []byte) (connect.Value, error) {
-	return Malformed(text, "a value of Kafka's Decimal; decimal.handling.mode=string keeps it")
+	return Malformed("a value of Kafka's Decimal; decimal.handling.mode=string keeps it")
 }

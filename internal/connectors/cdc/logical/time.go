@@ -29,7 +29,7 @@ type Instants struct {
 
 // OutOfRange returns the result of Form.Decode for a text that has no value.
 func (i Instants) OutOfRange(text []byte) (connect.Value, error) {
-	return Malformed(text, "in the range of "+i.Schema.Name()+"; time.precision.mode=isostring has no limit")
+	return Malformed("in the range of " + i.Schema.Name() + "; time.precision.mode=isostring has no limit")
 }
 
 // Date returns the form of a date.

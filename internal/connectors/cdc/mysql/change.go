@@ -154,6 +154,9 @@ func (s *stream) learn(f *tableState, r relation, m *binlog.Table) error {
 	if err == nil {
 		s.noteSent(f.table)
 	}
+	if err == nil && f.captured {
+		s.withholdCopy(&f.table.definition)
+	}
 	if err == nil && f.captured && former != nil && former.key != nil && !former.sameKey(f.table) {
 		s.diverged(r, capture.AlteredKey) // as after a migration, whose ALTER names another table
 	}

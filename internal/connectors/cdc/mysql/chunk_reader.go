@@ -112,7 +112,7 @@ func (c *chunkReader) inChunks(t *table) error {
 		case errors.Is(err, connect.ErrTooLarge) && c.pace.Rows > 1: // it may fit alone
 			c.pace.Rows = 1
 		case errors.Is(err, connect.ErrTooLarge):
-			return fmt.Errorf("the row after the key %.200q: %w. Or leave its large column out with column.exclude.list", c.job.After, err)
+			return fmt.Errorf("a row: %w. Or leave its large column out with column.exclude.list", err)
 		case err != nil && c.link.k == nil: // of the login
 			return err
 		case err != nil:

@@ -27,7 +27,7 @@ func newSource(class, product string) connect.Source {
 	return connect.Source{
 		Class: class, Version: version, Config: settings,
 		Doc:      "Change data capture (CDC) for " + product + ": a snapshot of the tables, followed by each insert, update and delete from the binlog.",
-		Validate: validate, Plan: plan, Probe: probe, InspectStored: inspect, Open: openOwn, CheckOffsets: checkOffsets,
+		Validate: validate, Plan: plan, Probe: probe, Describe: describeHiding, InspectStored: inspect, Open: openOwn, CheckOffsets: checkOffsets,
 		ExactlyOnce:   func(connect.Config) bool { return true },
 		InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
 	}

@@ -80,6 +80,7 @@ func (s *session) startCopier(w *window, wake func()) (err error) {
 		if c.copier, err = newCopier(s.Host, s.link); err != nil {
 			return err
 		}
+		c.copier.format.frame.Inheritance = s.format.frame.Inheritance
 	}
 	j.Query = s.stream.queryOf(w)
 	reader, fence, chunks := c.copier, w.fence, make(chan *chunk, 1)

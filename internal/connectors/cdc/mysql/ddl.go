@@ -82,11 +82,14 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 	switch {
 	case len(tables) == 0:
 	case st.Kind == statement.CreateTable:
-		return s.created(e, tables[0], st.Unlogged)
+		err = s.created(e, tables[0], st.Unlogged)
 	case len(st.Renames) > 0:
-		return s.ifItFits(func() error { return s.renamed(e, st.Renames) })
+		err = s.ifItFits(func() error { return s.renamed(e, st.Renames) })
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+	return s.noteOutlines(st)
 }
 
 // writeWithoutRows takes DML. It does not show what its views, triggers and functions have changed, and the catalog shows triggers only

@@ -20,7 +20,8 @@ type format struct {
 	schema        *connect.Schema // of the field source
 	prefix        string
 	schemaChanges bool
-	protected     *protections // of the position, or empty for code that makes no records
+	protected     *protections     // of the position, or empty for code that makes no records
+	lineage       *capture.Lineage // of the task; nil in any other format
 }
 
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {

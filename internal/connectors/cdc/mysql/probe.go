@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -101,6 +102,7 @@ func (s *serverInfo) checkTables(ctx context.Context, c connect.Config, r privil
 	deadline := time.Now().Add(10 * time.Second)
 	const maxOutlined = 1000                                                         // MariaDB opens each table
 	outlined, _ := outlines(ctx, s.conn, s.tables[:min(len(s.tables), maxOutlined)]) // after an error each table is described
+	all = s.format.frame.CheckHiding(columnNames(outlined))
 	for _, t := range s.tables {
 		if time.Now().After(deadline) || !s.conn.IsValid() {
 			break
@@ -126,6 +128,33 @@ func (s *serverInfo) checkTables(ctx context.Context, c connect.Config, r privil
 	return all
 }
 
+// columnNames returns the sorted columns of some tables, as DATABASE.TABLE.COLUMN.
+func columnNames(tables map[relation]*definition) (names []string) {
+	for r, d := range tables {
+		for _, a := range d.columns {
+			names = append(names, r.String()+"."+a.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// describeHiding implements connect.Source.Describe, with the first server that answers.
+func describeHiding(ctx context.Context, c connect.Config) ([]string, error) {
+	frame, err := quietFrame(c)
+	if err != nil || !frame.HasProtections() {
+		return nil, err
+	}
+	columns, failures := onEachHost(ctx, c, func(s *serverInfo, ctx context.Context, _ connect.Config) ([]string, error) {
+		tables, err := outlines(ctx, s.conn, s.tables)
+		return columnNames(tables), err
+	})
+	if len(columns) == 0 {
+		return nil, errors.Join(failures...)
+	}
+	return frame.DescribeHiding(columns[0]), nil
+}
+
 // canCapture reports whether the outline of a table, which may be nil, shows no reason for further queries.
 func (s *serverInfo) canCapture(outline *definition) bool {
 	if outline == nil || outline.columns == nil {
@@ -140,7 +169,7 @@ func (s *serverInfo) checkDefinition(d *definition) error {
 	if err != nil {
 		return err
 	}
-	return t.writer.KeyError()
+	return t.writer.KeyRefusal()
 }
 
 func (s *serverInfo) checkTable(ctx context.Context, t relation, tryReading bool) error {

@@ -16,8 +16,12 @@ func (t *table) selectList(absent ...int) string {
 	list := make([]string, len(t.columns))
 	for i, a := range t.columns {
 		list[i] = "NULL"
-		if t.needs(i) && !slices.Contains(absent, i) {
+		switch {
+		case slices.Contains(absent, i):
+		case t.needs(i):
 			list[i] = a.Select()
+		case t.writer.Compares(i): // it may be excluded for its size
+			list[i] = fmt.Sprintf("LEFT(%s, %d)", a.Select(), envelope.ComparedBytes)
 		}
 	}
 	return strings.Join(list, ", ")

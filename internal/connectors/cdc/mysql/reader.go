@@ -33,6 +33,9 @@ func NewTableReader(ctx context.Context, c connect.Config, stored capture.Offset
 	if err != nil {
 		return nil, err
 	}
+	if _, err := capture.LoadLineage(ctx, c, f.frame, factSystem); err != nil {
+		return nil, err
+	}
 	if offset := stored.Of(c); offset != nil {
 		at, err := parsePosition(offset)
 		if err != nil {

@@ -53,6 +53,9 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 			from = &s.stream.position
 		}
 	}
+	if t.Handed["millrace"] == nil {
+		s.stream.restore(t.backup.Stored)
+	}
 	chosen, err := t.choose(ctx, from)
 	if err != nil && s.stream.Log.Interrupted { // nothing will show that once the server logs again
 		err = s.settle(err)
@@ -162,6 +165,9 @@ func (s *session) plan() error {
 	if err := s.loadProtections(tables); err != nil {
 		return err
 	}
+	if err := s.surveyTables(tables); err != nil {
+		return err
+	}
 	s.lister.ended = time.Now()
 	if p.Lists == nil { // a migration may be under way at the first start
 		p.holdCopies(tables...)
@@ -225,6 +231,9 @@ func (s *session) settle(cause error) error {
 // sendBatch waits until Poll has taken the records and the position.
 func (s *session) sendBatch() error {
 	p := s.stream
+	if err := s.backup.Save(s.ctx, p.hiddenState()); err != nil {
+		return err
+	}
 	records := p.records
 	p.records, p.bytes = make([]connect.SourceRecord, 0, max(1, len(records))), 0
 	err := s.Hand(s.ctx, records, p.offset(), func(time.Duration) { s.busy() }) // the worker says why it takes no batch

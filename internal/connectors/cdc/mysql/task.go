@@ -21,14 +21,25 @@ type task struct {
 
 	// Only the goroutine of the sessions uses these.
 	format  *format
+	backup  capture.Backup[hiddenState]
 	started bool // a session has handed over a position
 	// rejected has, by host, the error message with which a server has refused the GTIDs of the position.
 	rejected map[string]string
 }
 
-func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ connect.SourceTask, err error) {
+// factSystem is the system of the connector's facts. A server has no identity that survives a failover, but the facts name their databases.
+const factSystem = ""
+
+func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_ connect.SourceTask, err error) {
 	t := &task{Task: capture.NewTask(c, host, connect.Fields{"server": envelope.TopicPrefix.Get(c)})}
 	if t.format, err = newFormat(c, slog.New(t.Warnings)); err != nil {
+		return nil, err
+	}
+	if err := t.LoadLineage(ctx, t.format.frame, factSystem); err != nil {
+		return nil, err
+	}
+	t.format.lineage = t.Lineage
+	if t.backup, err = capture.LoadBackup[hiddenState](ctx, factSystem); err != nil {
 		return nil, err
 	}
 	if capture.MigrationMode.Get(c) != "ignore" {

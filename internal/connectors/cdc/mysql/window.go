@@ -189,6 +189,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	w := s.window
 	if w.table == nil && c.definition != nil {
 		s.noteLayout(c.definition)
+		s.lineage.Defined(c.definition.outline(capture.AgeUnknown), s.Renames.namesByColumn) // only the user can have asked for a withheld table
 		if w.table, err = s.table(c.definition); err != nil {
 			return false, err
 		}
@@ -200,6 +201,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	}
 	if !w.job.Narrowed() && (c.passed == 0 || c.definition == nil) {
 		s.CopyBegun(w.job.Table, w.job.Table.hash().short()) // first, so that a divergence about this chunk outlasts the snapshot
+		s.lineage.Release(w.job.Table.String())
 	}
 	if err := s.writeChunk(c); err != nil {
 		return false, err

@@ -22,7 +22,7 @@ func zeros(n int) string { return strings.Repeat("\x00", n) }
 
 var uuid = newCodec(logical.UUID, zeros(16), func(b []byte) (connect.Value, error) {
 	if len(b) != 16 {
-		return logical.Malformed(b, "a UUID")
+		return logical.Malformed("a UUID")
 	}
 	text := hex.AppendEncode(make([]byte, 0, 36), b[:4])
 	for _, group := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
@@ -34,7 +34,7 @@ var uuid = newCodec(logical.UUID, zeros(16), func(b []byte) (connect.Value, erro
 var inet = newCodec(connect.StringSchema, zeros(4), func(b []byte) (connect.Value, error) {
 	address, ok := netip.AddrFromSlice(b)
 	if !ok {
-		return logical.Malformed(b, "an IP address")
+		return logical.Malformed("an IP address")
 	}
 	return connect.StringValue(address.String()), nil
 })
@@ -42,7 +42,7 @@ var inet = newCodec(connect.StringSchema, zeros(4), func(b []byte) (connect.Valu
 // vector reads little-endian floats.
 var vector = newCodec(logical.Named(connect.ArrayOf(connect.Float32Schema), "data.FloatVector"), "", func(b []byte) (connect.Value, error) {
 	if len(b)%4 != 0 {
-		return logical.Malformed(b, "a vector")
+		return logical.Malformed("a vector")
 	}
 	items := make([]connect.Value, len(b)/4)
 	for i := range items {
@@ -83,7 +83,7 @@ func noShape(b []byte) (connect.Value, error) {
 	if len(b) == 0 {
 		return connect.Value{}, nil
 	}
-	return logical.Malformed(b, "a geometry of the column's type")
+	return logical.Malformed("a geometry of the column's type")
 }
 
 func srid(b []byte) connect.Value {

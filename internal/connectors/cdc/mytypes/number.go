@@ -26,7 +26,7 @@ var (
 	unsignedLong = newCodec(connect.Int64Schema, "0", func(text []byte) (connect.Value, error) {
 		n, err := strconv.ParseUint(string(text), 10, 64)
 		if err != nil {
-			return logical.Malformed(text, "a BIGINT UNSIGNED")
+			return logical.Malformed("a BIGINT UNSIGNED")
 		}
 		if n > math.MaxInt64 {
 			err = errWraps
@@ -75,7 +75,7 @@ func bits(length int) codec {
 	return newCodec(logical.Bits(length), "0", func(text []byte) (connect.Value, error) {
 		n, err := strconv.ParseUint(string(text), 10, 64)
 		if err != nil || length > 64 || n>>length != 0 {
-			return logical.Malformed(text, fmt.Sprintf("a BIT(%d)", length))
+			return logical.Malformed(fmt.Sprintf("a BIT(%d)", length))
 		}
 		return connect.BytesValue(binary.LittleEndian.AppendUint64(nil, n)[:(length+7)/8]), nil
 	})

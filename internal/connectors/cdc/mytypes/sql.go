@@ -94,7 +94,7 @@ func (a Attribute) Compare(operator, bound string) (string, error) {
 		literal += "e0"
 	}
 	if !form.MatchString(bound) {
-		return "", fmt.Errorf("%.60q is no value of the key's column %s", bound, a.Name)
+		return "", fmt.Errorf("it has no value of the key's column %s", a.Name)
 	}
 	return column + " " + operator + " " + literal, nil
 }

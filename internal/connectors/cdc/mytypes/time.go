@@ -44,7 +44,7 @@ func (m *Mapping) instants(form logical.Instants) codec {
 		year, month, day := n[0], n[1], n[2]
 		switch {
 		case !ok:
-			return logical.Malformed(text, "a date")
+			return logical.Malformed("a date")
 		case year == 0 || month == 0 || day == 0:
 			return connect.Value{}, nil
 		case m.adjustsYears && year < 70:
@@ -104,14 +104,14 @@ func durations(form logical.Clocks) codec {
 		digits, negative := bytes.CutPrefix(text, []byte("-"))
 		n, ok := numbersOf(digits, "::.")
 		if !ok {
-			return logical.Malformed(text, "a time")
+			return logical.Malformed("a time")
 		}
 		d := time.Duration(n[0]*3600+n[1]*60+n[2])*time.Second + time.Duration(n[3])*time.Microsecond
 		if negative {
 			d = -d
 		}
 		if form.Schema.Type() != connect.TypeInt64 && (d < 0 || d >= 24*time.Hour) {
-			return logical.Malformed(text, "a time of day; time.precision.mode=adaptive_time_microseconds keeps it")
+			return logical.Malformed("a time of day; time.precision.mode=adaptive_time_microseconds keeps it")
 		}
 		return form.Value(d), nil
 	})

@@ -41,7 +41,7 @@ func (m *Mapping) array(element *Type, modifier int32) codec {
 		}
 		items := r.items(1)
 		if !r.done() {
-			return logical.Malformed(text, "an array")
+			return logical.Malformed("an array")
 		}
 		if !schema.IsOptional() && slices.ContainsFunc(items, connect.Value.IsNull) {
 			items, r.err = slices.DeleteFunc(items, connect.Value.IsNull), cmp.Or(r.err, errNullItem)
@@ -121,7 +121,7 @@ func (m *Mapping) hstore() codec {
 			entries = append(entries, e)
 		}
 		if !s.done() {
-			return logical.Malformed(text, "an hstore")
+			return logical.Malformed("an hstore")
 		}
 		return value(connect.HashOrder(entries)...), nil
 	}}
@@ -134,7 +134,7 @@ func vector(name string, item codec) codec {
 		s := scanner{rest: text}
 		s.list("[", ",", "]", func() { items = append(items, s.value(item, ",]")) })
 		if !s.done() {
-			return logical.Malformed(text, "a vector")
+			return logical.Malformed("a vector")
 		}
 		return connect.ArrayValue(items...), nil
 	}}
@@ -158,5 +158,5 @@ var sparseVector = codec{schema: sparseSchema, zero: "{}/0", decode: func(text [
 	if dimensions := s.value(sparseIndex, ""); s.done() {
 		return connect.StructValue(sparseSchema, dimensions, connect.MapValue(entries...)), nil
 	}
-	return logical.Malformed(text, "a sparse vector of at most 32767 dimensions")
+	return logical.Malformed("a sparse vector of at most 32767 dimensions")
 }}

@@ -53,7 +53,7 @@ func shape(s *connect.Schema, zero string, numbersMin int, value func(figure) co
 			numbers = append(numbers, v)
 		}
 		if len(numbers) < numbersMin {
-			return logical.Malformed(text, "a geometric value")
+			return logical.Malformed("a geometric value")
 		}
 		return value(figure{text[0], numbers}), nil
 	}}
@@ -120,7 +120,7 @@ func postGIS(s *connect.Schema) codec {
 	return codec{schema: s, zero: emptyCollection, decode: func(text []byte) (connect.Value, error) {
 		wkb, err := hex.AppendDecode(nil, text)
 		if err != nil || len(wkb) < 9 {
-			return logical.Malformed(text, "a geometry")
+			return logical.Malformed("a geometry")
 		}
 		var order binary.ByteOrder = binary.BigEndian
 		if wkb[0] == 1 {

@@ -57,7 +57,7 @@ func decodeIntervalMicros(text []byte) (connect.Value, error) {
 	v := s.interval()
 	seconds := (v.years*12+v.months)*secondsPerMonth + v.days*secondsPerDay + v.seconds
 	if !s.done() || max(seconds, -seconds) >= math.MaxInt64/1_000_000 {
-		return logical.Malformed(text, "an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
+		return logical.Malformed("an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
 	}
 	micros := connect.Int64Value(seconds*1e6 + v.micros)
 	if v.years != 0 || v.months != 0 {
@@ -73,7 +73,7 @@ func decodeIntervalText(text []byte) (connect.Value, error) {
 	s := scanner{rest: text}
 	v := s.interval()
 	if !s.done() {
-		return logical.Malformed(text, "an interval")
+		return logical.Malformed("an interval")
 	}
 	seconds := strconv.FormatFloat(float64(v.seconds%60*1e6+v.micros)/1e6, 'f', -1, 64)
 	return connect.StringValue(fmt.Sprintf("P%dY%dM%dDT%dH%dM%sS", v.years, v.months, v.days, v.seconds/3600, v.seconds/60%60, seconds)), nil

@@ -14,7 +14,7 @@ var (
 	boolean = codec{schema: connect.BoolSchema, zero: "f", decode: func(text []byte) (connect.Value, error) {
 		b, err := strconv.ParseBool(string(text))
 		if err != nil {
-			return logical.Malformed(text, "a boolean")
+			return logical.Malformed("a boolean")
 		}
 		return connect.BoolValue(b), nil
 	}}

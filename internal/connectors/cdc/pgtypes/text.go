@@ -3,7 +3,6 @@ package pgtypes
 import (
 	"bytes"
 	"encoding/hex"
-	"fmt"
 	"math"
 	"strings"
 
@@ -22,7 +21,7 @@ func (m *Mapping) text(s *connect.Schema) codec {
 // UnknownLabel is the error for a value that Type.Labels lacks. The enumeration has changed since it was read.
 type UnknownLabel struct{ Label string }
 
-func (e UnknownLabel) Error() string { return fmt.Sprintf("the enumeration has no label %q", e.Label) }
+func (e UnknownLabel) Error() string { return "the enumeration lacks the label of a value" }
 func (e UnknownLabel) Unwrap() error { return envelope.ErrStale }
 
 func enumeration(labels []string) codec {
@@ -59,7 +58,7 @@ func (m *Mapping) bytea() codec {
 	c.decode = func(text []byte) (connect.Value, error) {
 		b, err := hex.AppendDecode([]byte{}, bytes.TrimPrefix(text, []byte(`\x`)))
 		if err != nil {
-			return logical.Malformed(text, "bytea in hexadecimal digits")
+			return logical.Malformed("bytea in hexadecimal digits")
 		}
 		return m.modes.Binary(b).Value, nil
 	}
@@ -81,7 +80,7 @@ func bits(length int32) codec {
 		for i := range digits {
 			bit := digits[len(digits)-1-i] - '0'
 			if bit > 1 {
-				return logical.Malformed(text, "a string of bits")
+				return logical.Malformed("a string of bits")
 			}
 			out[i/8] |= bit << (i % 8)
 		}

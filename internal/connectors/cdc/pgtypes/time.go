@@ -101,6 +101,6 @@ func clocks(form logical.Clocks) codec {
 		if d := s.zonedClock(); s.done() {
 			return form.Value(d), nil
 		}
-		return logical.Malformed(text, "a time of day")
+		return logical.Malformed("a time of day")
 	}}
 }

@@ -42,7 +42,7 @@ func (t *table) admit(m *pgwire.Message, column, size int, reserve func(bytes in
 		return notCaptured
 	case slices.Contains(t.key, column): // an index bounds its size, and a copy goes on from it
 		return ""
-	case !t.writer.Uses(column):
+	case !t.writer.Uses(column) && !t.writer.Compares(column):
 		return notCaptured
 	}
 	return admit(m, size, reserve)
@@ -64,8 +64,8 @@ func (k *catalog) admitRows(t *table, reserve func(bytes int) error, before func
 func (t *table) checkWhole(row []envelope.Cell) error {
 	for i, cell := range row {
 		if reason, omitted := pgwire.Omitted(cell.Text); omitted && t.writer.Uses(i) {
-			return capture.TooLarge("table %s, column %s, key %s: %s. Or leave the column out with column.exclude.list, "+
-				"or skip the row with %s=warn", t.relation, t.columns[i].Name, t.writer.KeyText(row), reason, capture.OnFailure.Info().Name)
+			return capture.TooLarge("table %s, column %s: %s. Or leave the column out with column.exclude.list, "+
+				"or skip the row with %s=warn", t.relation, t.columns[i].Name, reason, capture.OnFailure.Info().Name)
 		}
 	}
 	return nil

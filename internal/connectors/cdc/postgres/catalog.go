@@ -56,7 +56,9 @@ const listQuery = `
 WITH publications AS MATERIALIZED (SELECT oid AS id, pubname = $1 AS own, puballtables, pubviaroot, pubupdate OR pubdelete AS changes,
     to_jsonb(u)->>'pubgencols' = 's' AS generated FROM pg_publication u),
   members AS MATERIALIZED (SELECT u.*, prrelid, m.xmin, nullif(to_jsonb(m)->'prattrs', 'null') AS list, to_jsonb(m)->>'prqual' AS filter
-    FROM pg_publication_rel m JOIN publications u ON id = prpubid),
+    FROM pg_publication_rel m JOIN publications u ON id = prpubid WHERE NOT to_jsonb(m) @> '{"prexcept": true}'),
+  exceptions AS MATERIALIZED (SELECT prrelid FROM pg_publication_rel m JOIN publications ON id = prpubid
+    WHERE own AND to_jsonb(m) @> '{"prexcept": true}'),
   schemas AS MATERIALIZED (SELECT * FROM (%s) s(publication, schema, xmin) JOIN publications ON id = publication),
   generated AS MATERIALIZED (SELECT attrelid, array_agg(attname::text) FILTER (WHERE attgenerated = 's') AS stored,
     bool_or(attgenerated = 'v') AS virtual FROM pg_attribute WHERE $2 AND attgenerated <> '' AND NOT attisdropped GROUP BY attrelid)
@@ -95,7 +97,8 @@ SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
     WHERE g.stored IS NOT NULL AND indrelid = c.oid AND indisunique AND attgenerated = 's'),
   coalesce(created.xmin, '0'), coalesce((SELECT y.xmin FROM pg_type y WHERE y.oid = c.reltype), '0'), n.xmin,
   NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.xmin = created.xmin),
-  (SELECT txid_snapshot_xmin(txid_current_snapshot()) %% 4294967296), (SELECT txid_snapshot_xmax(txid_current_snapshot()) %% 4294967296)
+  (SELECT txid_snapshot_xmin(txid_current_snapshot()) %% 4294967296), (SELECT txid_snapshot_xmax(txid_current_snapshot()) %% 4294967296),
+  c.oid IN (TABLE exceptions)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_attribute created ON created.attrelid = c.oid AND created.attname = 'cmin'
   LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
@@ -114,6 +117,9 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 	if err == nil && frame.HidesColumns() {
 		err = k.readSightings(tables)
 	}
+	if err == nil && frame.Excludes() {
+		err = k.readColumnNames(tables)
+	}
 	return tables, err
 }
 
@@ -131,7 +137,7 @@ func (k *catalog) listTables(frame *envelope.Frame) (listing, error) {
 			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.inSchema, &t.addedBy,
 			&t.primary, &t.indexed, &t.shown, &t.filtered, &t.stored, &t.virtual, &t.narrowedElsewhere, &t.publishedElsewhere, &t.limitedElsewhere,
 			&allTables, &viaRoot, &t.rewritten, &t.renamed, &t.attachedBy, &t.file, &t.storedIndexes,
-			&t.createdBy, &t.typeWrittenBy, &t.schemaWrittenBy, &t.redefined, &t.horizon, &t.next)
+			&t.createdBy, &t.typeWrittenBy, &t.schemaWrittenBy, &t.redefined, &t.horizon, &t.next, &t.excepted)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == capture.SignalTable.Get(k.c)
 		t.excluded = len(t.ancestors) > 0 && frame.ExcludesTable(t.schema, t.name)
 		if t.captured {
@@ -166,7 +172,8 @@ const columnsQuery = `
 SELECT attnum, attname, atttypid, atttypmod, attnotnull, CASE attgenerated WHEN '' THEN coalesce(pg_get_expr(adbin, 0), '') ELSE '' END,
   coalesce(getdatabaseencoding() = 'UTF8' AND (collname IN ('C', 'POSIX') OR collname = 'default' AND (
     SELECT datcollate IN ('C', 'POSIX') AND coalesce(to_jsonb(d)->>'datlocprovider', 'c') = 'c'
-    FROM pg_database d WHERE datname = current_database())), false)
+    FROM pg_database d WHERE datname = current_database())), false),
+  coalesce(NOT has_column_privilege(attrelid, attnum, 'SELECT'), false)
 FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum LEFT JOIN pg_collation o ON o.oid = attcollation
 WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (
   SELECT FROM pg_publication u LEFT JOIN pg_publication_rel m ON prpubid = u.oid AND prrelid = $1
@@ -195,7 +202,7 @@ func (k *catalog) define(r relation) (d definition, err error) {
 	rows, _ := k.db.Query(k.ctx, columnsQuery, r.oid, publicationName.Get(k.c))
 	d.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
 		c.Type = &pgtypes.Type{}
-		err = row.Scan(&c.number, &c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
+		err = row.Scan(&c.number, &c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise, &c.denied)
 		return c, err
 	})
 	for i := 0; err == nil && i < len(d.columns); i++ {
@@ -292,6 +299,7 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		if sent.Flags&1 != 0 && !d.full {
 			flagged, c.NotNull = append(flagged, sent.Name), true
 		}
+		c.denied = false // the WAL has every column
 		d.columns = append(d.columns, c)
 	}
 	d.primary, d.identity = d.formerNames(&now, now.primary), d.formerNames(&now, now.identity)

@@ -32,7 +32,7 @@ var Source = connect.Source{
 		tableInterval, requiredTables, capture.HeartbeatInterval, capture.HeartbeatQuery, reselect, capture.MigrationMode, capture.MigrationRows,
 		capture.OnFailure, capture.MaxRetries, capture.RetryWait, capture.BatchRecords, capture.PollInterval,
 	}, otherKeys, capture.OtherKeys, envelope.PostgreSQL.Config, pgtypes.Config),
-	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
+	Validate: validate, Probe: probe, Describe: describeHiding, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
 	InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
 }

@@ -109,6 +109,9 @@ func (s *session) noteHidden(silenced []uint32) {
 
 // isHidden implements stream.isHidden. It lists the tables first if the last listing cannot have classified this one.
 func (f *walReader) isHidden(d *definition) (bool, error) {
+	if f.withholdsCopy(d) && f.byOID[d.oid] == nil {
+		return true, nil
+	}
 	xid := f.stream.from.xid
 	belowExcluded := slices.ContainsFunc(d.ancestors, func(r relation) bool {
 		return f.format.frame.ExcludesTable(r.schema, r.name) && !f.at.ExcludedRoots[r.oid]

@@ -119,6 +119,7 @@ func (f *walReader) writeChunk() error {
 			return f.truncateReplaced(c.table, from)
 		}
 		f.at.CopyBegun(j.Table, c.table.nameHash())
+		f.Lineage.Release(c.table.String())
 	}
 	if c.memory.Bytes() > 0 { // a batch with a reservation is handed over at once, so the walReader has none
 		f.Memory, c.memory = c.memory, nil

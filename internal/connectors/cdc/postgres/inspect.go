@@ -117,7 +117,10 @@ func (l listing) findings(c connect.Config) (all capture.Findings) {
 // findings names what makes changes go missing, or the application's statements fail, while the task runs without an error.
 func (s serverInfo) findings(c connect.Config) (all capture.Findings) {
 	p, name := s.publication, publicationName.Get(c)
-	silent := s.tables.silent()
+	excepted := s.tables.silent().where(func(t *listedTable) bool { return t.excepted })
+	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
+	all.Add(len(excepted) > 0, "Changes are not captured: "+exceptedTables+".", name, excepted)
+	silent := s.tables.silent().where(func(t *listedTable) bool { return !t.excepted })
 	// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
 	all.Add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
 		"The connector adds only logged tables that have a replica identity and belong to its user, "+

@@ -37,6 +37,7 @@ type listedTable struct {
 	member    bool   // the publication names it
 	addedBy   uint32 // the transaction that added its schema or else itself to the publication, or 0
 	published bool   // the log has changes under its name
+	excepted  bool   // the publication has all tables EXCEPT it or an ancestor, from PostgreSQL 19 on
 	inSchema  bool   // the publication names its schema
 
 	// These decide whether the server allows updates: see identityConflict.
@@ -57,7 +58,8 @@ type listedTable struct {
 	ownKey   bool   // message.key.columns has an entry for it
 	topic    string // of a captured table, before transforms
 
-	sightings []observedColumn // its columns, if the connector masks or excludes any
+	columnList []string         // their names, if the connector hides anything
+	sightings  []observedColumn // its columns, if the connector masks or excludes any
 }
 
 // identified reports whether the server allows UPDATE and DELETE while the table is published.
@@ -95,7 +97,11 @@ func (l listing) byOID() map[uint32]*listedTable {
 
 // markPublished finds the tables under whose names the log has changes, as pg_publication_tables does.
 func (l listing) markPublished(allTables, viaRoot bool) {
-	named := l.where(func(t *listedTable) bool { return t.member || t.logged && (allTables || t.inSchema) }).byOID()
+	exceptions := l.where(func(t *listedTable) bool { return t.excepted }).byOID()
+	for _, t := range l {
+		t.excepted = t.within(exceptions)
+	}
+	named := l.where(func(t *listedTable) bool { return t.member || t.logged && (allTables && !t.excepted || t.inSchema) }).byOID()
 	for _, t := range l {
 		if viaRoot {
 			t.published = named[t.oid] != nil && !t.below(named)
@@ -248,8 +254,8 @@ func (t *listedTable) admissions(tables map[uint32]*listedTable) (all []uint32) 
 }
 
 // join notes which tables are streamed now. It returns the tables and partitions that may have rows which the log lacks.
-// A table that was created under a publication of all tables and under the same lists and name has all its rows in the log.
-// So has a partition that was created in place, and logged.
+// A table that was created under a publication of all tables and under the same lists and name has all its rows in the log, unless
+// an earlier listing has found it outside the publication. So has a partition that was created in place, and logged.
 func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
 	unknown := func(xid uint32) bool { return !hasSorted(s.Admissions, xid) }
 	all, streamed := tables.byOID(), tables.streamed().byOID()
@@ -263,7 +269,7 @@ func (s *state) join(tables listing, filter uint32, allTables bool) (joined list
 			if hasSorted(s.Tables, t.oid) {
 				joins = !s.moved && slices.ContainsFunc(by, unknown)
 			} else {
-				joins = !allTables || s.Filter != filter || t.rewritten || t.renamed
+				joins = !allTables || s.Filter != filter || t.rewritten || t.renamed || slices.Contains(s.Unstreamed, t.oid)
 			}
 		case t.below(streamed):
 			if t.attachedBy != 0 {

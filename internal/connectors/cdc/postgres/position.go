@@ -136,14 +136,19 @@ func (p *position) move(keepsOIDs bool) {
 	p.shapes, p.FormerKeys = "", nil
 	p.Horizon, p.Leaving = 0, nil
 	if !keepsOIDs {
-		p.Held, p.Silenced, p.Hidden, p.ExcludedRoots = nil, nil, nil, nil
-		p.Protected = slices.Clone(p.Protected)
-		for i := range p.Protected {
-			p.Protected[i].Table = 0
-		}
+		p.forgetOIDs()
 	}
 	if !keepsOIDs && len(p.Snapshot)+len(p.Incremental) > 0 {
 		p.Snapshot, p.Incremental, p.orphaned = nil, nil, true
+	}
+}
+
+// forgetOIDs leaves only the names of what is hidden.
+func (s *state) forgetOIDs() {
+	s.Held, s.Silenced, s.Hidden, s.ExcludedRoots = nil, nil, nil, nil
+	s.Protected = slices.Clone(s.Protected)
+	for i := range s.Protected {
+		s.Protected[i].Table = 0
 	}
 }
 

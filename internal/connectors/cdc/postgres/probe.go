@@ -9,6 +9,8 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
 )
 
+const probeTimeout = 25 * time.Second
+
 // serverInfo is what the validation and the inspection read from the database.
 type serverInfo struct {
 	server      server
@@ -69,7 +71,7 @@ func (k *catalog) checkServer(m capture.Mode) error {
 // error's sentence, on lines of its own.
 func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	note := func(err error) { all = append(all, capture.KeyErrors(hostname, err)...) }
-	ctx, cancel := context.WithTimeout(ctx, 25*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	k, err := dial(ctx, c)
 	if err != nil {
@@ -195,7 +197,7 @@ func (s serverInfo) checkRequired(c connect.Config) (all []error) {
 		}
 	}
 	lastReceived := s.tables.where(func(t *listedTable) bool { // a table without partitions may be in the publication, and not published
-		return t.published || t.member || above[t.oid] || t.logged && (adds || t.addedBy != 0)
+		return t.published || t.member || above[t.oid] || t.logged && (adds && !t.excepted || t.addedBy != 0)
 	})
 	for _, expression := range lastReceived.unmatched(required) {
 		mute, _ := s.tables.matching(expression) // unmatched has run it
@@ -203,6 +205,8 @@ func (s serverInfo) checkRequired(c connect.Config) (all []error) {
 		case len(mute) == 0: // probe reports it
 		case len(logged) == 0:
 			all = append(all, keyError(requiredTables, "the log has no changes of unlogged tables: %s", mute))
+		case slices.ContainsFunc(logged, func(t *listedTable) bool { return t.excepted }):
+			all = append(all, keyError(requiredTables, exceptedTables, publicationName.Get(c), logged))
 		case s.publication != nil: // no_tables creates an empty one on purpose
 			identities, additions := s.tables.sqlToPublish(logged, publicationName.Get(c), s.publication.generated)
 			all = append(all, s.tables.conflicts(logged, s.publication.generated).refusals(c)...)

@@ -1,12 +1,14 @@
 package postgres
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/pgtypes"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
@@ -23,6 +25,7 @@ func (k *catalog) checkHiding(s serverInfo) (all []error) {
 			return []error{err}
 		}
 	}
+	all = f.frame.CheckHiding(s.tables.sightedNames())
 	if s.viaRoot(k.c) {
 		roots := tables.where(func(t *listedTable) bool { return t.partitioned })
 		for _, text := range partitionSettings(roots, roots.hiddenInPartitions(f.frame)) {
@@ -45,6 +48,39 @@ func (k *catalog) checkHiding(s serverInfo) (all []error) {
 	return all
 }
 
+// sightedNames returns the columns of readSightings.
+func (l listing) sightedNames() (names []string) {
+	for _, t := range l {
+		for _, c := range t.sightings {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+// describeHiding implements connect.Source.Describe.
+func describeHiding(ctx context.Context, c connect.Config) ([]string, error) {
+	frame, err := quietFrame(c)
+	if err != nil || !frame.HasProtections() {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	k, err := dial(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	defer k.close()
+	tables, err := k.listTables(frame)
+	if err == nil {
+		err = k.readSightings(tables)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return frame.DescribeHiding(tables.sightedNames()), nil
+}
+
 func (k *catalog) checkKey(f *format, from *listedTable) error {
 	d, err := k.define(from.relation)
 	if err != nil {
@@ -54,7 +90,7 @@ func (k *catalog) checkKey(f *format, from *listedTable) error {
 	if err != nil {
 		return err
 	}
-	return t.writer.KeyError()
+	return t.writer.KeyRefusal()
 }
 
 // checkTypes refuses the captured columns that records would lack because of their types, unless the user has chosen that.

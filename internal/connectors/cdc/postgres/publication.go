@@ -173,9 +173,10 @@ const notAutoset = "replica.identity.autoset.values does not give %s that replic
 	"a published table needs a key or FULL, which must fit the column list, the row filter and the generated columns of each publication"
 
 const (
-	withGenerated = "publish_generated_columns = stored"
-	identityFull  = "ALTER TABLE %s REPLICA IDENTITY FULL"
-	addTable      = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
+	withGenerated  = "publish_generated_columns = stored"
+	identityFull   = "ALTER TABLE %s REPLICA IDENTITY FULL"
+	exceptedTables = "the publication %s leaves out %s with its EXCEPT clause; change that clause, or use another publication.name"
+	addTable       = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
 )
 
 func unfitError(unfit listing, otherwise string) connect.KeyError {

@@ -173,7 +173,7 @@ func selectRows(t *table, from *listedTable, keys keyRange, filter string) strin
 	var columns []string
 	for i, c := range t.columns {
 		switch {
-		case t.writer.Uses(i) || slices.Contains(t.key, i):
+		case t.writer.Uses(i) || slices.Contains(t.key, i) || t.writer.Compares(i) && !c.denied:
 			columns = append(columns, quote(c.Name))
 		case t.writer.Misses(i): // IS NULL would look into a composite value
 			columns = append(columns, "nullif(num_nonnulls("+quote(c.Name)+"), 0)")

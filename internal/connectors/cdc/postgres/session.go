@@ -97,6 +97,9 @@ func (s *session) start() (exported string, err error) {
 		}
 		startSnapshot = startSnapshot || gap && s.mode.OnGap
 	}
+	if s.Handed["millrace"] == nil {
+		s.at.restore(s.backup.Stored)
+	}
 	if s.listing == nil || exported != "" { // a table that was created before the slot must be in the listing
 		if s.listing, err = s.list(s.format.frame); err != nil {
 			return "", err
@@ -182,6 +185,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
 	s.at.Divergences = slices.DeleteFunc(s.at.Divergences, func(d capture.Divergence[uint32]) bool { return s.byOID[d.Table] == nil })
+	s.withholdCopies()
 	s.at.protectRebuilt(tables, s.format.frame)
 	s.format.protect(&s.at, tables)
 	s.format.hiddenInPartitions = nil
@@ -325,6 +329,9 @@ func (s *session) full() bool {
 
 // sendBatch waits until Poll has taken the records and the position.
 func (s *session) sendBatch() error {
+	if err := s.backup.Save(s.ctx, s.at.hiddenState()); err != nil {
+		return err
+	}
 	records := s.records
 	s.records, s.bytes = make([]connect.SourceRecord, 0, max(1, len(records))), 0
 	return s.Hand(s.ctx, records, s.at.fields(), s.waiting)

@@ -175,6 +175,7 @@ func (r *run) prepare(from *listedTable, j *job) (t *table, query string, err er
 	j.Resume(t.order, len(t.key))
 	if j.AtStart() && !j.Narrowed() {
 		r.at.beginBlocking(from.relation)
+		r.Lineage.Release(from.String())
 	}
 	if j.Rows < before {
 		// Verdict: harmless.

@@ -45,6 +45,7 @@ type column struct {
 	pgtypes.Attribute
 	number   int  // in the catalog, from 1; dropped columns keep theirs
 	bytewise bool // its collation sorts as the bytes of UTF-8 do
+	denied   bool // the user may not select it
 }
 
 func (d *definition) index(name string) int {
@@ -139,6 +140,7 @@ func (t *table) build() (err error) {
 		form := t.format.types.Column(c.Attribute)
 		form.Former = t.format.protected.former(&t.definition, i, t.format.frame)
 		form.Related = append(t.inAncestors(c.Name), t.format.hiddenInPartitions[t.oid][c.Name]...)
+		form.Unreadable = c.denied
 		form.Omitted = !t.full && !slices.Contains(t.identity, c.Name)
 		described.Columns = append(described.Columns, form)
 	}

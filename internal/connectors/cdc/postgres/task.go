@@ -21,14 +21,21 @@ type task struct {
 
 	// Only the goroutine of the sessions uses these.
 	format      *format
+	backup      capture.Backup[hiddenState]
 	started     bool      // a session has handed over a position
 	midSnapshot bool      // a session has begun a run of the current snapshot
 	slotFree    time.Time // when a session last ended without finding the slot in use
 }
 
-func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ connect.SourceTask, err error) {
+func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_ connect.SourceTask, err error) {
 	t := &task{Task: capture.NewTask(c, host, connect.Fields{"server": envelope.TopicPrefix.Get(c)}), mode: modeOf(c)}
 	if t.format, err = newFormat(c, slog.New(t.Warnings)); err != nil {
+		return nil, err
+	}
+	if err := t.LoadLineage(ctx, t.format.frame, database.Get(c)); err != nil {
+		return nil, err
+	}
+	if t.backup, err = capture.LoadBackup[hiddenState](ctx, database.Get(c)); err != nil {
 		return nil, err
 	}
 	if plugin.Get(c) != "pgoutput" {

@@ -64,6 +64,7 @@ func (s *session) follow() (err error) {
 	if f.readerFormat, err = quietFormat(s.c); err != nil {
 		return err
 	}
+	f.readerFormat.frame.Inheritance = s.format.frame.Inheritance
 	if reselect.Get(s.c) || !reselect.IsSet(s.c) {
 		f.stream.reread = f.reread
 		if _, err := s.db.Exec(s.ctx, "SET row_security = off"); err != nil { // a hidden row would count as deleted, so the query must fail
