@@ -239,6 +239,7 @@ func TestPauseStopAndOffsets(t *testing.T) {
 	do("PATCH", "/connectors/sink/offsets", `{"offsets":[{"partition":{"kafka_topic":"lines","kafka_partition":0},"offset":{"kafka_offset":5}}]}`, 400)
 	do("PUT", "/connectors/sink/stop", "", 204)
 	states("sink", "STOPPED")
+	do("PATCH", "/connectors/sink/offsets", `{"offsets":[{"partition":{"kafka_topic":"lines","kafka_partition":0},"offset":{"kafka_offset":21}}]}`, 400)
 	do("PATCH", "/connectors/sink/offsets", `{"offsets":[{"partition":{"kafka_topic":"lines","kafka_partition":0},"offset":{"kafka_offset":5}}]}`, 200)
 	do("PUT", "/connectors/sink/resume", "", 202)
 	await(t, "all lines from the fifth on", func() bool { return read(out) == lines(0, 10)+lines(5, 20) })

@@ -165,6 +165,9 @@ func (a *api) alterSink(ctx context.Context, connector string, class *connect.Si
 		}
 	}
 	if len(set) > 0 {
+		if err := a.checkEnds(ctx, props, set); err != nil {
+			return false, err
+		}
 		if err := onceLeft(ctx, func() error {
 			done, err := admin.CommitOffsets(ctx, group, set)
 			if err == nil {
@@ -188,6 +191,29 @@ func (a *api) alterSink(ctx context.Context, connector string, class *connect.Si
 		}
 	}
 	return checked, nil
+}
+
+// checkEnds refuses an offset that its partition has not reached. The sink would skip the records that later get the offsets before it.
+func (a *api) checkEnds(ctx context.Context, props map[string]string, set kadm.Offsets) error {
+	client, err := a.scanClient(props, "connect-admin") // only the consumer's settings are sure to name the cluster of the topics
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, set.TopicsSet().Topics()...)
+	if err != nil {
+		return fmt.Errorf("reading the ends of the partitions: %w", err)
+	}
+	for _, o := range set.Sorted() {
+		switch end, found := ends.Lookup(o.Topic, o.Partition); {
+		case !found || errors.Is(end.Err, kerr.UnknownTopicOrPartition): // the commit reports it
+		case end.Err != nil:
+			return fmt.Errorf("reading the end of partition %d of %s: %w", o.Partition, o.Topic, end.Err)
+		case o.At > end.Offset:
+			return badRequest("The offset %d is beyond the end of partition %d of %s, which is %d", o.At, o.Partition, o.Topic, end.Offset)
+		}
+	}
+	return nil
 }
 
 // onceLeft changes the offsets of a group whose tasks have stopped. It retries while their consumers are still leaving the group.

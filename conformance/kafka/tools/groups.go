@@ -39,7 +39,7 @@ var groupScenarios = []scenario{
 		reset("--all-topics --to-current").unordered(),
 		reset("--topic {p}u --to-current"),
 		reset("--topic {p}t:1 --to-offset 1"),
-		reset("--topic {p}t:0,1,2 --to-offset 99").unordered(),
+		reset("--topic {p}t:0,1,2 --shift-by 99").unordered(),
 		reset("--topic {p}t:0 --to-offset -5"),
 		reset("--all-topics --shift-by 1").unordered(),
 		reset("--topic {p}t:1 --shift-by -7"),

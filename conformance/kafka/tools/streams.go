@@ -21,7 +21,7 @@ var streamsScenarios = []scenario{
 		consumerGroups("--reset-offsets --execute --group {p}g --topic {p}t --to-latest").unordered(),
 		streamsReset("--dry-run --input-topics {p}t").unordered(),
 		streamsReset("--dry-run --input-topics {p}t,{p}nothing --to-latest").unordered(),
-		streamsReset("--dry-run --input-topics {p}t --to-offset 99").unordered(),
+		streamsReset("--dry-run --input-topics {p}t --shift-by 99").unordered(),
 		streamsReset("--dry-run --input-topics {p}t --shift-by -1").unordered(),
 		streamsReset("--dry-run --input-topics {p}t --by-duration PT1H").unordered(),
 		streamsReset("--dry-run --input-topics {p}t --to-datetime 2020-01-01T00:00:00.000").unordered(),

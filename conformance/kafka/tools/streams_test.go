@@ -47,7 +47,7 @@ func TestOursTreatStreamsGroupsAsKafkas(t *testing.T) {
 		return streamsGroups("--reset-offsets --dry-run --group {p}g " + args).unordered()
 	}
 	calls = append(calls,
-		reset("--all-input-topics --to-earliest"), reset("--all-input-topics --to-latest"), reset("--input-topic {p}t:0 --to-offset 9"),
+		reset("--all-input-topics --to-earliest"), reset("--all-input-topics --to-latest"), reset("--input-topic {p}t:0 --shift-by 9"),
 		reset("--input-topic {p}t --shift-by 1"), reset("--all-input-topics --to-current"), reset("--input-topic {p}t --by-duration PT1H"),
 		reset("--input-topic {p}g-words-repartition --to-latest"), reset("--input-topic {p}t:9 --to-latest").differing(traced), reset("--input-topic {p}nothing --to-latest").differing(traced),
 		reset("--input-topic {p}t --to-latest --export"), reset("--all-input-topics --to-datetime soon").differing(traced),

@@ -52,6 +52,17 @@ func (e NoOffset) Error() string {
 	return fmt.Sprintf("no offset of partition %d of %s that could be shifted", e.Partition, e.Topic)
 }
 
+// BeyondEnd is the error of a reset to an offset that its partition has not reached. Using the end instead would skip all unread
+// records because of a mistyped number.
+type BeyondEnd struct {
+	kafka.TopicPartition
+	Offset, End int64
+}
+
+func (e BeyondEnd) Error() string {
+	return fmt.Sprintf("offset %d is beyond the end of partition %d of %s, which is %d", e.Offset, e.Partition, e.Topic, e.End)
+}
+
 // Step is the reset of one partition.
 type Step struct {
 	kafka.TopicPartition
@@ -97,6 +108,9 @@ func (g *Group) PlanReset(ctx context.Context, leaders offsets.Leaders, partitio
 			return nil, NoOffset{tp}
 		default:
 			s.Wanted = shift(*cmp.Or(s.Before, &s.Wanted), *target.Shift)
+		}
+		if named := target.Offsets != nil || target.Shift == nil && target.To.Kind == offsets.Offset; named && s.Wanted > s.End {
+			return nil, BeyondEnd{tp, s.Wanted, s.End}
 		}
 		s.After = min(max(s.Wanted, s.Start), s.End)
 		plan = append(plan, s)

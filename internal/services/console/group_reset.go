@@ -200,6 +200,9 @@ func (c *Console) planReset(ctx context.Context, g *groups.Group, scope []kafka.
 	if silent, ok := errors.AsType[*offsets.Error](err); ok && kafkaerr.Starting(err) {
 		return nil, errCluster.with("The leader of partition %d of %s does not answer.", silent.Partition, silent.Topic)
 	}
+	if beyond, is := errors.AsType[groups.BeyondEnd](err); is {
+		return nil, errInvalid.with("The %v.", beyond)
+	}
 	return plan, err
 }
 

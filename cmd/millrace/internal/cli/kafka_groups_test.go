@@ -108,7 +108,7 @@ func TestKafkaConsumerGroups(t *testing.T) {
 		{plan + "--all-topics --to-earliest", "", rows(row("0", "0"), row("1", "0")), ""},
 		{plan + "--topic t --to-latest", "", rows(row("0", "3"), row("1", "0")), ""},
 		{plan + "--topic t:0 --to-offset 2", "", rows(row("0", "2")), ""},
-		{plan + "--topic t:0 --to-offset 99", "", rows(row("0", "3")), ""},
+		{plan + "--topic t:0 --to-offset 99", "", "", "The offset 99 is beyond the end of partition 0 of t, which is 3"},
 		{plan + "--topic t:0 --to-offset -9", "", rows(row("0", "0")), ""},
 		{plan + "--topic t:0 --to-current", "", rows(row("0", "1")), ""},
 		{plan + "--topic t:0 --shift-by 1", "", rows(row("0", "2")), ""},

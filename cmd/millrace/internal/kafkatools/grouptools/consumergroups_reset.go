@@ -241,6 +241,8 @@ func (g *consumerGroups) steps(name string, partitions []kafka.TopicPartition, t
 	plan, err = group.PlanReset(c, g.admin.Leaders(), partitions, target)
 	if missing, ok := errors.AsType[groups.NoOffset](err); ok {
 		return nil, g.Options.Misuse("Cannot shift offset for partition %s since there is no current committed offset", missing.TopicPartition)
+	} else if beyond, is := errors.AsType[groups.BeyondEnd](err); is { // Kafka's tool uses the end
+		return nil, g.Options.Misuse("The %v", beyond)
 	} else if err != nil {
 		return nil, nestedError(err)
 	}
