@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -44,6 +45,10 @@ type replay struct {
 	sharers   []string // the other connectors that name the queue
 	expired   bool     // retention has deleted dead letters that no replay has read
 	topics    map[string]replayTopic
+
+	keys   *rowKeys // nil unless the sink writes by key: see replay_keyed.go
+	force  bool     // also put back the dead letters whose later records are unknown
+	reader *kgo.Client
 }
 
 // replayTopic is a topic to which a replay writes records.
@@ -64,7 +69,7 @@ func (a *api) Replay(ctx context.Context, connector string, request rest.Replay)
 		return out, badRequest("%v", err)
 	}
 	r := &replay{workerCtx: a.ctx, connector: connector, queue: strings.TrimSpace(plugin.DeadTopic.Get(common)), to: request.Topic,
-		sinkGroup: groupOf(connector, props), topics: map[string]replayTopic{}}
+		sinkGroup: groupOf(connector, props), topics: map[string]replayTopic{}, force: request.Force}
 	switch {
 	case class.Sink == nil || r.queue == "":
 		return out, badRequest("connector %s has no dead-letter queue: errors.deadletterqueue.topic.name is not set", connector)
@@ -102,6 +107,18 @@ func (a *api) Replay(ctx context.Context, connector string, request rest.Replay)
 		return out, err
 	}
 	defer client.Close()
+	if r.to == "" {
+		if r.keys, err = a.rowKeysOf(class.Sink, props); err != nil {
+			return out, err
+		}
+	}
+	if r.keys != nil {
+		defer r.keys.close()
+		if r.reader, err = a.scanClient(props, "connect-replay-"+connector); err != nil { // the other one is in the middle of the queue
+			return out, err
+		}
+		defer r.reader.Close()
+	}
 	if err := r.run(ctx, client, from, &out); err != nil || out.More || r.expired {
 		return out, err
 	}
@@ -231,22 +248,57 @@ func (r *replay) run(ctx context.Context, client *kgo.Client, ranges []scan.Rang
 // putBack writes those of the records that the connector has refused, and returns their number.
 func (r *replay) putBack(ctx context.Context, dead []*kgo.Record, out *rest.Replayed) (int, error) {
 	var records []*kgo.Record
+	keyed, total := map[connect.TopicPartition][]letter{}, 0
 	for _, record := range dead {
 		back, ours, err := r.original(ctx, record)
 		if err != nil {
 			return 0, err
 		}
-		if ours {
+		if !ours {
+			continue
+		}
+		total++
+		if r.keys == nil || slices.Contains(r.keys.ignored, back.Topic) {
 			records = append(records, back)
+			continue
+		}
+		tp := connect.TopicPartition{Topic: back.Topic, Partition: back.Partition}
+		place := fmt.Sprintf("offset %d of %s-%d", record.Offset, record.Topic, record.Partition)
+		keyed[tp] = append(keyed[tp], letter{back, originalOffset(record), place})
+	}
+	for tp, letters := range keyed {
+		n, err := r.putBackKeyed(ctx, letters)
+		if err != nil {
+			return 0, err
+		}
+		if n > 0 {
+			out.Topics[tp.Topic] += n
 		}
 	}
-	if err := r.producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return 0, fmt.Errorf("putting records back: %w", err)
+	if err := r.produce(ctx, records); err != nil {
+		return 0, err
 	}
 	for _, back := range records {
 		out.Topics[back.Topic]++
 	}
-	return len(records), nil
+	return total, nil
+}
+
+func (r *replay) produce(ctx context.Context, records []*kgo.Record) error {
+	if err := r.producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("putting records back: %w", err)
+	}
+	return nil
+}
+
+// originalOffset returns the offset in the last report of a dead letter, or -1.
+func originalOffset(dead *kgo.Record) int64 {
+	for _, h := range slices.Backward(dead.Headers) {
+		if offset, err := strconv.ParseInt(string(h.Value), 10, 64); h.Key == errorHeaders+"offset" && err == nil {
+			return offset
+		}
+	}
+	return -1
 }
 
 func (r *replay) commit(ctx context.Context, partition int32, next int64) error {
@@ -317,11 +369,16 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 	if partition < int64(to.partitions) {
 		back.Partition = int32(partition)
 	}
-	// The other sinks have had the record. But compaction replaces it with this copy, and a sink that skipped the copy would lack the key.
-	if r.to == "" && (to.deletes || back.Key == nil) {
+	r.address(back)
+	return back, true, nil
+}
+
+// address makes the other sinks skip a record, because they have had it. But compaction replaces it with this copy, and a sink that
+// skipped the copy would lack the key.
+func (r *replay) address(back *kgo.Record) {
+	if r.to == "" && (r.topics[back.Topic].deletes || back.Key == nil) {
 		back.Headers = append(slices.Clip(back.Headers), task.ReplayedFor(back.Topic, r.sinkGroup))
 	}
-	return back, true, nil
 }
 
 // onlyDeletes reports whether the cluster says that a topic is not compacted.

@@ -6,6 +6,7 @@ import "net/http"
 type Replay struct {
 	Topic string          `json:"topic,omitempty"` // for all of them; "": where each came from
 	Until map[int32]int64 `json:"until,omitempty"` // of the last answer; nil: to the end of the queue as it is now
+	Force bool            `json:"force,omitempty"` // also the records that could replace a newer row
 }
 
 // Replayed says what was put back.

@@ -15,6 +15,16 @@ func ReplayedFor(topic, group string) kgo.RecordHeader {
 	return kgo.RecordHeader{Key: replayedKey, Value: []byte(topic + "/" + group)}
 }
 
+// IsReplayed reports whether a record has that header.
+func IsReplayed(r *kgo.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == replayedKey })
+}
+
+// WithoutReplay returns the other headers of a record.
+func WithoutReplay(headers []kgo.RecordHeader) []kgo.RecordHeader {
+	return slices.DeleteFunc(slices.Clone(headers), func(h kgo.RecordHeader) bool { return h.Key == replayedKey })
+}
+
 // claim reports whether a record is for this sink, and removes the header of a replay. In a copy in another topic the header means nothing.
 func (s *Sink) claim(r *kgo.Record) bool {
 	at := slices.IndexFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == replayedKey })

@@ -17,10 +17,14 @@ import (
 
 func (c workerClient) replay() *cobra.Command {
 	var to string
+	var force bool
 	cmd := &cobra.Command{
 		Use: "replay NAME", Short: "Replay a sink's dead-letter queue to the original topics",
 		Long: `Replay writes the records of a sink's dead-letter queue back to their original topics, with their original headers. It stops
-after the records that existed when it started, and the next replay continues from there.`,
+after the records that existed when it started, and the next replay continues from there.
+
+If the sink writes by key, the later records of each row follow its dead letter again, so that the row ends in its newest state.
+The replay stops at a dead letter whose later records are unknown, as after retention.`,
 		Example: `  millrace connect replay search
   millrace connect replay search --to orders-again`,
 		Args: command.Arguments(1, 1, "the name of a connector"),
@@ -29,6 +33,9 @@ after the records that existed when it started, and the next replay continues fr
 				return c.checkReplay(cmd, args[0], to)
 			}
 			body := map[string]any{"topic": to}
+			if force {
+				body["force"] = true
+			}
 			total := map[string]int{}
 			report := func() {
 				var parts []string
@@ -71,6 +78,7 @@ after the records that existed when it started, and the next replay continues fr
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "write all records to this `TOPIC` instead")
+	cmd.Flags().BoolVar(&force, "force", false, "also replay the dead letters that could replace a newer row")
 	command.DryRunFlag(cmd)
 	return cmd
 }
