@@ -382,7 +382,7 @@ func incompleteRecords(r rig) {
 	if text := r.call("GET", "/explain") + r.call("GET", "/status"); strings.Contains(text, "pepper") {
 		r.t.Errorf("the salt shows: %s", text)
 	}
-	r.says(`a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
+	r.says(`a value cannot be converted.*column: .*leaving out a column.*type: pair`)
 }
 
 // Only a value without a placeholder is read again. The records name the columns that still lack their values.

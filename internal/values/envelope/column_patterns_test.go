@@ -25,7 +25,7 @@ func TestAPatternWithoutItsSchema(t *testing.T) {
 }
 
 func TestDescribeHiding(t *testing.T) {
-	f, _ := newFrame("column.exclude.list=users.pin,public.users.phone", `column.mask.hash.v2.MD5.with.salt.pepper=.*\.ssn`)
+	f, _ := newFrame(`column.exclude.list=users.pin,public.users.phone column.mask.hash.v2.MD5.with.salt.pepper=.*\.ssn`)
 	want := []string{
 		"column.exclude.list: users.pin matches public.users.pin.",
 		"column.exclude.list: public.users.phone matches no captured column, so it hides nothing now.",

@@ -349,7 +349,7 @@ func TestACautionKeepsItsValueAndIsLoggedOnce(t *testing.T) {
 	w := must(f.Table(table))
 	expect(t, "keys", show(t, apply(w, apply(w, nil, "c \xFF,a,2"), "c 2,a,2")), "{id:-1} __millrace.lost=id | {id:-1} __millrace.lost=id")
 	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "it wraps")), "1")
-	expectPart(t, log, "id=0xff")
+	expectPart(t, log, "table=public.orders column=id\n") // without the key
 	expect(t, "lost", fmt.Sprint(w.Lost()), "[id]")
 	expect(t, "a warning", fmt.Sprint(w.LacksValues()), "true")
 }

@@ -74,7 +74,7 @@ var operations = []operation{
 	{commandReset + "--shift 9223372036854775807", scriptReset + "--shift-by 9223372036854775807",
 		consoleReset + `"shift","value":9223372036854775807}`, "", success(""), "g=9"},
 	{commandReset + "--to earliest", scriptReset + "--to-earliest", consoleReset + `"earliest"}`, "", success(""), "g=0"},
-	{commandReset + "--to 99", scriptReset + "--to-offset 99", consoleReset + `"offset","value":99}`, "", refusal("beyond the end"), "g=4"},
+	{commandReset + "--to 99", scriptReset + "--to-offset 99", consoleReset + `"offset","value":99}`, "", refusal("beyond the end"), "g=0"},
 	{commandReset + "--to 9", scriptReset + "--to-offset 9", consoleReset + `"offset","value":9}`, "", success(""), "g=9"},
 	{commandReset + "--to 1969-12-31T23:59:59.999Z", scriptReset + "--to-datetime 1970-01-01T00:00:00.000",
 		consoleReset + `"time","value":-1}`, "", success(""), "g=0"},
