@@ -108,7 +108,7 @@ func (a *api) Replay(ctx context.Context, connector string, request rest.Replay)
 	}
 	defer client.Close()
 	if r.to == "" {
-		if r.keys, err = a.rowKeysOf(class.Sink, props); err != nil {
+		if r.keys, err = a.rowKeysOf(ctx, connector, class.Sink, props); err != nil {
 			return out, err
 		}
 	}

@@ -38,7 +38,7 @@ type rowKeys struct {
 }
 
 // rowKeysOf returns nil for a sink that appends.
-func (w *Worker) rowKeysOf(class *connect.Sink, props map[string]string) (*rowKeys, error) {
+func (w *Worker) rowKeysOf(ctx context.Context, sink string, class *connect.Sink, props map[string]string) (*rowKeys, error) {
 	setting := func(names ...string) string {
 		return strings.TrimSpace(cmp.Or(props[names[0]], props[names[len(names)-1]]))
 	}
@@ -60,7 +60,12 @@ func (w *Worker) rowKeysOf(class *connect.Sink, props map[string]string) (*rowKe
 	default:
 		return nil, nil
 	}
-	steps, err := buildChain(&k.spec, w.plugins, props, w.props)
+	defaults, err := w.defaultsFor(ctx, sink, props, false)
+	if err != nil {
+		return nil, err
+	}
+	steps, err := buildChain(&k.spec, w.plugins, props, defaults)
+	leaveKeysToSink(k.spec.Steps)
 	k.close = func() { _ = plugin.CloseChain(steps) } // they have only been read
 	return k, err
 }
