@@ -40,7 +40,8 @@ func (s *instance) publishParts(n *node) {
 		Controllers: n.controllers, Brokers: n.brokers, Remotes: n.remotes, Active: s.active(n),
 		Quorum: n.quorum, Loader: n.loader, Controller: n.controller, TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys,
 		Broker: n.broker, Replicas: n.replicas, Groups: n.groups, Txns: n.txns, Hanging: n.hanging,
-		ShareStates: n.shareStates, Shares: n.shares, DeadLetters: n.deadLetters, Links: n.links, Census: n.census,
+		ShareStates: n.shareStates, Shares: n.shares, DeadLetters: n.deadLetters, Letters: n.letters,
+		Configs: n.configs, Links: n.links, Census: n.census,
 	}
 	if n.dirs != nil {
 		p.MetadataDirID, p.UnusableDirs = n.dirs.metadata, maps.Clone(n.dirs.unusable)

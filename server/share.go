@@ -6,6 +6,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/broker"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
+	"github.com/millrace-io/millrace/server/internal/letterstore"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
 
@@ -15,6 +16,15 @@ func (s *instance) startShares(n *node) error {
 	if err != nil {
 		return err
 	}
+	_, settings.HasDeliveryLimit = s.cfg.values.set[sharepartition.DeliveryLimitKey]
+	n.letters = letterstore.New(letterstore.Options{
+		NodeID: s.cfg.NodeID, Image: n.loader.Image, Replicas: n.replicas, Call: n.brokers.Call,
+		CreateTopic: func() {
+			if gate := n.gate.Load(); gate != nil {
+				gate.CreateLettersTopic()
+			}
+		},
+	})
 	n.deadLetters = &broker.DeadLetters{
 		NodeID: s.cfg.NodeID, Image: n.loader.Image, Call: n.brokers.Call, Forward: n.broker.Forward,
 		Setting: func(key string) string {
@@ -28,7 +38,7 @@ func (s *instance) startShares(n *node) error {
 	}
 	n.shares = sharepartition.NewManager(sharepartition.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Replicas: n.replicas, Persister: n.shareState, Log: s.log,
-		DeadLetters: n.deadLetters, OnLost: n.findings.NoteLostLetters, Budget: n.budget,
+		DeadLetters: n.deadLetters, Letters: n.letters, OnFailed: n.findings.NoteFailedRecords, Budget: n.budget,
 	})
 	s.onClose("the share partitions", func(context.Context) error {
 		n.shares.Close()

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
+	"github.com/millrace-io/millrace/server/internal/letterstore"
 	"github.com/millrace-io/millrace/server/internal/link"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -55,6 +56,7 @@ type node struct {
 	metrics     *metrics.Collector
 	findings    *watch.Watcher
 	deadLetters *broker.DeadLetters
+	letters     *letterstore.Store
 	authorizer  *audit.Authorizer // nil: everything is allowed
 	audit       *audit.Writer     // nil without audit.topic
 

@@ -165,6 +165,8 @@ func (s *instance) startGroups(n *node) error {
 	if err != nil {
 		return err
 	}
+	configured := broker.NewConfiguredTimes(s.cfg.NodeID, n.broker.Forward)
+	s.onClose("the deletions of share groups", configured.Close)
 	n.groups = group.New(group.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
@@ -179,6 +181,8 @@ func (s *instance) startGroups(n *node) error {
 		},
 		ShareState: n.shareState,
 		EndOffsets: s.Parts().Ends().Of,
+
+		ForgetConfigured: configured.Forget,
 	})
 	n.groups.Start()
 	s.onClose("the coordinator of groups", func(context.Context) error {

@@ -40,7 +40,7 @@ func TestAMonthOfShareGroups(t *testing.T) {
 	m.queue = newQueue(t, m.cluster.Addr, "jobs", int32(m.partitions))
 	m.command(t, "topic", "create", "dlq.jobs", "--config", "errors.deadletterqueue.group.enable=true")
 	m.command(t, "config", "set", "group", m.group, "share.auto.offset.reset=latest", "errors.deadletterqueue.topic.name=dlq.jobs",
-		"errors.deadletterqueue.copy.record.enable=true")
+		"errors.deadletterqueue.copy.record.enable=true", "share.delivery.count.limit=5")
 
 	for _, step := range []struct {
 		name string

@@ -51,7 +51,7 @@ func TestRetryDelay(t *testing.T) {
 			q, letters := newQueue(t, addr, name, 1), "dlq."+name
 			q.command(t, "topic", "create", letters, "--partitions", "1", "--config", "errors.deadletterqueue.group.enable=true")
 			q.command(t, "config", "set", "group", q.group, fmt.Sprint("share.retry.backoff.ms=", backoff.Milliseconds()),
-				"errors.deadletterqueue.topic.name="+letters)
+				"errors.deadletterqueue.topic.name="+letters, "share.delivery.count.limit=5")
 			join(t, q)
 			q.write(t, "work", 1) // the first record of a JVM is slow
 			q.await(t, "a record done", q.final("work", "accept"))

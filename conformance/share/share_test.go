@@ -335,6 +335,7 @@ func (q *queue) trickle(t *testing.T, what string, holds func() bool) {
 // TestQueue lets members of two clients take the records of a topic: each goes to one of them, unless that one releases it.
 func TestQueue(t *testing.T) {
 	q := newQueue(t, server(t, time.Minute).Addr, "queue", 3) // a lock that expires would add a delivery
+	q.command(t, "config", "set", "group", q.group, "share.delivery.count.limit=5")
 	q.java(t, "java 1")
 	q.java(t, "java 2")
 	leave := q.franz(t, "franz")

@@ -14,6 +14,15 @@ const (
 	ShareGroupStateTopic  = "__share_group_state"
 )
 
+// DeadLettersTopic is the internal topic with the dead letters of the share groups that name no topic for them. Kafka does not have it.
+const DeadLettersTopic = "__share_group_dead_letters"
+
+// The causes in dead-letter records (KIP-1191).
+const (
+	CauseRejected      = "Offset rejected by client."
+	CauseDeliveryLimit = "Offset delivery count exceeded the threshold."
+)
+
 // MaxTopicNameLen is the longest name of a topic, in bytes: with "-<partition>" and the suffix of a
 // directory being deleted it must still be a legal file name.
 const MaxTopicNameLen = 249
@@ -43,7 +52,7 @@ func (tp TopicIDPartition) String() string {
 // IsInternalTopic reports whether Kafka keeps the topic for itself: clients are told so in Metadata, and
 // may not produce to it without a right to.
 func IsInternalTopic(name string) bool {
-	return name == ConsumerOffsetsTopic || name == TransactionStateTopic || name == ShareGroupStateTopic
+	return name == ConsumerOffsetsTopic || name == TransactionStateTopic || name == ShareGroupStateTopic || name == DeadLettersTopic
 }
 
 // CheckTopicName returns nil for a legal topic name and otherwise a sentence that says what is wrong.

@@ -302,7 +302,7 @@ spec:
           annotations:
             summary: group.dead_letters_failing{{ if $labels.group }} for {{ $labels.group }}{{ end }} in {{ $labels.job }}
             description: >-
-              A share group names a dead-letter topic that cannot be used, so its failed records are archived without a dead-letter record. `millrace doctor` names the subject and the remedy.
+              The dead letters of a share group cannot be written. Its failing records are retried meanwhile. Those that a member rejects, or that reach a delivery limit which you have set, are archived without a dead-letter record. `millrace doctor` names the subject and the remedy.
         - alert: MillraceGroupDeadLettersLost
           expr: max by (job, namespace, group) (millrace_group_findings{code="group.dead_letters_lost",muted="false"}) > 0 or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.dead_letters_lost",muted="false",severity!="note"}) > 0
           for: 5m
@@ -311,6 +311,22 @@ spec:
             summary: group.dead_letters_lost{{ if $labels.group }} for {{ $labels.group }}{{ end }} in {{ $labels.job }}
             description: >-
               Within the last hour, failed records of a share group were archived without a dead-letter record. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceGroupDeadLettersUnhandled
+          expr: max by (job, namespace, group) (millrace_group_findings{code="group.dead_letters_unhandled",muted="false"}) > 0 or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.dead_letters_unhandled",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: group.dead_letters_unhandled}
+          annotations:
+            summary: group.dead_letters_unhandled{{ if $labels.group }} for {{ $labels.group }}{{ end }} in {{ $labels.job }}
+            description: >-
+              A share group has failed to process records, and the cluster's internal topic has their dead letters. The records can be resent only until retention deletes them from their own topic. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceGroupDeliveryLimitReached
+          expr: max by (job, namespace, group) (millrace_group_findings{code="group.delivery_limit_reached",muted="false"}) > 0 or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.delivery_limit_reached",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: group.delivery_limit_reached}
+          annotations:
+            summary: group.delivery_limit_reached{{ if $labels.group }} for {{ $labels.group }}{{ end }} in {{ $labels.job }}
+            description: >-
+              Within the last hour, a share group has archived records at a delivery limit that you have set. A short outage of its workers can use up that limit. `millrace doctor` names the subject and the remedy.
         - alert: MillraceShareLocksExpire
           expr: max by (job, namespace, group) (millrace_group_findings{code="group.locks_expire",muted="false"}) > 0 or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.locks_expire",muted="false",severity!="note"}) > 0
           labels: {severity: warning, code: group.locks_expire}

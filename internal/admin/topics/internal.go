@@ -10,6 +10,7 @@ var (
 		kafka.ConsumerOffsetsTopic:  "all consumer groups lose their committed offsets, and then reread or skip records",
 		kafka.TransactionStateTopic: "the state of all transactions is lost, and open ones can block read_committed consumers",
 		kafka.ShareGroupStateTopic:  "all share groups lose their positions and acknowledgements",
+		kafka.DeadLettersTopic:      "share groups without a dead-letter topic lose the list of their failed records",
 	}
 	serviceTopics = map[copyrules.Role]string{
 		copyrules.Schemas:     "the schema registry loses all schemas, and records that were written with them cannot be decoded",

@@ -68,14 +68,14 @@ type Queue struct {
 const queueKey = "errors.deadletterqueue.topic.name"
 
 // ErrNoQueue is the error of a group that writes no dead letters.
-var ErrNoQueue = errors.New("it has no " + queueKey)
+var ErrNoQueue = errors.New("it has no " + queueKey + ", and the cluster keeps no dead letters for it")
 
-// FindQueue returns the queue that the settings of a group name.
+// FindQueue returns the queue that the settings of a group name, or else the internal one.
 func FindQueue(ctx context.Context, client *kgo.Client, group string) (*Queue, error) {
 	settings, err := configs.Query{Kind: configs.Group, Keys: []string{queueKey}}.Of(ctx, client, group)
 	topic := settings.Value(queueKey)
 	if err == nil && (topic == nil || *topic == "") {
-		err = ErrNoQueue
+		return InternalQueue(ctx, client, group)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the dead letters of group %s: %w", group, err)
@@ -96,6 +96,9 @@ func selectAll(ctx context.Context, client *kgo.Client, name string) (Selection,
 
 // letters returns the selection of the group's letters.
 func (q *Queue) letters(ctx context.Context) (Selection, error) {
+	if q.Internal() {
+		return q.internalLetters(ctx)
+	}
 	s, err := selectAll(ctx, q.client, q.Topic)
 	s.Match = func(r *scan.Record) bool {
 		l, is := ParseLetter(r.Headers)
@@ -110,9 +113,11 @@ func (q *Queue) List(ctx context.Context, budget scan.Budget, each func(r *scan.
 	if err != nil {
 		return Progress{}, err
 	}
-	resent, err := q.readReceipts(ctx)
-	if err != nil {
-		return Progress{}, err
+	resent := s.listed.resent()
+	if !q.Internal() {
+		if resent, err = q.readReceipts(ctx); err != nil {
+			return Progress{}, err
+		}
 	}
 	s.Budget = budget
 	return s.Run(ctx, Each(func(r *scan.Record) error {

@@ -52,9 +52,13 @@ func (q *Queue) Resend(ctx context.Context, how Return, report func(Progress) er
 	}
 	s.Chosen = how.Chosen
 	back := &returner{Queue: q, Return: how, sent: make(map[identity]bool), targets: make(map[string]int64)}
-	if how.Writer == nil {
+	switch {
+	case q.Internal():
+		back.earlier = s.listed.resent()
+		_, err = q.query(ctx, letterQuery{}) // a job must not be sent if the caller may not mark its letter
+	case how.Writer == nil:
 		back.earlier, err = q.tryReceipts(ctx)
-	} else {
+	default:
 		back.earlier, err = q.openReceipts(ctx, how.Writer)
 	}
 	if err != nil {

@@ -107,6 +107,9 @@ func (q *Queue) openReceipts(ctx context.Context, writer *live.Writer) (map[rece
 
 // writeReceipts writes even if the context has ended, since the jobs have arrived.
 func (q *Queue) writeReceipts(ctx context.Context, writer *live.Writer, all []receipt) error {
+	if q.Internal() {
+		return q.markResent(context.WithoutCancel(ctx), all)
+	}
 	keys := make([]string, len(all))
 	for i, r := range all {
 		keys[i] = fmt.Sprintf("%v/%d", r.Position, r.timestamp)

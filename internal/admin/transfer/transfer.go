@@ -56,6 +56,8 @@ type Selection struct {
 	Match  func(*scan.Record) bool // nil for all
 	Limit  int64                   // of the matches; 0 for none
 	Budget scan.Budget
+
+	listed *listedLetters // replaces the reading of Topic, unless it is nil
 }
 
 // MaxRecords returns how many records the selection can have.
@@ -148,6 +150,10 @@ func (s Selection) Run(ctx context.Context, to Sink, report func(Progress) error
 		return report(p)
 	}
 	for i := 0; i < len(passes) && err == nil; i++ {
+		if s.listed != nil {
+			err = s.listed.run(passes[i], take, flush)
+			continue
+		}
 		reading := s.Topic.Scan(passes[i], meter)
 		reading.Fetched = flush
 		err = reading.Run(ctx, take)

@@ -26,7 +26,7 @@ var layers = strings.Fields(`
 	server/internal/metadata server/internal/quorum server/internal/logdir server/internal/digest
 	server/internal/fetcher server/internal/replication server/internal/tiering
 	server/internal/auth server/internal/login server/internal/clusterhealth server/internal/replica
-	server/internal/sharepartition server/internal/coordinator server/internal/controller server/internal/link
+	server/internal/letterstore server/internal/sharepartition server/internal/coordinator server/internal/controller server/internal/link
 	server/internal/listener server/internal/api server/internal/schemacheck server/internal/broker server/internal/sim
 	server/internal/audit server/internal/observe server
 

@@ -3528,6 +3528,7 @@ type ShareGroupStatePartitionMetadataValue struct {
 	InitializingTopics []ShareGroupStatePartitionMetadataValueInitializingTopics
 	InitializedTopics  []ShareGroupStatePartitionMetadataValueInitializedTopics
 	DeletingTopics     []ShareGroupStatePartitionMetadataValueDeletingTopics
+	StartTimes         []ShareGroupStatePartitionMetadataValueStartTimes
 }
 
 func NewShareGroupStatePartitionMetadataValue() *ShareGroupStatePartitionMetadataValue {
@@ -3549,7 +3550,16 @@ func (m *ShareGroupStatePartitionMetadataValue) Decode(r *Reader, version int16)
 	m.InitializingTopics = decodeArray[ShareGroupStatePartitionMetadataValueInitializingTopics](r, version, true, never, 19)
 	m.InitializedTopics = decodeArray[ShareGroupStatePartitionMetadataValueInitializedTopics](r, version, true, never, 19)
 	m.DeletingTopics = decodeArray[ShareGroupStatePartitionMetadataValueDeletingTopics](r, version, true, never, 18)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.StartTimes = decodeArray[ShareGroupStatePartitionMetadataValueStartTimes](r, version, true, never, 10)
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ShareGroupStatePartitionMetadataValue) AppendTo(dst []byte, version int16) []byte {
@@ -3565,7 +3575,21 @@ func (m *ShareGroupStatePartitionMetadataValue) AppendTo(dst []byte, version int
 	for i := range m.DeletingTopics {
 		dst = m.DeletingTopics[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	tags := 0
+	hasStartTimes := len(m.StartTimes) > 0
+	if hasStartTimes {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasStartTimes {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendArrayLen(dst, len(m.StartTimes), true, false)
+		for i := range m.StartTimes {
+			dst = m.StartTimes[i].appendTo(dst, version)
+		}
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -3670,6 +3694,25 @@ func (m *ShareGroupStatePartitionMetadataValueDeletingTopics) decode(r *Reader, 
 func (m *ShareGroupStatePartitionMetadataValueDeletingTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendString(dst, m.TopicName, true)
+	dst = append(dst, 0)
+	return dst
+}
+
+// ShareGroupStatePartitionMetadataValueStartTimes is start_times of ShareGroupStatePartitionMetadataValue.
+type ShareGroupStatePartitionMetadataValueStartTimes struct {
+	TopicName string
+	Timestamp int64
+}
+
+func (m *ShareGroupStatePartitionMetadataValueStartTimes) decode(r *Reader, version int16) {
+	m.TopicName = r.String(true)
+	m.Timestamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *ShareGroupStatePartitionMetadataValueStartTimes) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.TopicName, true)
+	dst = appendInt64(dst, m.Timestamp)
 	dst = append(dst, 0)
 	return dst
 }
@@ -5348,6 +5391,7 @@ type ShareSnapshotValue struct {
 	StateBatches          []ShareSnapshotValueStateBatches
 	DeliveryCompleteCount int32
 	TopicStamp            int64
+	StartTimestamp        int64
 }
 
 func NewShareSnapshotValue() *ShareSnapshotValue {
@@ -5378,6 +5422,8 @@ func (m *ShareSnapshotValue) Decode(r *Reader, version int16) {
 			m.DeliveryCompleteCount = r.Int32()
 		case tag == 20000:
 			m.TopicStamp = r.Int64()
+		case tag == 20001:
+			m.StartTimestamp = r.Int64()
 		default:
 			r.skipTag()
 		}
@@ -5405,6 +5451,10 @@ func (m *ShareSnapshotValue) AppendTo(dst []byte, version int16) []byte {
 	if hasTopicStamp {
 		tags++
 	}
+	hasStartTimestamp := m.StartTimestamp != 0
+	if hasStartTimestamp {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasDeliveryCompleteCount {
 		dst = openTag(dst, 0)
@@ -5416,6 +5466,12 @@ func (m *ShareSnapshotValue) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
+	if hasStartTimestamp {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendInt64(dst, m.StartTimestamp)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -5751,6 +5751,7 @@ type DescribeClusterRequest struct {
 	Clients                            bool
 	Usage                              *DescribeClusterRequestUsage
 	Inspect                            *DescribeClusterRequestInspect
+	LetterQuery                        *DescribeClusterRequestLetterQuery
 }
 
 func NewDescribeClusterRequest() *DescribeClusterRequest {
@@ -5789,6 +5790,8 @@ func (m *DescribeClusterRequest) Decode(r *Reader, version int16) {
 			m.Usage = decodePtr[DescribeClusterRequestUsage](r, version, true)
 		case tag == 20202:
 			m.Inspect = decodePtr[DescribeClusterRequestInspect](r, version, true)
+		case tag == 20300:
+			m.LetterQuery = decodePtr[DescribeClusterRequestLetterQuery](r, version, true)
 		default:
 			r.skipTag()
 		}
@@ -5829,6 +5832,10 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasInspect {
 		tags++
 	}
+	hasLetterQuery := m.LetterQuery != nil
+	if hasLetterQuery {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasProcesses {
 		dst = openTag(dst, 20000)
@@ -5864,6 +5871,12 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20202)
 		at := len(dst)
 		dst = appendPtr(dst, m.Inspect, version, true)
+		dst = closeTag(dst, at)
+	}
+	if hasLetterQuery {
+		dst = openTag(dst, 20300)
+		at := len(dst)
+		dst = appendPtr(dst, m.LetterQuery, version, true)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -5903,6 +5916,74 @@ func (m *DescribeClusterRequestInspect) appendTo(dst []byte, version int16) []by
 	dst = appendInt32(dst, m.NodeID)
 	dst = appendString(dst, m.Kind, true)
 	dst = appendInt32(dst, m.DurationMs)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterRequestLetterQuery is letter_query of DescribeClusterRequest.
+type DescribeClusterRequestLetterQuery struct {
+	GroupID      string
+	Forwarded    bool
+	List         bool
+	ResentIDs    []int64
+	DismissedIDs []int64
+	AddedLetters []DescribeClusterRequestAddedLetters
+}
+
+func (m *DescribeClusterRequestLetterQuery) decode(r *Reader, version int16) {
+	m.GroupID = r.String(true)
+	m.Forwarded = r.Bool()
+	m.List = r.Bool()
+	m.ResentIDs = r.int64s(true, never)
+	m.DismissedIDs = r.int64s(true, never)
+	m.AddedLetters = decodeArray[DescribeClusterRequestAddedLetters](r, version, true, never, 41)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterRequestLetterQuery) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.GroupID, true)
+	dst = appendBool(dst, m.Forwarded)
+	dst = appendBool(dst, m.List)
+	dst = appendInt64s(dst, m.ResentIDs, true, false)
+	dst = appendInt64s(dst, m.DismissedIDs, true, false)
+	dst = appendArrayLen(dst, len(m.AddedLetters), true, false)
+	for i := range m.AddedLetters {
+		dst = m.AddedLetters[i].appendTo(dst, version)
+	}
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterRequestAddedLetters is added_letters of DescribeClusterRequest.
+type DescribeClusterRequestAddedLetters struct {
+	Topic      string
+	TopicID    kafka.UUID
+	Partition  int32
+	Offset     int64
+	OriginalMs int64
+	Deliveries int16
+	Rejected   bool
+}
+
+func (m *DescribeClusterRequestAddedLetters) decode(r *Reader, version int16) {
+	m.Topic = r.String(true)
+	m.TopicID = r.UUID()
+	m.Partition = r.Int32()
+	m.Offset = r.Int64()
+	m.OriginalMs = r.Int64()
+	m.Deliveries = r.Int16()
+	m.Rejected = r.Bool()
+	r.SkipTags()
+}
+
+func (m *DescribeClusterRequestAddedLetters) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Topic, true)
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.Partition)
+	dst = appendInt64(dst, m.Offset)
+	dst = appendInt64(dst, m.OriginalMs)
+	dst = appendInt16(dst, m.Deliveries)
+	dst = appendBool(dst, m.Rejected)
 	dst = append(dst, 0)
 	return dst
 }
@@ -7760,10 +7841,11 @@ func (m *InitializeShareGroupStateRequestTopics) appendTo(dst []byte, version in
 
 // InitializeShareGroupStateRequestPartitions is partitions of InitializeShareGroupStateRequest.
 type InitializeShareGroupStateRequestPartitions struct {
-	Partition   int32
-	StateEpoch  int32
-	StartOffset int64
-	TopicStamp  int64
+	Partition      int32
+	StateEpoch     int32
+	StartOffset    int64
+	TopicStamp     int64
+	StartTimestamp int64
 }
 
 func (m *InitializeShareGroupStateRequestPartitions) decode(r *Reader, version int16) {
@@ -7775,6 +7857,8 @@ func (m *InitializeShareGroupStateRequestPartitions) decode(r *Reader, version i
 		switch {
 		case tag == 20000:
 			m.TopicStamp = r.Int64()
+		case tag == 20001:
+			m.StartTimestamp = r.Int64()
 		default:
 			r.skipTag()
 		}
@@ -7791,11 +7875,21 @@ func (m *InitializeShareGroupStateRequestPartitions) appendTo(dst []byte, versio
 	if hasTopicStamp {
 		tags++
 	}
+	hasStartTimestamp := m.StartTimestamp != 0
+	if hasStartTimestamp {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasTopicStamp {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
+	if hasStartTimestamp {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendInt64(dst, m.StartTimestamp)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -7255,6 +7255,7 @@ type DescribeClusterResponse struct {
 	Census                      *DescribeClusterResponseCensus
 	Usage                       *DescribeClusterResponseUsage
 	Inspection                  *DescribeClusterResponseInspection
+	LetterList                  *DescribeClusterResponseLetterList
 }
 
 func NewDescribeClusterResponse() *DescribeClusterResponse {
@@ -7298,6 +7299,8 @@ func (m *DescribeClusterResponse) Decode(r *Reader, version int16) {
 			m.Usage = decodePtr[DescribeClusterResponseUsage](r, version, true)
 		case tag == 20202:
 			m.Inspection = decodePtr[DescribeClusterResponseInspection](r, version, true)
+		case tag == 20300:
+			m.LetterList = decodePtr[DescribeClusterResponseLetterList](r, version, true)
 		default:
 			r.skipTag()
 		}
@@ -7344,6 +7347,10 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasInspection {
 		tags++
 	}
+	hasLetterList := m.LetterList != nil
+	if hasLetterList {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasProcesses {
 		dst = openTag(dst, 20000)
@@ -7382,6 +7389,12 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20202)
 		at := len(dst)
 		dst = appendPtr(dst, m.Inspection, version, true)
+		dst = closeTag(dst, at)
+	}
+	if hasLetterList {
+		dst = openTag(dst, 20300)
+		at := len(dst)
+		dst = appendPtr(dst, m.LetterList, version, true)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -7732,6 +7745,71 @@ func (m *DescribeClusterResponseInspection) appendTo(dst []byte, version int16) 
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	dst = appendBytes(dst, m.Data, true, false)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseLetterList is letter_list of DescribeClusterResponse.
+type DescribeClusterResponseLetterList struct {
+	ErrorCode    kafka.ErrorCode
+	ErrorMessage *string
+	Letters      []DescribeClusterResponseLetters
+}
+
+func (m *DescribeClusterResponseLetterList) decode(r *Reader, version int16) {
+	m.ErrorCode = kafka.ErrorCode(r.Int16())
+	m.ErrorMessage = r.stringPtr(true, true)
+	m.Letters = decodeArray[DescribeClusterResponseLetters](r, version, true, never, 50)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseLetterList) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt16(dst, int16(m.ErrorCode))
+	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
+	dst = appendArrayLen(dst, len(m.Letters), true, false)
+	for i := range m.Letters {
+		dst = m.Letters[i].appendTo(dst, version)
+	}
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseLetters is letters of DescribeClusterResponse.
+type DescribeClusterResponseLetters struct {
+	ID         int64
+	WrittenMs  int64
+	Topic      string
+	TopicID    kafka.UUID
+	Partition  int32
+	Offset     int64
+	Deliveries int16
+	Rejected   bool
+	Resent     bool
+}
+
+func (m *DescribeClusterResponseLetters) decode(r *Reader, version int16) {
+	m.ID = r.Int64()
+	m.WrittenMs = r.Int64()
+	m.Topic = r.String(true)
+	m.TopicID = r.UUID()
+	m.Partition = r.Int32()
+	m.Offset = r.Int64()
+	m.Deliveries = r.Int16()
+	m.Rejected = r.Bool()
+	m.Resent = r.Bool()
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseLetters) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt64(dst, m.ID)
+	dst = appendInt64(dst, m.WrittenMs)
+	dst = appendString(dst, m.Topic, true)
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.Partition)
+	dst = appendInt64(dst, m.Offset)
+	dst = appendInt16(dst, m.Deliveries)
+	dst = appendBool(dst, m.Rejected)
+	dst = appendBool(dst, m.Resent)
 	dst = append(dst, 0)
 	return dst
 }
@@ -9941,12 +10019,13 @@ func (m *ReadShareGroupStateResponseResults) appendTo(dst []byte, version int16)
 
 // ReadShareGroupStateResponsePartitions is partitions of ReadShareGroupStateResponse.
 type ReadShareGroupStateResponsePartitions struct {
-	Partition    int32
-	ErrorCode    kafka.ErrorCode
-	ErrorMessage *string
-	StateEpoch   int32
-	StartOffset  int64
-	StateBatches []ReadShareGroupStateResponseStateBatches
+	Partition      int32
+	ErrorCode      kafka.ErrorCode
+	ErrorMessage   *string
+	StateEpoch     int32
+	StartOffset    int64
+	StateBatches   []ReadShareGroupStateResponseStateBatches
+	StartTimestamp int64
 }
 
 func (m *ReadShareGroupStateResponsePartitions) decode(r *Reader, version int16) {
@@ -9956,7 +10035,16 @@ func (m *ReadShareGroupStateResponsePartitions) decode(r *Reader, version int16)
 	m.StateEpoch = r.Int32()
 	m.StartOffset = r.Int64()
 	m.StateBatches = decodeArray[ReadShareGroupStateResponseStateBatches](r, version, true, never, 20)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.StartTimestamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ReadShareGroupStateResponsePartitions) appendTo(dst []byte, version int16) []byte {
@@ -9969,7 +10057,18 @@ func (m *ReadShareGroupStateResponsePartitions) appendTo(dst []byte, version int
 	for i := range m.StateBatches {
 		dst = m.StateBatches[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	tags := 0
+	hasStartTimestamp := m.StartTimestamp != 0
+	if hasStartTimestamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasStartTimestamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.StartTimestamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

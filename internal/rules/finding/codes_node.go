@@ -305,9 +305,29 @@ var (
 	GroupDeadLettersFailing = define(Kind{
 		Code:     "group.dead_letters_failing",
 		Severity: Warning,
-		Meaning:  "A share group names a dead-letter topic that cannot be used, so its failed records are archived without a dead-letter record.",
+		Meaning: "The dead letters of a share group cannot be written. Its failing records are retried meanwhile. Those that a member rejects, " +
+			"or that reach a delivery limit which you have set, are archived without a dead-letter record.",
 		Remedy: "Create the topic if it is missing. Its name must begin with errors.deadletterqueue.topic.name.prefix (dlq. by default). Then run " +
-			"`millrace config set topic TOPIC errors.deadletterqueue.group.enable=true`.",
+			"`millrace config set topic TOPIC errors.deadletterqueue.group.enable=true`. For a group without such a topic, check that " +
+			"__share_group_dead_letters has a leader, and resend or dismiss the group's dead letters if they are too many.",
+	})
+	// Verdict: harmless.
+	GroupDeadLettersUnhandled = define(Kind{
+		Code:     "group.dead_letters_unhandled",
+		Severity: Warning,
+		Meaning: "A share group has failed to process records, and the cluster's internal topic has their dead letters. " +
+			"The records can be resent only until retention deletes them from their own topic.",
+		Remedy: "List them with `millrace group dead-letters {group} --internal`. Fix the cause, and run " +
+			"`millrace group resend {group} --internal`. To give them up, run `millrace group dead-letters {group} --dismiss`.",
+	})
+	// Verdict: setting share.delivery.count.limit: Without it, a record is retried until the group accepts another one, for up to an hour.
+	GroupDeliveryLimitReached = define(Kind{
+		Code:     "group.delivery_limit_reached",
+		Severity: Warning,
+		Meaning: "Within the last hour, a share group has archived records at a delivery limit that you have set. " +
+			"A short outage of its workers can use up that limit.",
+		Remedy: "List the records with `millrace group dead-letters {group}`. To retry records during an outage, remove " +
+			"share.delivery.count.limit from the group, and group.share.delivery.count.limit from the brokers.",
 	})
 	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	GroupDeadLettersLost = define(Kind{

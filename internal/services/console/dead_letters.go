@@ -19,11 +19,12 @@ const maxLetters = 200
 
 // lettersView is the answer of GET /api/groups/{group}/dead-letters.
 type lettersView struct {
-	Topic    *string      `json:"topic"`    // null if the group has none, or the user may not read it
-	Dead     int64        `json:"dead"`     // dead-letter records that have not been resent
-	Resent   int64        `json:"resent"`   // dead-letter records that have been resent
-	Complete bool         `json:"complete"` // the whole topic was read
-	Letters  []letterLine `json:"letters"`  // the newest of those that have not been resent
+	Topic    *string      `json:"topic"`              // null if the group has none, or the user may not read it
+	Internal bool         `json:"internal,omitempty"` // the topic is the cluster's own, which nobody can browse
+	Dead     int64        `json:"dead"`               // dead-letter records that have not been resent
+	Resent   int64        `json:"resent"`             // dead-letter records that have been resent
+	Complete bool         `json:"complete"`           // the whole topic was read
+	Letters  []letterLine `json:"letters"`            // the newest of those that have not been resent
 	Problems []string     `json:"problems"`
 }
 
@@ -43,14 +44,14 @@ func (c *Console) listLetters(r *call) (any, error) {
 		return v, nil
 	case err != nil:
 		return nil, err
-	case !r.may(readTopic, q.Topic):
+	case !q.Internal() && !r.may(readTopic, q.Topic):
 		return v, nil
 	}
 	if err := enter(r.ctx, c.searches); err != nil {
 		return nil, err
 	}
 	defer func() { <-c.searches }()
-	v.Topic = &q.Topic
+	v.Topic, v.Internal = &q.Topic, q.Internal()
 	w := &searchQuery{topic: q.Topic, keyAs: automatic, valueAs: automatic, mask: c.masker(r.ctx, r, q.Topic)}
 	d := newDecoder(r.ctx, c.decoder(), minText)
 	p, err := q.List(r.ctx, scan.Budget{Time: searchTime, Bytes: searchBytes}, func(read *scan.Record, _ transfer.Letter, resent bool) {
@@ -68,7 +69,7 @@ func (c *Console) listLetters(r *call) (any, error) {
 		line := letterLine{Record: position.String(), Timestamp: read.Timestamp, Letter: l}
 		line.Cause = string(truncate([]byte(l.Cause), minText))
 		// A dead-letter record must not bypass the permissions and masks of its original topic.
-		if r.may(readTopic, l.Topic) && r.requireStored(l.Topic) == nil {
+		if !q.Internal() && r.may(readTopic, l.Topic) && r.requireStored(l.Topic) == nil {
 			key, value := w.open(d, visible)
 			line.Key, line.Value = key.show(d.maxLength), value.show(d.maxLength)
 		}
@@ -113,7 +114,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 	if errors.Is(err, transfer.ErrNoQueue) {
 		return nil, errNotFound.with("This group has no dead-letter topic.")
 	}
-	if err == nil && !r.may(readTopic, q.Topic) {
+	if err == nil && !q.Internal() && !r.may(readTopic, q.Topic) {
 		err = errForbidden.with("Your user lacks permission to read the dead-letter topic of this group.")
 	}
 	if err != nil {
@@ -125,7 +126,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 			return errors.New("your user lacks the right to write their topic")
 		}
 		// The outcome says whether a letter's copy equals the record, so a letter made by hand could try values of a hidden field.
-		if r.may(writeTopic, q.Topic) && r.requireStored(topic) != nil {
+		if !q.Internal() && r.may(writeTopic, q.Topic) && r.requireStored(topic) != nil {
 			return errors.New("parts of their topic are hidden from your user, who may also write the dead-letter topic")
 		}
 		return nil

@@ -44,13 +44,13 @@ const clusterName = "kafka-cluster"
 
 // allowed reports whether the caller is authorized for an operation on a resource.
 func (c *call) allowed(op ACLOperation, resource ACLResource, name string) bool {
-	return c.t.o.Authorizer == nil || c.t.o.Authorizer.Allowed(c.caller(), op, resource, name)
+	return !closedToClients(op, resource, name) && (c.t.o.Authorizer == nil || c.t.o.Authorizer.Allowed(c.caller(), op, resource, name))
 }
 
 // shows is like allowed, but the decision is neither logged nor audited. It is for resources that the caller did not name, as in a list of
 // all topics or of the authorized operations.
 func (c *call) shows(op ACLOperation, resource ACLResource, name string) bool {
-	return c.t.o.Authorizer == nil || c.t.o.Authorizer.Shows(c.caller(), op, resource, name)
+	return !closedToClients(op, resource, name) && (c.t.o.Authorizer == nil || c.t.o.Authorizer.Shows(c.caller(), op, resource, name))
 }
 
 // allowedAny reports whether the caller may do something with at least one resource of a kind.

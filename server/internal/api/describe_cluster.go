@@ -50,6 +50,7 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 	}
 	c.describeUse(request, response)
 	response.Inspection = c.inspect(request.Inspect)
+	response.LetterList = c.queryLetters(request.LetterQuery)
 	if !c.t.ofBroker {
 		c.describeControllers(response)
 		return response

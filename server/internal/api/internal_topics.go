@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,6 +27,8 @@ type internalTopic struct {
 	what string
 	// The settings of brokers that begin with prefix say how it is created: num.partitions, replication.factor, segment.bytes.
 	prefix string
+	// partitions replaces num.partitions unless it is 0.
+	partitions int32
 	// configs are the topic's own settings.
 	configs func(t *Table) map[string]string
 }
@@ -46,11 +49,17 @@ var (
 			"min.insync.replicas": t.setting("share.coordinator.state.topic.min.isr"),
 		}
 	}}
+	lettersTopic = &internalTopic{name: kafka.DeadLettersTopic, what: "topic of dead letters", prefix: shareStateTopic.prefix, partitions: 1,
+		configs: func(t *Table) map[string]string {
+			return map[string]string{
+				"cleanup.policy": "compact", "compression.type": "uncompressed", "min.insync.replicas": t.setting("share.coordinator.state.topic.min.isr"),
+			}
+		}}
 )
 
 // InternalFactors returns the replication factors that the settings, which number returns by key, ask for the topics of the coordinators.
 func InternalFactors(number func(key string) int64) (all []wire.ReportLoadRequestInternalTopics) {
-	for _, topic := range []*internalTopic{groupTopic, transactionTopic, shareStateTopic} {
+	for _, topic := range []*internalTopic{groupTopic, transactionTopic, shareStateTopic, lettersTopic} {
 		factor := int16(number(topic.prefix + "replication.factor"))
 		all = append(all, wire.ReportLoadRequestInternalTopics{Name: topic.name, ReplicationFactor: factor})
 	}
@@ -74,6 +83,8 @@ func (t *Table) creationOf(topic *internalTopic) *creation {
 		return &t.txnCreation
 	case shareStateTopic:
 		return &t.shareCreation
+	case lettersTopic:
+		return &t.lettersCreation
 	}
 	return &t.groupCreation
 }
@@ -83,6 +94,9 @@ func (t *Table) CreateShareTopic() { t.createInternal(t.o.Image(), t.self(), sha
 
 // CreateGroupTopic does the same for the topic of the groups.
 func (t *Table) CreateGroupTopic() { t.createInternal(t.o.Image(), t.self(), groupTopic) }
+
+// CreateLettersTopic does the same for the topic of dead letters.
+func (t *Table) CreateLettersTopic() { t.createInternal(t.o.Image(), t.self(), lettersTopic) }
 
 // self is the caller of requests in the name of this node.
 func (t *Table) self() controller.Caller {
@@ -116,7 +130,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 	request := wire.NewCreateTopicsRequest()
 	request.TimeoutMs = 30_000
 	one := wire.CreateTopicsRequestTopics{
-		Name: topic.name, NumPartitions: int32(t.number(topic.prefix + "num.partitions")), ReplicationFactor: replicas,
+		Name: topic.name, NumPartitions: cmp.Or(topic.partitions, int32(t.number(topic.prefix+"num.partitions"))), ReplicationFactor: replicas,
 	}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		value := configs[name]

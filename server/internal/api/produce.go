@@ -116,7 +116,7 @@ func (t *Table) produce(r *listener.Request) {
 			name = string(topic.Name)
 		}
 		c.topics = append(c.topics, produceTopic{topic.TopicID, name, len(topic.Partitions)})
-		denied := t.o.Authorizer != nil && !(&call{Request: r, t: t}).allowed(OpWrite, ResTopic, name)
+		denied := closedToClients(OpWrite, ResTopic, name) || t.o.Authorizer != nil && !(&call{Request: r, t: t}).allowed(OpWrite, ResTopic, name)
 		for j := range topic.Partitions {
 			p := &topic.Partitions[j]
 			e := c.entry()

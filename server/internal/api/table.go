@@ -23,6 +23,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
+	"github.com/millrace-io/millrace/server/internal/letterstore"
 	"github.com/millrace-io/millrace/server/internal/link"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/logged"
@@ -89,6 +90,8 @@ type Options struct {
 	ShareStates *share.Coordinator
 	// Shares has the share partitions and share sessions.
 	Shares *sharepartition.Manager
+	// Letters has the dead letters of share groups without a dead-letter topic; nil on a controller.
+	Letters *letterstore.Store
 	// Links and Census are a broker's.
 	Links  *link.Manager
 	Census *clientstats.Census
@@ -124,11 +127,12 @@ type Table struct {
 	// streamsRefusals are of internal topics of Kafka Streams applications.
 	streamsRefusals creationRefusals
 	later           listener.Handler // for requests without a handler; nil: they end the connection
-	// groupCreation, txnCreation and shareCreation are those of the topics of the coordinators.
-	groupCreation, txnCreation, shareCreation creation
-	wide                                      chan struct{} // holds a token for each request about many partitions that is at work
-	converting                                chan struct{} // holds a token for each old Fetch that converts records
-	noise                                     listener.LogLimiter
+	// groupCreation, txnCreation, shareCreation and lettersCreation are those of the internal topics.
+	groupCreation, txnCreation, shareCreation, lettersCreation creation
+
+	wide       chan struct{} // holds a token for each request about many partitions that is at work
+	converting chan struct{} // holds a token for each old Fetch that converts records
+	noise      listener.LogLimiter
 	// produceCalls is not shared with other nodes of the process: a call keeps its timer, which may belong to a testing/synctest bubble.
 	produceCalls sync.Pool
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -308,6 +309,10 @@ func (v *view) alterResource(caller Caller, resource configResource, wanted map[
 		return v.alterLink(resource.name, wanted, requestKeys)
 	}
 	old := v.image.Config(resource.kind, resource.name)
+	if resource.kind == kafka.ResourceGroup && slices.Equal(requestKeys, []string{metadata.ShareConfiguredKey}) && maps.Equal(old, wanted) {
+		// The group is being deleted, which must work even if the brokers' bounds no longer allow its configs.
+		return v.noteShareConfigured(resource.name, nil, nil), nil
+	}
 	err := v.checkConfigs(caller, resource, old, wanted, requestKeys)
 	var records, after []record
 	if err == nil && resource.kind == kafka.ResourceTopic {
@@ -339,6 +344,9 @@ func (v *view) alterResource(caller Caller, resource configResource, wanted map[
 		}
 	}
 	records = append(records, after...)
+	if resource.kind == kafka.ResourceGroup {
+		records = append(records, v.noteShareConfigured(resource.name, old, wanted)...)
+	}
 	if minISR && v.elrEnabled() {
 		// The eligible leader replicas (ELR) were determined under the old min.insync.replicas, so they must be cleared.
 		switch {

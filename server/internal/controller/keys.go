@@ -57,7 +57,7 @@ func GroupKeys() []config.Key {
 		k.Internal, k.Synonyms = true, []config.Synonym{{Name: "group." + k.Name}}
 		return k
 	}
-	// Kafka has no retry backoff for share groups. These keys are listed only when set, so that DescribeConfigs
+	// Kafka 4.4 has no retry backoff for share groups. These keys are listed only when set, so that DescribeConfigs
 	// otherwise matches Kafka.
 	delay := func(name, value, doc string) config.Key {
 		return config.Key{Name: name, Type: config.Int, Default: config.Value(value), Valid: config.Between(0, 3_600_000),
@@ -70,6 +70,9 @@ func GroupKeys() []config.Key {
 			return nil
 		}
 		return config.In("latest", "earliest", "by_duration:PnDTnHnMn.nS").Check(value)
+	})
+	mode := config.Func("[off, fixed, exponential]", func(value string) error {
+		return config.In("off", "fixed", "exponential").Check(strings.ToLower(value))
 	})
 	tags := config.Func("distinct tags", func(value string) error { return config.Distinct().Check(value) })
 	longNumber := number("streams.acceptable.recovery.lag", "10000", 0, "", "How many records a task may lack and still count as caught up.")
@@ -87,14 +90,20 @@ func GroupKeys() []config.Key {
 		offload("share", "-"),
 		{Name: "share.auto.offset.reset", Type: config.String, Default: config.Value("latest"), Valid: reset, Importance: config.Medium,
 			Doc: "Where a share group starts in a partition that it has never read: at the latest offset, at the earliest, or a given duration " +
-				"in the past."},
-		number("share.delivery.count.limit", "5", 2, "", "How often a record is delivered before it is archived."),
+				"in the past. Unless this is set, a group's first subscription starts at the time of the group's first configuration."},
+		number("share.delivery.count.limit", "5", 2, "", "How often a record is delivered before it is archived. Unless this is set here "+
+			"or on the brokers, a record is then retried every ten seconds, until the group accepts another record or an hour has passed."),
 		number("share.heartbeat.interval.ms", "5000", 1, "", "How often in milliseconds members of a share group send heartbeats."),
-		{Name: "share.isolation.level", Type: config.String, Default: config.Value("read_uncommitted"), Valid: config.In("read_committed", "read_uncommitted"), Importance: config.Medium,
+		{Name: "share.isolation.level", Type: config.String, Default: config.Value("read_committed"), Valid: config.In("read_committed", "read_uncommitted"), Importance: config.Medium,
 			Doc: "Whether a share group sees records of transactions that are not committed."},
 		number("share.partition.max.record.locks", "2000", 100, "",
 			"The maximum number of records of a partition that the members of a share group may have acquired."),
 		number("share.record.lock.duration.ms", "30000", 1000, "", "For how many milliseconds a member may hold a record before it is delivered again."),
+		{Name: metadata.ShareReleaseMode, Type: config.String, Default: config.Value("off"), Valid: mode, Importance: config.Medium,
+			OnlySet: true, Extension: true,
+			Doc: "The retry delay under Kafka's names: off, fixed or exponential. If this is set, the settings share.retry.backoff.* are not used."},
+		delay(metadata.ShareReleaseBackoff, "2000", "The delay in milliseconds in the mode fixed, and the first one in the mode exponential."),
+		delay(metadata.ShareReleaseBackoffMax, "60000", "The maximum delay in milliseconds in the mode exponential."),
 		flag("share.renew.acknowledge.enable", "true", "", "Whether members may renew the acquisition lock of a record."),
 		delay(metadata.ShareBackoff, "0", "How many milliseconds a record waits after its first failed delivery; each failure doubles that. 0 is off."),
 		delay(metadata.ShareBackoffMax, "60000", "The maximum retry backoff of a record in milliseconds, but at least share.retry.backoff.ms."),

@@ -11,12 +11,6 @@ import (
 // previous image until the first write, for which Successor makes a copy-on-write clone. markTouched records which keys the delta
 // has written.
 
-// The settings of a share group's retry delay. Kafka does not have them.
-const (
-	ShareBackoff    = "share.retry.backoff.ms"
-	ShareBackoffMax = "share.retry.backoff.max.ms"
-)
-
 // copyConfigsOnWrite gives the delta its own copy-on-write tree of configs before the first change, so that the base image stays as it is.
 func (d *Delta) copyConfigsOnWrite() {
 	if !d.copied.configs {

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
+	"github.com/millrace-io/millrace/server/internal/letterstore"
 	"github.com/millrace-io/millrace/server/internal/link"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/login"
@@ -112,7 +113,9 @@ type Parts struct {
 	ShareStates *share.Coordinator
 	Shares      *sharepartition.Manager
 	DeadLetters *broker.DeadLetters
+	Letters     *letterstore.Store
 	Links       *link.Manager
+	Configs     *broker.Configs
 }
 
 // ListenerTLS is the TLS configuration of a listener.

@@ -407,7 +407,7 @@ func (m *Manager) resolvePartition(req *FetchRequest, r *FetchedPartition) (*Par
 			return nil, kafka.UnknownTopicID
 		}
 	}
-	if req.Authorize != nil && !req.Authorize(r.Topic) {
+	if req.Authorize != nil && !req.Authorize(r.Topic) || req.ReplicaID < 0 && r.Topic == kafka.DeadLettersTopic { // also without an authorizer
 		return nil, kafka.TopicAuthorizationFailed
 	}
 	t := m.topics.byName(r.Topic)

@@ -67,6 +67,7 @@ func (s *State) Acknowledge(member string, acks []Acknowledgement, settings *Set
 		return false, nil
 	}
 	e, next, until := s.edit(acks[0].First), s.start, now+settings.LockDuration
+	var accepted time.Duration
 	for i := range acks {
 		a := &acks[i]
 		from := max(a.First, s.start)
@@ -93,7 +94,10 @@ func (s *State) Acknowledge(member string, acks []Acknowledgement, settings *Set
 				case kind == ackRenew:
 					r.until = until
 				default:
-					r.pending, r.next, r.write, r.rejected, writes = true, settings.statusAfter(kind, r.count), due, kind == ackReject, true
+					r.pending, r.next, r.write, r.rejected, writes = true, settings.statusAfter(kind, r), due, kind == ackReject, true
+					if kind == ackAccept {
+						accepted = max(accepted, r.attempts.acquired)
+					}
 				}
 			})
 			from = last + 1
@@ -107,18 +111,19 @@ func (s *State) Acknowledge(member string, acks []Acknowledgement, settings *Set
 		}
 	}
 	e.commit()
+	s.Accepted(accepted)
 	s.due = s.due || writes
 	return writes, nil
 }
 
-// statusAfter is the status of records after an acknowledgement, given the number of deliveries.
-func (o *Settings) statusAfter(kind int8, count int16) status {
+// statusAfter is the status of acquired records after an acknowledgement.
+func (o *Settings) statusAfter(kind int8, r *run) status {
 	switch {
 	case kind == ackAccept:
 		return acknowledged
-	case kind == ackRelease && count < o.DeliveryLimit:
+	case kind == ackRelease && !o.givesUp(r):
 		return available
-	case kind != ackGap && o.DeadLetterQueue:
+	case kind != ackGap && o.writesLetters():
 		return archiving
 	}
 	return archived
@@ -129,7 +134,7 @@ func (o *Settings) statusAfter(kind int8, count int16) status {
 func (s *State) Release(member string, settings *Settings) (writes bool) {
 	for i := range s.runs {
 		if r := &s.runs[i]; r.locked() && r.member == member {
-			r.pending, r.next, r.write, writes = true, settings.statusAfter(ackRelease, r.count), due, true
+			r.pending, r.next, r.write, writes = true, settings.statusAfter(ackRelease, r), due, true
 		}
 	}
 	s.due = s.due || writes
@@ -153,7 +158,7 @@ func (s *State) Expire(settings *Settings, now time.Duration) (expired int64) {
 			r.until = 0
 		default:
 			r.write, expired = due, expired+r.records()
-			r.set(settings.statusAfter(ackRelease, r.count))
+			r.set(settings.statusAfter(ackRelease, r))
 			s.delay(r, settings, now)
 		}
 	}
@@ -202,8 +207,8 @@ func (s *State) Write(to *wire.WriteShareGroupStateRequestPartitions) bool {
 		}
 		if state == acquired { // acquired again since the change: an acquisition is not stored
 			state, count = available, count-1
-		} else if state.terminal() && r.first-s.start > exactSpan {
-			state, count = archived, maxDeliveries
+		} else if state.terminal() && (r.first-s.start > exactSpan || count == maxCount) { // it must outrank what is stored
+			state, count = archived, max(count, maxDeliveries)
 		}
 		if n := len(to.StateBatches); n > 0 {
 			last := &to.StateBatches[n-1]

@@ -18,6 +18,8 @@ type Limits struct {
 	Exact   bool
 	// BatchSize is the approximate number of records in one Acquired.
 	BatchSize int
+	// Shared says that the response has records of another partition already, so it gets no record that must be isolated.
+	Shared bool
 }
 
 // Batch is the offsets of a record batch in the log.
@@ -31,12 +33,14 @@ type Batch struct {
 // an omission.
 //
 // A record that cannot be processed makes the other records of its delivery fail as well. Therefore, from half of the delivery limit on, a
-// record is delivered with fewer and fewer others, and the last time alone (KIP-932).
+// record is delivered with fewer and fewer others, and the last time alone (KIP-932). That holds for the whole response:
+// see Limits.Shared and Settings.isolates.
 func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *Settings, now time.Duration) []Acquired {
 	if len(batches) == 0 || limits.Records <= 0 {
 		return nil
 	}
-	a := acquisition{limits: limits, batches: batches, settings: settings, until: now + settings.LockDuration, left: int64(limits.Records)}
+	a := acquisition{limits: limits, batches: batches, settings: settings, now: now, until: now + settings.LockDuration,
+		accepted: s.accepted, left: int64(limits.Records)}
 	begin, end := batches[0].First, batches[len(batches)-1].Last+1
 	e := s.edit(min(from, begin))
 	e.keep(from)
@@ -61,17 +65,21 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 		}
 	}
 	e.commit()
-	if available := s.acquirable(settings); a.left > 0 && available > 0 && end > s.next {
+	if available := s.acquirable(settings); a.left > 0 && (available > 0 || s.probes(settings)) && end > s.next {
 		if begin > s.next && len(s.runs) > 0 {
 			missing := run{first: s.next, last: begin - 1}
 			a.archive(&missing)
 			s.append(missing)
 		}
 		r := run{first: max(begin, s.next), last: end - 1}
+		if available <= 0 { // a probe is one record, and not its whole batch
+			r.last, available = r.first, 1
+		}
 		a.left = min(a.left, available)
 		a.acquire(r, a.end(&r), s.append)
 	}
 	if len(a.result) > 0 {
+		s.turns.acquired(a.result[len(a.result)-1], settings, now)
 		s.wake = min(s.wake, a.until)
 		s.due = s.due || s.unsaved
 	}
@@ -80,16 +88,22 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 	return a.result
 }
 
+// isolates reports whether a result of Acquire must be alone in its response.
+func (o *Settings) isolates(result []Acquired) bool {
+	return len(result) > 0 && result[0].DeliveryCount > o.isolateFrom()
+}
+
 // acquisition is one call of Acquire.
 type acquisition struct {
-	limits   *Limits
-	batches  []Batch
-	settings *Settings
-	until    time.Duration
-	left     int64 // how many more records to acquire
-	result   []Acquired
-	storeTo  int64 // the offset behind the last archived record that is to be stored
-	failed   bool  // an archived record has failed before, so the stored state shows it as waiting
+	limits     *Limits
+	batches    []Batch
+	settings   *Settings
+	now, until time.Duration
+	accepted   time.Duration // of the State
+	left       int64         // how many more records to acquire
+	result     []Acquired
+	storeTo    int64 // the offset behind the last archived record that is to be stored
+	failed     bool  // an archived record has failed before, so the stored state shows it as waiting
 }
 
 // archive archives records that are aborted or compacted away. The next leader would find that out again, so it is stored only with a
@@ -109,7 +123,7 @@ func (a *acquisition) end(r *run) int64 {
 			n = 1
 		}
 		n, a.left = min(n, a.left), 0
-		if len(a.result) > 0 {
+		if len(a.result) > 0 || a.limits.Shared {
 			n = 0 // the next fetch starts with them
 		}
 		return min(r.first+n, r.last+1)
@@ -155,7 +169,8 @@ func (a *acquisition) acquire(r run, end int64, put func(run)) {
 				}
 			}
 			piece.status, piece.member, piece.until = acquired, a.limits.Member, a.until
-			piece.count, piece.size = r.count+1, piece.records()
+			piece.count, piece.size = min(r.count, maxCount-1)+1, piece.records()
+			piece.attempts.begin(r.count, a.accepted, a.settings, a.now)
 			a.report(&piece)
 			a.left -= piece.records()
 		}
@@ -187,6 +202,7 @@ func (s *State) Undo(member string, records []Acquired) {
 		e.change(a.LastOffset+1, func(r *run) {
 			if r.locked() && r.member == member && r.count == a.DeliveryCount {
 				r.status, r.count, r.member, r.until = available, r.count-1, "", 0
+				r.attempts.end()
 			}
 		})
 		e.commit()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -19,7 +18,11 @@ type Settings struct {
 	LockDuration time.Duration
 	// DeliveryLimit is how often a record is delivered before it is archived.
 	DeliveryLimit int16
-	// RecordLocks is the maximum number of records between the start offset and the last acquired record. With a Backoff, finished
+	// Extended is set if the user has set no delivery limit. A record that reaches DeliveryLimit is then retried at intervals of
+	// ExtendedDelay (extended.go).
+	Extended      bool
+	ExtendedDelay time.Duration
+	// RecordLocks is the maximum number of records between the start offset and the last acquired record. With a delay, finished
 	// records do not count.
 	RecordLocks int
 	// Backoff is how long a record waits after its first failed delivery, 0 for not at all. Each failure doubles that, up to BackoffMax.
@@ -32,7 +35,12 @@ type Settings struct {
 	Reset string
 	// DeadLetterQueue writes archived records to a topic (KIP-1191), with CopyRecords including key and value.
 	DeadLetterQueue, CopyRecords bool
+	// InternalLetters stores the dead letters of a group without a DeadLetterQueue in the cluster's internal topic.
+	InternalLetters bool
 }
+
+// writesLetters reports whether a record gets a dead letter before it is archived.
+func (o *Settings) writesLetters() bool { return o.DeadLetterQueue || o.InternalLetters }
 
 // isolateFrom is the number of failed deliveries from which on a record is delivered with fewer others.
 func (o *Settings) isolateFrom() int16 { return max(2, (o.DeliveryLimit+1)/2) }
@@ -69,26 +77,31 @@ func (s span) of(own string) int64 {
 	return min(max(n, s.low), s.high)
 }
 
-// The retry delay has no setting of the brokers.
-var backoffMs, backoffMaxMs = span{0, 0, math.MaxInt32}, span{60_000, 0, math.MaxInt32}
+// DeliveryLimitKey is the broker's setting of the delivery limit.
+const DeliveryLimitKey = "group.share.delivery.count.limit"
 
 // Config is the broker's configuration of share groups.
 type Config struct {
 	deliveries, locks, lockMs span
 	// Sessions is the maximum number of share sessions.
 	Sessions int
+	// HasDeliveryLimit says that the user has set DeliveryLimitKey. The effective values of ParseConfig do not show that.
+	HasDeliveryLimit bool
 }
 
 // Settings returns the settings of a group, given its own configuration.
 func (c *Config) Settings(own map[string]string) Settings {
+	backoff, backoffMax := metadata.ShareBackoffMs(own)
 	return Settings{
+		Extended:        !c.HasDeliveryLimit && own["share.delivery.count.limit"] == "",
+		ExtendedDelay:   extendedDelay,
 		LockDuration:    time.Duration(c.lockMs.of(own["share.record.lock.duration.ms"])) * time.Millisecond,
 		DeliveryLimit:   int16(c.deliveries.of(own["share.delivery.count.limit"])),
 		RecordLocks:     int(c.locks.of(own["share.partition.max.record.locks"])),
-		Backoff:         time.Duration(backoffMs.of(own[metadata.ShareBackoff])) * time.Millisecond,
-		BackoffMax:      time.Duration(backoffMaxMs.of(own[metadata.ShareBackoffMax])) * time.Millisecond,
+		Backoff:         amount.Millis(backoff),
+		BackoffMax:      amount.Millis(backoffMax),
 		Renew:           config.IsTrue(cmp.Or(own["share.renew.acknowledge.enable"], "true")),
-		ReadCommitted:   own["share.isolation.level"] == "read_committed",
+		ReadCommitted:   strings.TrimSpace(own["share.isolation.level"]) != "read_uncommitted",
 		Reset:           own["share.auto.offset.reset"],
 		DeadLetterQueue: own["errors.deadletterqueue.topic.name"] != "",
 		CopyRecords:     config.IsTrue(own["errors.deadletterqueue.copy.record.enable"]),
@@ -120,7 +133,8 @@ func BrokerKeys() []config.Key {
 		return []config.Key{key("min."+name, low, lows, "The minimum"+doc+name+"."), key("max."+name, high, highs, "The maximum"+doc+name+".")}
 	}
 	keys := []config.Key{
-		key("delivery.count.limit", "5", config.Between(2, 10), "The maximum number of deliveries of a record to a share group."),
+		key("delivery.count.limit", "5", config.Between(2, 10), "The maximum number of deliveries of a record to a share group. "+
+			"Unless it is set here or for the group, a record that reaches it is retried for up to an hour."),
 		key("partition.max.record.locks", "2000", config.Between(100, 10000), "The maximum number of records of a partition that a share group may have acquired."),
 		key("record.lock.duration.ms", "30000", config.Between(1000, 3600000), "How long in milliseconds an acquisition lock lasts. When it expires the record is delivered again."),
 		key("max.share.sessions", "2000", config.AtLeast(1), "The maximum number of share sessions on a broker: one for each member that fetches from it."),

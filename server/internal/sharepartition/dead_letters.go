@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
@@ -57,6 +58,24 @@ func (s *State) Archive(first, last int64) {
 	s.advance()
 }
 
+// Retry makes records for which DeadLetters was called available again. The attempt counts as a delivery, because the share coordinator
+// replaces the state archiving only by one with a higher count.
+func (s *State) Retry(first, last int64, settings *Settings, now time.Duration) {
+	if last < s.start {
+		return
+	}
+	e := s.edit(first)
+	e.keep(first)
+	e.change(last+1, func(r *run) {
+		if r.status == archiving {
+			r.count, r.write, s.due = min(r.count, maxCount-1)+1, due, true
+			r.set(available)
+			s.delay(r, settings, now)
+		}
+	})
+	e.commit()
+}
+
 // sendDeadLetters starts a goroutine that writes to the dead-letter queue, if there is anything to write. The lock is held.
 func (p *partition) sendDeadLetters() {
 	if p.state == nil || p.err != nil {
@@ -68,7 +87,7 @@ func (p *partition) sendDeadLetters() {
 	}
 }
 
-// sendAll writes records to the dead-letter queue and archives them. As in Kafka it archives them after a failure, too.
+// sendAll writes dead letters, and archives their records.
 func (p *partition) sendAll() {
 	for {
 		p.mu.Lock()
@@ -81,64 +100,100 @@ func (p *partition) sendAll() {
 			return
 		}
 		p.mu.Unlock()
-		err := p.writeDeadLetters(records)
+		settings := p.m.settings(p.group)
+		err := p.writeDeadLetters(records, &settings)
 		if p.m.ctx.Err() != nil {
 			return // the next leader writes them
 		}
-		p.countDeadLetters(records, err)
-		if err != nil {
-			// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
-			// themselves stay.
-			p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed, so they are archived without a "+
-				"dead-letter record; check that topic and the group's errors.deadletterqueue.* settings", logged.HasOwnFinding,
-				"group", p.group, "topic", p.topicName(), "partition", p.partition,
-				"first", records[0].First, "last", records[len(records)-1].Last, "err", err)
-		}
+		byOutcome := map[Outcome][]DeadLetter{}
 		var then calls
 		p.mu.Lock()
 		if p.err == nil {
 			for _, r := range records {
-				p.state.Archive(r.First, r.Last)
+				outcome := settings.outcomeOf(r, err)
+				byOutcome[outcome] = append(byOutcome[outcome], r)
+				if outcome == Retried {
+					p.state.Retry(r.First, r.Last, &settings, p.m.now())
+				} else {
+					p.state.Archive(r.First, r.Last)
+				}
 			}
 			p.write(&then)
 			p.setTimer()
 		}
 		p.mu.Unlock()
+		for outcome, records := range byOutcome {
+			p.report(outcome, records, err)
+		}
 		then.run()
 		p.wakeFetches()
 	}
 }
 
-// LostLetters are records whose write to the dead-letter queue has failed. The queue may have the first of them.
-type LostLetters struct {
+// Outcome is what has become of records that were to get dead letters.
+type Outcome int8
+
+// The outcomes.
+const (
+	Stored       Outcome = iota // they have dead letters, and are archived
+	LimitReached                // the same, after they reached a delivery limit that the user has set
+	Retried                     // their dead letters were not stored, so they are delivered again
+	Lost                        // their dead letters were not stored, but a rejection or the user's limit forbids another delivery
+)
+
+// outcomeOf decides about records, given the result of writing their dead letters.
+func (o *Settings) outcomeOf(l DeadLetter, err error) Outcome {
+	switch {
+	case err != nil && o.Extended && !l.Rejected:
+		return Retried
+	case err != nil:
+		return Lost
+	case !o.Extended && !l.Rejected:
+		return LimitReached
+	}
+	return Stored
+}
+
+// FailedRecords are records with an outcome other than Stored. After an error, the first of them may have dead letters.
+type FailedRecords struct {
+	Outcome            Outcome
 	Group, Topic       string
 	Partition          int32
 	First, Last, Count int64
 	Err                error
 }
 
-// countDeadLetters notes the outcome of a write.
-func (p *partition) countDeadLetters(records []DeadLetter, err error) {
-	var count int64
+// report counts records with one outcome, and tells the operator of them.
+func (p *partition) report(outcome Outcome, records []DeadLetter, err error) {
+	f := FailedRecords{Outcome: outcome, Group: p.group, Topic: p.topicName(), Partition: p.partition, First: records[0].First, Err: err}
 	for _, r := range records {
-		count += r.Last - r.First + 1
+		f.First, f.Last, f.Count = min(f.First, r.First), max(f.Last, r.Last), f.Count+r.Last-r.First+1
 	}
 	if err == nil {
-		p.m.counters.deadLettersWritten.Add(count)
-		return
+		p.m.counters.deadLettersWritten.Add(f.Count)
+	} else {
+		p.m.counters.deadLettersFailed.Add(f.Count)
 	}
-	p.m.counters.deadLettersFailed.Add(count)
-	if report := p.m.o.OnLost; report != nil {
-		report(LostLetters{p.group, p.topicName(), p.partition, records[0].First, records[len(records)-1].Last, count, err})
+	if outcome == Lost {
+		// Verdict: elsewhere: The destination that the user has chosen for the audit log or the dead letters is unavailable. The records
+		// themselves stay.
+		p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed, so they are archived without a "+
+			"dead-letter record; check that topic and the group's errors.deadletterqueue.* settings", logged.HasOwnFinding,
+			"group", p.group, "topic", f.Topic, "partition", p.partition, "first", f.First, "last", f.Last, "err", err)
+	}
+	if outcome != Stored && p.m.o.OnFailed != nil {
+		p.m.o.OnFailed(f)
 	}
 }
 
-func (p *partition) writeDeadLetters(records []DeadLetter) error {
+func (p *partition) writeDeadLetters(records []DeadLetter, settings *Settings) error {
+	if settings.InternalLetters {
+		return p.storeLetters(records)
+	}
 	limit, err := p.m.o.DeadLetters.MaxBatchBytes(p.m.ctx, p.group)
 	if err != nil {
 		return err
 	}
-	settings := p.m.settings(p.group)
 	b := deadLetterBatch{p: p, maxBytes: limit, topic: []byte(p.topicName()), partition: []byte(strconv.Itoa(int(p.partition))), group: []byte(p.group)}
 	b.topicID = []byte(p.topic.String())
 	b.Reset(record.NewBuilderOptions())
@@ -212,9 +267,9 @@ type deadLetterBatch struct {
 // add adds a record with the headers of KIP-1191. It writes the batch before if that is full. The record has a key and a value if there is an
 // original to copy. The headers that Kafka lacks come last, and only where they fit: they never cost a letter or its copy.
 func (b *deadLetterBatch) add(l *DeadLetter, offset int64, copied *original) error {
-	reason := "Offset delivery count exceeded the threshold."
+	reason := kafka.CauseDeliveryLimit
 	if l.Rejected {
-		reason = "Offset rejected by client."
+		reason = kafka.CauseRejected
 	}
 	r := record.Record{Timestamp: time.Now().UnixMilli(), Headers: []record.RecordHeader{
 		{Key: []byte("__dlq.errors.topic"), Value: b.topic},

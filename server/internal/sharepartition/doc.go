@@ -33,6 +33,12 @@
 // Due times are not stored, so the stored state stays Kafka's. A new leader counts the delays from the start of its leadership. A record
 // is then late by at most one delay, and no wall clock is involved.
 //
+// # Extended retries
+//
+// Unless the user has set a delivery limit, a record that reaches the default one is not archived. It waits and is retried, until the group
+// has accepted another record or an hour has passed (extended.go). It returns from archiving to available if its dead letter cannot be stored.
+// A group without a dead-letter queue has its letters in an internal topic (internal_letters.go).
+//
 // # Fetches that wait
 //
 // A fetch that finds no records waits on each of its partitions. New records in the log, released records and the end of another fetch wake the

@@ -254,7 +254,8 @@ func (p *partition) availableBytes(f *Fetch, maxBytes int) (n int, respond bool)
 	return n, s.MoreSegments && n > 0
 }
 
-// acquire acquires records of one partition for a fetch, unless another fetch is reading it.
+// acquire acquires records of one partition for a fetch, unless another fetch is reading it. It notes in limits whether
+// the response can take more records.
 func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxBytes int, minOne bool) {
 	settings := p.m.settings(p.group)
 	for previous := int64(-1); ; {
@@ -293,10 +294,18 @@ func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxByte
 		case p.err != nil:
 			r.Err = p.err
 		case err == nil:
+			p.accepted.exchange(p.state)
 			if r.Acquired = p.state.Acquire(limits, from, s.batches, &settings, p.m.now()); len(r.Acquired) > 0 {
 				r.Records = s.part(r.Acquired[0].FirstOffset, r.Acquired[len(r.Acquired)-1].LastOffset)
 				p.log.Sent(r.Records.Len())
 				p.m.counters.countAcquired(r.Acquired)
+				limits.Shared = true
+			}
+			if settings.isolates(r.Acquired) {
+				limits.Records = 0
+			}
+			if len(s.batches) == 0 && p.state.StartOver() { // there are no new records, so the retries have their turn again
+				previous = -1
 			}
 			p.write(&then)
 		case kafka.CodeOf(err) == kafka.OffsetOutOfRange: // because of retention or DeleteRecords
@@ -415,7 +424,7 @@ func (p *partition) mayHaveRecords() bool {
 	}
 	p.seen = max(p.seen, end)
 	from, _, ok := p.state.NextFetch(1, &settings)
-	return ok && from < end
+	return ok && (from < end || p.state.turns.resume > 0)
 }
 
 // watchLog wakes the waiting fetches when the log has more records, if more records can be acquired.

@@ -30,11 +30,12 @@ type Options struct {
 	Persister Persister
 	// Budget accounts for the memory of the records that are copied to dead letters. It may be nil.
 	Budget *budget.Budget
-	// DeadLetters may be nil. Then there is no dead-letter queue.
+	// DeadLetters writes to the topics that groups name, and Letters stores the dead letters of the other groups. Each may be nil.
 	DeadLetters DeadLetters
-	// OnLost is called for records that were archived although their dead letters could not be written. It must not block, and may be nil.
-	OnLost func(LostLetters)
-	Log    *slog.Logger
+	Letters     LetterStore
+	// OnFailed is called for failed records that an operator must know of. It must not block, and may be nil.
+	OnFailed func(FailedRecords)
+	Log      *slog.Logger
 }
 
 // Manager has the share partitions that this node leads, and the share sessions.
@@ -68,6 +69,7 @@ type Manager struct {
 type group struct {
 	sessions   int
 	partitions map[key]*partition
+	accepted   lastAccepted
 }
 
 func (g *group) all() []*partition {
@@ -174,6 +176,8 @@ func (m *Manager) settings(group string) Settings {
 	image := m.image.Load()
 	s := m.o.Config.Settings(image.Config(kafka.ResourceGroup, group))
 	s.DeadLetterQueue = s.DeadLetterQueue && m.o.DeadLetters != nil && image.Feature(metadata.ShareVersionFeature) >= 2
+	s.InternalLetters = !s.DeadLetterQueue && m.o.Letters != nil
+	s.ExtendedDelay = extendedDelayOf(m.o.NodeID)
 	return s
 }
 
@@ -220,7 +224,8 @@ func (m *Manager) partition(k key) (*partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &partition{key: k, m: m, log: log, stamp: m.image.Load().TopicByID(k.topic).IncarnationStamp(), timerAt: never, seen: -1}
+	p := &partition{key: k, m: m, log: log, stamp: m.image.Load().TopicByID(k.topic).IncarnationStamp(), timerAt: never, seen: -1,
+		accepted: &g.accepted}
 	g.partitions[k] = p
 	m.topics[k.topic]++
 	return p, nil

@@ -34,6 +34,8 @@ type partition struct {
 	log *replica.LeaderLog
 	// stamp is the topic's IncarnationStamp. It keeps a late write out of the state of a copy with the same id.
 	stamp int64
+	// accepted belongs to the group.
+	accepted *lastAccepted
 
 	// mu guards memory alone. No callback is called and nothing is sent while it is held.
 	mu sync.Mutex
@@ -131,7 +133,7 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 			if stored.StartOffset >= 0 {
 				state, err = Restore(stored.StartOffset, stored.StateBatches, &settings)
 			} else {
-				state, err = p.initialState(parseReset(settings.Reset))
+				state, err = p.initialState(&settings, stored.StartTimestamp)
 			}
 		}
 	}
@@ -169,17 +171,30 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 
 // initialState returns the state of a group without a stored one. Its start offset is due to be stored at once. Without that: 1. a group
 // starts at the end of an idle partition, 2. its members leave or the leader changes, 3. records arrive, 4. the group starts at the new end.
-func (p *partition) initialState(r reset) (*State, error) {
-	timestamp := int64(kafka.TimestampLatest)
-	switch {
+//
+// startMs is the time at which the group coordinator has the group start unless share.auto.offset.reset is set, or 0.
+func (p *partition) initialState(settings *Settings, startMs int64) (*State, error) {
+	timestamp := kafka.TimestampLatest
+	switch r := parseReset(settings.Reset); {
+	case settings.Reset == "" && startMs > 0:
+		timestamp = startMs
 	case r.earliest:
 		timestamp = kafka.TimestampEarliest
 	case r.back > 0:
 		timestamp = max(0, time.Now().Add(-r.back).UnixMilli())
 	}
-	offset, err := p.log.OffsetOf(timestamp)
-	if err == nil && offset < 0 { // no record is that young
-		offset, err = p.log.OffsetOf(kafka.TimestampLatest)
+	offset, err := p.log.OffsetOf(kafka.TimestampLatest)              // first, or a record that arrives after a search without result would be skipped
+	if err == nil && settings.Reset == "" && settings.ReadCommitted { // the records of open transactions are still to come
+		var stable int64
+		stable, err = p.log.End(true)
+		offset = min(offset, stable)
+	}
+	if err == nil && timestamp != kafka.TimestampLatest {
+		var found int64
+		found, err = p.log.OffsetOf(timestamp)
+		if found >= 0 {
+			offset = min(offset, found)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -269,6 +284,7 @@ func (p *partition) change(done func(error), f func(*Settings) (writes bool, err
 		err = kafka.CoordinatorNotAvailable.Errorf("the share coordinator does not respond")
 	default:
 		writes, err = f(&settings)
+		p.accepted.exchange(p.state)
 	}
 	if writes && err == nil {
 		p.waiting = append(p.waiting, done)

@@ -9,20 +9,27 @@ const maxSpan = 1 << 30
 // the highest rank. The share coordinator merges only equal batches, and stores nothing once a snapshot is too large.
 const exactSpan = 10_000
 
-// delays reports whether records wait after a failed delivery.
-func (o *Settings) delays() bool { return o.Backoff > 0 }
+// delays reports whether records can wait after a failed delivery.
+func (o *Settings) delays() bool { return o.Backoff > 0 || o.Extended }
 
 // dueAt returns the time until which a record waits, given its failed deliveries and the time of the last one. It is 0 without a delay.
 // There is no jitter, because different times would split runs.
 func (o *Settings) dueAt(failures int16, failed time.Duration) time.Duration {
-	if !o.delays() || failures <= 0 {
+	var delay time.Duration
+	if o.Backoff > 0 && failures > 0 {
+		delay = o.Backoff
+		for n := failures; n > 1 && delay < o.BackoffMax; n-- {
+			delay *= 2
+		}
+		delay = min(delay, max(o.Backoff, o.BackoffMax))
+	}
+	if o.extends(failures) {
+		delay = max(delay, o.ExtendedDelay)
+	}
+	if delay == 0 {
 		return 0
 	}
-	delay := o.Backoff
-	for ; failures > 1 && delay < o.BackoffMax; failures-- {
-		delay *= 2
-	}
-	return failed + min(delay, max(o.Backoff, o.BackoffMax))
+	return failed + delay
 }
 
 // waits reports whether the records are available, but not due yet.
@@ -33,8 +40,14 @@ func (r *run) ready() bool { return r.status == available && r.until == 0 }
 
 // delay makes records wait that a failed delivery has made available.
 func (s *State) delay(r *run, settings *Settings, now time.Duration) {
-	if r.status == available && settings.delays() {
-		r.until = settings.dueAt(r.count, now)
+	if r.status != available {
+		return
+	}
+	if settings.extends(r.count) {
+		r.attempts.fail(now)
+	}
+	r.until = settings.dueAt(r.count, now)
+	if r.waits() {
 		s.wake = min(s.wake, r.until)
 	}
 }
@@ -75,8 +88,10 @@ func (s *State) Resume(kept waiting, settings *Settings, led, now time.Duration)
 	resume := func(end int64, former *run) {
 		e.change(end, func(r *run) {
 			until := settings.dueAt(r.count, led)
-			if former != nil && former.count == r.count {
-				until = former.until
+			if former != nil && former.count == r.count && r.status == available {
+				until, r.attempts = former.until, former.attempts
+			} else if r.status == available && settings.extends(r.count) {
+				r.attempts.fail(now)
 			}
 			if r.status == available && until > now {
 				r.until, s.wake = until, min(s.wake, until)
@@ -125,7 +140,7 @@ func (w waiting) records(now time.Duration) (n int64) {
 // settingsChanged applies new settings of the group to what waits. A changed delay applies to later failures, and no delay frees all records.
 func (p *partition) settingsChanged() {
 	p.mu.Lock()
-	if settings := p.m.settings(p.group); !settings.delays() {
+	if settings := p.m.settings(p.group); settings.Backoff == 0 {
 		if p.kept = nil; p.state != nil {
 			p.state.Free()
 		}

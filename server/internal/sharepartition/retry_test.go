@@ -42,6 +42,7 @@ func TestEachKindOfFailureDoublesTheDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, session := failed(t, "1000")
 		defer n.close()
+		n.set("share.delivery.count.limit", "5")
 		check(t, "waiting records", n.waiting(), 1)
 		n.next("0: 0-0*2", time.Second)
 		check(t, "waiting records after the delay", n.waiting(), 0)

@@ -54,6 +54,8 @@ type run struct {
 	// delay, or 0 once they are due.
 	member string
 	until  time.Duration
+
+	attempts attempts
 }
 
 func (r *run) records() int64 { return r.last - r.first + 1 }
@@ -73,6 +75,10 @@ func (r *run) eventual() status {
 func (r *run) set(s status) {
 	r.status, r.pending, r.next, r.queued, r.member, r.until = s, false, available, false, "", 0
 	r.rejected = r.rejected && s == archiving
+	r.attempts.end()
+	if s.terminal() {
+		r.attempts = attempts{}
+	}
 	if s.terminal() && r.write == written {
 		r.status, r.count, r.size = archived, 0, 0
 	}
@@ -85,7 +91,7 @@ func (a *run) merges(b *run) bool {
 	return a.last+1 == b.first && c == *a
 }
 
-// maxRuns bounds the memory of a share partition, at about a hundred bytes a run. A member that acknowledges every other record of a
+// maxRuns bounds the memory of a share partition, at about 120 bytes a run. A member that acknowledges every other record of a
 // batch makes one run of each record.
 const maxRuns = 1 << 17
 
@@ -103,6 +109,9 @@ type State struct {
 	wake time.Duration
 	// due is set when there is something to write, unsaved while the stored state has no start offset, failed when the last write failed.
 	due, unsaved, failed bool
+	// accepted is the latest time at which the group acquired a record that it has accepted.
+	accepted time.Duration
+	turns    turns
 }
 
 // New returns the state of a group that starts at an offset.
@@ -205,7 +214,7 @@ func (s *State) NextFetch(records int, settings *Settings) (from, last int64, ok
 	farFrom := func(offset int64) bool { return ok && settings.delays() && offset-last-1 > int64(records) }
 	for i := range s.runs {
 		r := &s.runs[i]
-		if !r.ready() {
+		if !r.ready() || r.last < s.turns.resume {
 			continue
 		}
 		if farFrom(r.first) {
@@ -223,6 +232,12 @@ func (s *State) NextFetch(records int, settings *Settings) (from, last int64, ok
 		return from, last, true
 	}
 	available := s.acquirable(settings)
+	if available <= 0 && s.probes(settings) {
+		available = 1
+	}
+	if available <= 0 && !ok && s.StartOver() {
+		return s.NextFetch(records, settings)
+	}
 	if available <= 0 {
 		return from, s.next - 1, ok
 	}

@@ -131,7 +131,7 @@ func play(seed uint64, did map[string]int) error {
 			s.Release(member, &settings)
 			for i := w.start; i < w.next; i++ {
 				if r := &w.records[i]; r.status == acquired && !r.pending && r.member == member {
-					r.pending, r.next, r.due = true, settings.statusAfter(ackRelease, r.count), true
+					r.pending, r.next, r.due = true, settings.statusAfter(ackRelease, &run{count: r.count}), true
 				}
 			}
 		case roll == 15 && writing:

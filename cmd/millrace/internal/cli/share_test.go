@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
@@ -79,6 +80,12 @@ func TestKafkaShareTools(t *testing.T) {
 		{counting + "--max-messages 1 --release", "", "Delivery:1\ta\n", ""},
 		{counting + "--max-messages 1 --reject", "", "Delivery:2\ta\n", ""},
 		{consume + "--max-messages 1", "", "b\n", ""},
+	})
+	testrun.Await(t, time.Minute, "the rejected record has its dead letter, and is archived", func() bool {
+		return strings.Contains(s.run("", "group", "describe", "g", "-o", "json"), `"offset":2`)
+	})
+	s.tells(0, "group dead-letters g", "0/0", "dead   Offset rejected by client.")
+	s.follow(transcript{
 		{tool + "--list", "", "g\n", ""},
 		{tool + "--list --state", "", "GROUP           STATE\ng               Empty\n", ""},
 		{tool + "--describe --group g", "", "\nGROUP           TOPIC           PARTITION  START-OFFSET  LAG\ng               t               0          2             1\n", ""},

@@ -54,12 +54,12 @@ var withoutWork = map[string][]string{
 	"it serves or sends the requests of others": {
 		"the HTTP port", "the client of the schema registry", "the connections to other nodes", "the limits of connections",
 		"the requests about share groups", "the requests that wait for metadata", "the requests to other brokers",
-		"the check whether the broker was replaced",
+		"the check whether the broker was replaced", "the deletions of share groups",
 	},
 	"it is a step of the stop": {
 		"the leadership of the quorum", "the leaderships of the broker", "the look at the other brokers", "the members of groups",
 		"the notice of the stop", "the questions about groups", "the registration of the broker",
-		"the note that the metadata is missing", "the questions about share groups",
+		"the note that the metadata is missing", "the questions about share groups", "the reads of dead letters",
 	},
 	"a check that hangs is check.unknown": {"the board of findings", "the findings about the cluster"},
 	"no record waits for it":              {"the announcement of the controller's listeners", "the log of decisions", "the sweep of object storage"},

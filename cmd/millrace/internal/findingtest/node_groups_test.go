@@ -179,6 +179,27 @@ func init() {
 			}
 			s.byHand("repair the dead-letter topic", func() { s.cluster.StartNode(away) })
 		},
+	}, scenario{
+		code: finding.GroupDeadLettersUnhandled,
+		play: func(s *scene) {
+			s.queueJobs("share.record.lock.duration.ms=15000")
+			stop := s.background(func(ctx context.Context) error { return s.work(ctx, 0, reject) })
+			s.seeSaying("group/workers", "3 dead letters of jobs, whose originals expire from 2000-01-08")
+			stop()
+			s.follow("group dead-letters workers --internal")
+			s.follow("group resend workers --internal")
+			s.follow("group dead-letters workers --dismiss")
+		},
+	}, scenario{
+		code: finding.GroupDeliveryLimitReached,
+		play: func(s *scene) {
+			s.queueJobs("share.delivery.count.limit=2")
+			stop := s.background(func(ctx context.Context) error { return s.work(ctx, 0, release) })
+			s.seeSaying("group/workers", "3 records of jobs-0 at its delivery limit, within the offsets 0 to 2")
+			stop()
+			s.follow("group dead-letters workers")
+			s.millrace("group", "dead-letters", "workers", "--dismiss")
+		},
 	})
 }
 
@@ -242,8 +263,9 @@ func (s *scene) createOn(node int, topic, key, value string) {
 
 // The types of acknowledgements.
 const (
-	accept int8 = 1
-	reject int8 = 3
+	accept  int8 = 1
+	release int8 = 2
+	reject  int8 = 3
 )
 
 // work is a member of the share group workers. It takes a time for the jobs that it fetches, and then acknowledges them.

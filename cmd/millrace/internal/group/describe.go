@@ -161,7 +161,7 @@ func measure(cmd *cobra.Command, c *command.Cluster, reader []kgo.Opt, g *groups
 		d.Stuck = d.Reason
 	}
 	if strings.EqualFold(d.Type, "share") {
-		if q, err := transfer.FindQueue(ctx, c.Client, g.Name); err == nil { // the user may lack DescribeConfigs
+		if q, err := transfer.FindQueue(ctx, c.Client, g.Name); err == nil && !q.Internal() { // the user may lack DescribeConfigs
 			d.DeadLetterTopic = q.Topic
 		}
 	}

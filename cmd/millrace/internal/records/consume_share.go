@@ -41,7 +41,7 @@ func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
 		}
 	}
 	if cmd.Flags().Changed("from") {
-		return command.Usagef("--share and --from do not go together: a new share group begins where its config share.auto.offset.reset says (latest, unless it is set), and `millrace group reset --share` sets another place")
+		return command.Usagef("--share and --from do not go together: a new share group begins where its config share.auto.offset.reset says (by default at the time of its first configuration, or at the end), and `millrace group reset --share` sets another place")
 	}
 	if o.isolation != "" {
 		return command.Usagef("--share and --isolation do not go together: the group's config share.isolation.level says it for all members")

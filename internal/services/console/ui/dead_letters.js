@@ -17,14 +17,14 @@ export const lettersNotice = letters => letters?.dead > 0 &&
 
 export function lettersSection(page) {
   if (!page.failed.letters && !page.data.letters?.topic) return false
-  return section('Dead letters', page.part('letters', ({ topic, letters, ...all }) => {
-    const receipts = ['read', 'write'].every(level => aclsAllow('topics', level, `${topic}.receipts`))
+  return section('Dead letters', page.part('letters', ({ topic, internal, letters, ...all }) => {
+    const receipts = internal || ['read', 'write'].every(level => aclsAllow('topics', level, `${topic}.receipts`))
     const change = (...control) => receipts && changer('groups', 'manage', page.params.group)(...control)
     const writable = letters.length > 0 ? letters.some(l => may('topics', 'write', l.topic)) : may('topics', 'write')
     return [
       all.problems.map(text => notice('warn', text)),
       h('div', { class: 'tools' },
-        h('span', { class: 'muted' }, `${dead(all)} in `, link(path('topics', topic), named(topic)), all.resent > 0 && `; ${count(all.resent)} sent back`,
+        h('span', { class: 'muted' }, dead(all), !internal && [' in ', link(path('topics', topic), named(topic))], all.resent > 0 && `; ${count(all.resent)} sent back`,
           all.dead > letters.length && `. The list has ${count(letters.length)}`, '.'),
         h('span', { class: 'push' }), (all.dead > 0 || !all.complete) && writable && change('Send all back', () => sendBack(page))),
       letters.length > 0 && table(page, {

@@ -29,7 +29,9 @@ type Options struct {
 	// ShareState and EndOffsets are for share groups, which are refused without them.
 	ShareState ShareState
 	EndOffsets EndOffsets
-	Log        *slog.Logger
+	// ForgetConfigured deletes the time of a share group's first configuration from the metadata, and calls done once. It may be nil.
+	ForgetConfigured func(group string, done func(error))
+	Log              *slog.Logger
 	// NewID returns the unique part of a member id. If it is nil, a random UUID is used.
 	NewID func() string
 	// Now is the clock; nil is time.Now. Go runs a load; nil is a goroutine.

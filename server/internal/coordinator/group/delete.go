@@ -42,6 +42,12 @@ func (c *Coordinator) OffsetDelete(request *wire.OffsetDeleteRequest, done func(
 
 // DeleteGroup deletes a group that has no members, with its offsets or, for a share group, with its state in the share coordinators.
 func (c *Coordinator) DeleteGroup(id string, done func(error)) {
+	c.deleteGroup(id, c.o.ForgetConfigured != nil && c.image.Load().ShareConfiguredMs(id) != 0, done)
+}
+
+// deleteGroup first deletes the time of a share group's configuration if forget is set. Otherwise a new group of that name would start
+// there, and repeat the finished jobs.
+func (c *Coordinator) deleteGroup(id string, forget bool, done func(error)) {
 	run(c, id, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		g := s.find(id)
 		err := notFound(id)
@@ -52,6 +58,17 @@ func (c *Coordinator) DeleteGroup(id string, done func(error)) {
 			return coordinator.Result{}, func(error) { done(err) }
 		}
 		if g, ok := g.(*share.Group); ok {
+			if forget {
+				return coordinator.Result{}, func(error) {
+					c.o.ForgetConfigured(id, func(err error) {
+						if err != nil {
+							done(err)
+							return
+						}
+						c.deleteGroup(id, false, done)
+					})
+				}
+			}
 			version := g.RequestVersion()
 			if records, request := g.DeleteAllStates(); request != nil {
 				return coordinator.Result{Records: records}, func(err error) {

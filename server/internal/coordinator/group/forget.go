@@ -83,7 +83,7 @@ func (s *Shard) forgetStates() (records []coordinator.Record) {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		records = append(records, s.find(id).(*share.Group).Tidy()...)
+		records = append(records, s.find(id).(*share.Group).Tidy(s.c.o.Now())...)
 	}
 	return records
 }

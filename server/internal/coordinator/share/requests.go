@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
@@ -36,6 +35,8 @@ func (s *Shard) initialize(k Key, q *wire.InitializeShareGroupStateRequestPartit
 	next := state{stateEpoch: q.StateEpoch, start: q.StartOffset, complete: unknown, createdMs: ms, writtenMs: ms, stamp: s.topic(k).IncarnationStamp()}
 	if q.StartOffset != unknown { // no record after the start offset is complete yet
 		next.complete = 0
+	} else {
+		next.startMs = q.StartTimestamp
 	}
 	if t != nil {
 		next.snapshotEpoch = t.snapshotEpoch + 1
@@ -64,6 +65,7 @@ func (s *Shard) read(k Key, q *wire.ReadShareGroupStateRequestPartitions, now ti
 		return a, nil, missing(k)
 	}
 	a.StateEpoch, a.StartOffset, a.StateBatches = t.stateEpoch, t.start, converted[wire.ReadShareGroupStateResponseStateBatches](t.batches)
+	a.StartTimestamp = t.startMs
 	if t.fence != q.LeaderEpoch {
 		records = append(records, s.changed(k, t, q.LeaderEpoch, t.start, t.complete, nil, now))
 	}
@@ -127,9 +129,10 @@ func (s *Shard) summary(k Key, _ *wire.ReadShareGroupStateSummaryRequestPartitio
 	a.StartOffset, a.DeliveryCompleteCount = unknown, unknown
 	if t := s.find(k); t != nil && !t.superseded(s.topic(k)) {
 		a.StateEpoch, a.LeaderEpoch, a.StartOffset, a.DeliveryCompleteCount = t.stateEpoch, t.leaderEpoch, t.start, t.complete
-		if backoff, _ := config.ParseInt64(s.c.image.Load().Config(kafka.ResourceGroup, k.Group)[metadata.ShareBackoff]); backoff > 0 {
-			a.Waiting = count(t.batches, (*batch).failed)
-		}
+		backoff, _ := metadata.ShareBackoffMs(s.c.image.Load().Config(kafka.ResourceGroup, k.Group))
+		a.Waiting = count(t.batches, func(b *batch) bool {
+			return b.failed() && (backoff > 0 || b.DeliveryCount >= metadata.ShareDeliveries)
+		})
 	}
 	return a, nil, nil
 }

@@ -17,6 +17,8 @@ type state struct {
 	leaderEpoch, fence int32
 	// start is the share-partition start offset, or -1 if the group has yet to determine it.
 	start int64
+	// startMs is the time at which the group starts while start is unknown, or 0 if the group's settings decide.
+	startMs int64
 	// complete is the number of records after start whose delivery is complete, or -1 if the leader did not report it.
 	complete int32
 	// batches are in order, and do not overlap.
@@ -46,6 +48,9 @@ func (t *state) superseded(topic *metadata.Topic) bool {
 func (t *state) merged(v *wire.ShareUpdateValue) *state {
 	next := *t
 	next.start = max(t.start, v.StartOffset)
+	if next.start != unknown {
+		next.startMs = 0
+	}
 	if v.LeaderEpoch != unknown {
 		next.leaderEpoch = v.LeaderEpoch
 	}
@@ -64,7 +69,7 @@ func restored(v *wire.ShareSnapshotValue, before *state, offset int64) *state {
 	t := &state{
 		snapshotEpoch: v.SnapshotEpoch, stateEpoch: v.StateEpoch, leaderEpoch: v.LeaderEpoch, fence: v.LeaderEpoch, start: v.StartOffset,
 		complete: v.DeliveryCompleteCount, batches: converted[batch](v.StateBatches), createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp, at: offset,
-		stamp: v.TopicStamp,
+		stamp: v.TopicStamp, startMs: v.StartTimestamp,
 	}
 	if before != nil {
 		t.fence = max(t.fence, before.fence)
@@ -79,7 +84,7 @@ func (t *state) snapshot(k Key) coordinator.Record {
 		Value: &wire.ShareSnapshotValue{
 			SnapshotEpoch: t.snapshotEpoch, StateEpoch: t.stateEpoch, LeaderEpoch: t.leaderEpoch, StartOffset: t.start, DeliveryCompleteCount: t.complete,
 			CreateTimestamp: t.createdMs, WriteTimestamp: t.writtenMs, StateBatches: converted[wire.ShareSnapshotValueStateBatches](t.batches),
-			TopicStamp: t.stamp,
+			TopicStamp: t.stamp, StartTimestamp: t.startMs,
 		},
 	}
 }

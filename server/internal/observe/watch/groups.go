@@ -6,13 +6,11 @@ import (
 	"maps"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/rules/grouplag"
 	"github.com/millrace-io/millrace/internal/system/amount"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/observe"
-	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
 
 const (
@@ -146,18 +144,4 @@ func (w *groupWatch) checkLocks(r *finding.Round, now time.Time) {
 				fmt.Sprintf("locks of the share group %s keep expiring on node %d, of %s so far", name, w.n.NodeID, amount.Of(count, "record")))
 		}
 	}
-}
-
-func checkDeadLetters(n *observe.Parts, r *finding.Round) {
-	for name, err := range n.DeadLetters.Unusable() {
-		r.See(finding.GroupDeadLettersFailing, finding.Subject("group", name),
-			fmt.Sprintf("the dead letters of the group %s cannot be written: %s", name, *kafka.MessageOf(err)))
-	}
-}
-
-// NoteLostLetters is sharepartition.Options.OnLost.
-func (f *Watcher) NoteLostLetters(l sharepartition.LostLetters) {
-	f.Board.Event(finding.GroupDeadLettersLost, finding.Subject("group", l.Group), fmt.Sprintf(
-		"the group %s has archived %s of %s-%d without dead letters, within the offsets %d to %d: %s",
-		l.Group, amount.Of(l.Count, "record"), l.Topic, l.Partition, l.First, l.Last, cause(l.Err)))
 }

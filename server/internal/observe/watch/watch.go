@@ -6,7 +6,8 @@
 //	partitions.go  leaders, followers, compaction, object storage, transactions, coordinators
 //	followers.go   brokers that follow this one slowly, or cannot reach it
 //	links.go       links
-//	groups.go      groups and their dead letters
+//	groups.go      groups
+//	dead_letters.go the failed records of share groups
 //	lags.go        the lags of those groups
 //	share_losses.go records that share groups without members have lost
 //	assessments.go whether those groups keep up, for metrics and clients
@@ -52,7 +53,10 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 		f.assessments.refreshWith(groups)
 		losses, endLosses := endable(f.checkShareLosses)
 		onClose("the questions about share groups", endLosses)
+		letters, endLetters := endable(f.checkUnhandledLetters)
+		onClose("the reads of dead letters", endLetters)
 		sources = append(sources,
+			finding.Source{Name: "the dead letters", Every: lettersEvery, Check: letters},
 			finding.Source{Name: "the share groups without members", Every: shareLossesEvery, Check: losses},
 			finding.Source{Name: "the partitions", Check: (&partitionWatch{n: n, board: f.Board}).check},
 			finding.Source{Name: "the followers", Check: newFollowerWatch(n).check},

@@ -69,13 +69,16 @@ const applies = (key, type) => key.startsWith(`${type}.`) || type === 'share' &&
 // queue says what a share group does with a job that fails.
 function queue(configs) {
   const entry = name => configs.find(c => c.name === name), number = name => Number(entry(name)?.value)
-  const delay = number('share.retry.backoff.ms'), longest = number('share.retry.backoff.max.ms')
+  const mode = entry('share.release.backoff.mode')?.value?.toLowerCase(), given = (name, otherwise) => entry(name) ? number(name) : otherwise
+  const longest = mode === 'fixed' ? 0 : given(mode ? 'share.release.backoff.max.ms' : 'share.retry.backoff.max.ms', 60_000)
+  const delay = !mode ? number('share.retry.backoff.ms') : mode === 'off' ? 0 : Math.min(given('share.release.backoff.ms', 2000), longest || Infinity)
+  const extended = entry('share.delivery.count.limit')?.source === 'default'
   const limit = number('share.delivery.count.limit'), lock = number('share.record.lock.duration.ms')
   const { value: topic, sensitive } = entry('errors.deadletterqueue.topic.name') ?? {}
   return facts(
     ['Retry delay', delay > 0 ? [span(delay), longest > delay && `, doubling up to ${span(longest)}`] : 'none'],
-    limit > 0 && ['Delivery limit', count(limit)], lock > 0 && ['Lock duration', span(lock)],
-    ['Dead letters', topic ? link(path('topics', topic), named(topic)) : sensitive ? 'in a topic that you may not see' : 'not kept'])
+    limit > 0 && ['Delivery limit', count(limit) + (extended ? ', then retries for up to an hour' : '')], lock > 0 && ['Lock duration', span(lock)],
+    ['Dead letters', topic ? link(path('topics', topic), named(topic)) : sensitive ? 'in a topic that you may not see' : 'no topic of its own'])
 }
 
 const verdict = finding => finding && notice({ bad: 'bad', good: 'good' }[conditions[finding.condition]] ?? 'warn',

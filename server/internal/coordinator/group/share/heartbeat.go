@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -87,9 +88,13 @@ func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (*Step, error) {
 		g.noteReconciled(next, epoch, targetEpoch, now)
 	}
 	step := &Step{Response: wire.NewShareGroupHeartbeatResponse()}
+	first := g.firstSubscription(m.Topics)
 	if missing := g.missing(before, m.Topics, now); missing != nil {
-		records = append(records, g.statesRecord(g.states().withInitializing(missing)))
-		step.Initialize = g.initialize(missing, epoch, now)
+		next := cmp.Or(first, g.states()).withInitializing(missing)
+		records = append(records, g.statesRecord(next))
+		step.Initialize = g.initialize(missing, next.starts, epoch, now)
+	} else if first != nil { // its topics do not exist yet
+		records = append(records, g.statesRecord(first))
 	}
 	step.Records = records
 	requested := g.env.pending[g.ID]

@@ -97,9 +97,9 @@ func (g *Group) AddedPartitions() (added []kafka.TopicPartition) {
 func (g *Group) basis() basis { return basis{g.env.Image(), g.states(), g.Epoch, g.TargetEpoch} }
 
 // initialize asks the share coordinator to begin a state for partitions. Unless an administrator has set the start offset, the leader
-// of the partition finds it by share.auto.offset.reset. A partition that was added to a topic of the group starts at 0, because
-// producers can write to it before a member fetches (KAFKA-20742).
-func (g *Group) initialize(p assign.Partitions, epoch int32, now time.Time) *Initialization {
+// of the partition finds it by share.auto.offset.reset or the topic's start time. A partition that was added to a topic of the group starts
+// at 0, because producers can write to it before a member fetches (KAFKA-20742).
+func (g *Group) initialize(p assign.Partitions, starts startTimes, epoch int32, now time.Time) *Initialization {
 	requested := g.env.pending[g.ID]
 	if requested == nil {
 		requested = &stateRequest{}
@@ -117,13 +117,17 @@ func (g *Group) initialize(p assign.Partitions, epoch int32, now time.Time) *Ini
 	for _, t := range p {
 		topic := wire.InitializeShareGroupStateRequestTopics{TopicID: t.Topic}
 		stamp := g.env.Image().TopicByID(t.Topic).IncarnationStamp()
+		var startMs int64
+		if known := g.env.Image().TopicByID(t.Topic); known != nil {
+			startMs = starts[known.Name]
+		}
 		for _, n := range t.Partitions {
 			offset, set := g.altered(partition{t.Topic, n})
 			if !set && !requested.subscribed.Has(t.Topic, n) {
 				offset = 0
 			}
 			topic.Partitions = append(topic.Partitions, wire.InitializeShareGroupStateRequestPartitions{
-				Partition: n, StateEpoch: epoch, StartOffset: offset, TopicStamp: stamp,
+				Partition: n, StateEpoch: epoch, StartOffset: offset, TopicStamp: stamp, StartTimestamp: startMs,
 			})
 		}
 		r.Topics = append(r.Topics, topic)
@@ -200,5 +204,5 @@ func (g *Group) Alter(offsets map[kafka.TopicID]map[int32]int64, now time.Time) 
 		}
 	}
 	p := set.Partitions()
-	return []coordinator.Record{g.statesRecord(g.states().withInitializing(p))}, g.initialize(p, g.Epoch, now)
+	return []coordinator.Record{g.statesRecord(g.states().withInitializing(p))}, g.initialize(p, nil, g.Epoch, now)
 }

@@ -62,7 +62,7 @@ func (g *Group) statesRecord(s *states) coordinator.Record {
 	stamp := func(id kafka.TopicID) int64 { // a deleted topic keeps its own
 		return cmp.Or(g.env.Image().TopicByID(id).IncarnationStamp(), s.stamps[id])
 	}
-	v := &wire.ShareGroupStatePartitionMetadataValue{}
+	v := &wire.ShareGroupStatePartitionMetadataValue{StartTimes: g.storedStarts(s)}
 	for _, t := range s.initializing {
 		v.InitializingTopics = append(v.InitializingTopics, wire.ShareGroupStatePartitionMetadataValueInitializingTopics{
 			TopicID: t.Topic, TopicName: name(t.Topic), Partitions: t.Partitions, TopicStamp: stamp(t.Topic),

@@ -118,6 +118,10 @@ func statesOf(v *wire.ShareGroupStatePartitionMetadataValue) *states {
 	if v == nil {
 		return s
 	}
+	s.recorded, s.starts = true, startTimes{}
+	for _, t := range v.StartTimes {
+		s.starts[strings.Clone(t.TopicName)] = t.Timestamp
+	}
 	initializing, initialized := assign.Set{}, assign.Set{}
 	for _, t := range v.InitializingTopics {
 		add(initializing, t.TopicID, t.Partitions)

@@ -2,6 +2,7 @@ package share
 
 import (
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
@@ -22,6 +23,9 @@ type states struct {
 	names map[kafka.TopicID]string
 	// stamps are those of the initializing and initialized topics; 0 if Kafka or an earlier release has written the record.
 	stamps map[kafka.TopicID]int64
+	starts startTimes
+	// recorded is set once the group has a record of its states, even an empty one. Its first subscription is then over.
+	recorded bool
 }
 
 // states returns the stored states, without those of deleted topics whose id now belongs to a cluster link's copy. The group initializes
@@ -163,7 +167,7 @@ func (g *Group) StatesDeleted(topics []kafka.TopicID) []coordinator.Record {
 }
 
 // Tidy returns the record that removes the states of deleted topics and stamps the others, or nil if that changes nothing.
-func (g *Group) Tidy() []coordinator.Record {
+func (g *Group) Tidy(now time.Time) []coordinator.Record {
 	image := g.env.Image()
 	gone := func(id kafka.TopicID) bool { return image.TopicByID(id) == nil }
 	outdated := func(id kafka.TopicID) bool {
@@ -173,5 +177,7 @@ func (g *Group) Tidy() []coordinator.Record {
 	if !slices.ContainsFunc(g.stored.topics(), outdated) {
 		return nil
 	}
-	return []coordinator.Record{g.statesRecord(g.states().drop(gone))}
+	next := g.states().drop(gone)
+	next.starts = g.startsAfterDeletions(now)
+	return []coordinator.Record{g.statesRecord(next)}
 }
