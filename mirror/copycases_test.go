@@ -125,6 +125,18 @@ func TestACLsThatAreNotReplicatedAreNamed(t *testing.T) {
 			p.is("with the deny", p.b.users(p.copy), "[* billing intern]")
 			p.verify()
 		},
+		"an inactive allow is not activated": func(p *pair) {
+			stored := reads("intern", "t")
+			stored.Host, stored.Inactive = "10.0.0.0/8", true
+			p.a.grant(reads("billing", "t"), stored)
+			p.run()
+			p.is("ACLs", p.b.users(p.copy), "[billing]")
+			p.differs(false, "it is inactive in A")
+			stored.Inactive = false
+			p.a.grant(stored)
+			p.settle()
+			p.is("after its activation", p.b.users(p.copy), "[billing intern]")
+		},
 		"a deny follows its allow": func(p *pair) {
 			p.a.grant(reads("*", "t"))
 			p.run()

@@ -56,6 +56,7 @@ func (c *comparison) acls(ctx context.Context) error {
 		return only, note
 	})
 	c.reportExposures(entriesOf(sourceACLs), target)
+	c.reportInactiveCopies(sourceACLs, targetACLs)
 	if c.partial {
 		return err
 	}
@@ -81,6 +82,21 @@ func rulesNotIn(rules, others []access.Rule) []access.Rule {
 		has[rule] = true
 	}
 	return slices.DeleteFunc(slices.Clone(rules), func(r access.Rule) bool { return has[r] })
+}
+
+// reportInactiveCopies reports the ACLs that apply in the source, and whose copies are inactive. The mirror does not activate them, because
+// the upgrade of the target must not widen access to it.
+func (c *comparison) reportInactiveCopies(source, target []access.Rule) {
+	for _, rule := range source {
+		if !namesOneTopic(rule) || rule.Inactive || !rule.Entry().NeedsActivation() {
+			continue
+		}
+		inactive, copied := c.copiedACL(rule)
+		inactive.Inactive = true
+		if copied && slices.Contains(target, inactive) {
+			c.add(warning, "%q is inactive in %s; create it again there", inactive, c.Target)
+		}
+	}
 }
 
 // reportExposures reports the remote topics on which the target allows what the source denies by a prefixed or wildcard ACL. It ignores a

@@ -171,8 +171,17 @@ func (f Flow) unsafeACLs(source, target []acl.Entry, originals []string, topic s
 			applying = append(applying, copyrules.OnTopic(source, name, topic)...)
 		}
 	}
-	_, withheld := copyrules.SafeACLChanges(applying, target, aclChanges(topic, due))
 	reasons := map[string]string{}
+	var changes []copyrules.ACLChange
+	for _, c := range aclChanges(topic, due) {
+		implies := func(e acl.Entry) bool { return copyrules.Implies(e, c.Entry) }
+		if !c.Remove && c.NeedsActivation() && !slices.ContainsFunc(applying, implies) { // creating it would activate it
+			reasons[aclKey(access.RuleOf(c.Entry))] = fmt.Sprintf("it is inactive in %s; create it again there, or remove it", f.Source)
+		} else {
+			changes = append(changes, c)
+		}
+	}
+	_, withheld := copyrules.SafeACLChanges(applying, target, changes)
 	for _, w := range withheld {
 		reasons[aclKey(access.RuleOf(w.Entry))] = f.whyUnsafe(w)
 	}

@@ -56,7 +56,7 @@ func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
 		return nil, err
 	}
 	_, err = n.journals(o.FS)
-	if err := errors.Join(err, n.twice(), n.tiered(), n.linked()); err != nil {
+	if err := errors.Join(err, n.twice(), n.tiered(), n.linked(), n.checkInactiveACLs()); err != nil {
 		return nil, err
 	}
 	if err := n.whole(ctx, o.FS); err != nil {

@@ -35,6 +35,14 @@ spec:
             summary: access.certificate_expires in {{ $labels.job }}
             description: >-
               A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last quarter of its validity period. It is a warning only for the keystore of a node's listener. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceAccessInactiveAcl
+          expr: max by (job, namespace) (millrace_findings{code="access.inactive_acl",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: access.inactive_acl}
+          annotations:
+            summary: access.inactive_acl in {{ $labels.job }}
+            description: >-
+              An ACL matches no client. Either its host is not a valid network, or it allows a network and comes from a cluster that ignored networks: Millrace 0.10.0 or Apache Kafka 4.3, or an earlier release. It stays inactive so that an upgrade gives nobody access. `millrace doctor` names the subject and the remedy.
         - alert: MillraceAccessUnprotected
           expr: max by (job, namespace) (millrace_findings{code="access.unprotected",muted="false",severity!="note"}) > 0
           for: 5m

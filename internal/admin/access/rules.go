@@ -4,13 +4,13 @@ package access
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 )
 
 // Resource is the resource pattern of an ACL.
@@ -59,6 +59,8 @@ type Rule struct {
 	Principal, Host string
 	Operation       kmsg.ACLOperation
 	Permission      kmsg.ACLPermissionType
+	// Inactive is true for a stored rule that matches no client until it is created again (acl.Entry.NeedsActivation).
+	Inactive bool
 }
 
 // String writes the rule as `millrace acl` takes it.
@@ -111,6 +113,7 @@ func Matching(ctx context.Context, to kmsg.Requestor, f Filter) ([]Rule, error) 
 	request := kmsg.NewPtrDescribeACLsRequest()
 	request.ResourceType, request.ResourceName, request.ResourcePatternType = f.ResourceType, f.ResourceName, f.ResourcePatternType
 	request.Principal, request.Host, request.Operation, request.PermissionType = f.Principal, f.Host, f.Operation, f.PermissionType
+	setActivationTag(&request.UnknownTags)
 	response, err := request.RequestWith(ctx, to)
 	if err != nil {
 		return nil, kafkaerr.Explain(err)
@@ -118,19 +121,28 @@ func Matching(ctx context.Context, to kmsg.Requestor, f Filter) ([]Rule, error) 
 	var rules []Rule
 	for _, r := range response.Resources {
 		for _, e := range r.ACLs {
-			rules = append(rules, Rule{Resource{r.ResourceType, r.ResourceName, r.ResourcePatternType}, e.Principal, e.Host, e.Operation, e.PermissionType})
+			rule := Rule{Resource: Resource{r.ResourceType, r.ResourceName, r.ResourcePatternType}, Principal: e.Principal, Host: e.Host,
+				Operation: e.Operation, Permission: e.PermissionType}
+			rule.Inactive = rule.Entry().NeedsActivation() && !hasActivationTag(&e.UnknownTags)
+			rules = append(rules, rule)
 		}
 	}
-	return rules, kafkaerr.Code(response.ErrorCode, response.ErrorMessage)
+	if err := kafkaerr.Code(response.ErrorCode, response.ErrorMessage); err != nil {
+		return nil, err
+	}
+	return rules, activateIfKafka(ctx, to, rules)
 }
 
-// AddRules adds rules in one request. A rule that exists is no error.
+// AddRules adds rules in one request. A rule that exists is no error. Only Millrace can store an inactive rule: Apache Kafka would apply it.
 func AddRules(ctx context.Context, to kmsg.Requestor, rules []Rule) error {
 	request := kmsg.NewPtrCreateACLsRequest()
 	for _, r := range rules {
 		one := kmsg.NewCreateACLsRequestCreation()
 		one.ResourceType, one.ResourceName, one.ResourcePatternType = r.Kind, r.Name, r.Pattern
 		one.Principal, one.Host, one.Operation, one.PermissionType = r.Principal, r.Host, r.Operation, r.Permission
+		if r.Inactive {
+			setActivationTag(&one.UnknownTags)
+		}
 		request.Creations = append(request.Creations, one)
 	}
 	response, err := request.RequestWith(ctx, to)
@@ -190,7 +202,7 @@ func RemoveMatching(ctx context.Context, to kmsg.Requestor, filters ...Filter) (
 				return removed, err
 			}
 			about := Resource{m.ResourceType, m.ResourceName, m.ResourcePatternType}
-			removed = append(removed, Rule{about, m.Principal, m.Host, m.Operation, m.PermissionType})
+			removed = append(removed, Rule{Resource: about, Principal: m.Principal, Host: m.Host, Operation: m.Operation, Permission: m.PermissionType})
 		}
 	}
 	return removed, nil
@@ -199,7 +211,6 @@ func RemoveMatching(ctx context.Context, to kmsg.Requestor, filters ...Filter) (
 // Warning says why a valid rule probably matches nothing, or returns "".
 func (r Rule) Warning() string {
 	kind, name, _ := strings.Cut(r.Principal, ":")
-	_, notAnAddress := netip.ParseAddr(r.Host)
 	switch {
 	case kind != "User":
 		return fmt.Sprintf("the standard authorizer knows only principals of the type User, so an ACL for %q has no effect", r.Principal)
@@ -207,8 +218,10 @@ func (r Rule) Warning() string {
 		return fmt.Sprintf("principals have no patterns, so this ACL is only for a user named %q", name)
 	case strings.Contains(r.Name, "*") && (r.Name != "*" || r.Pattern == kmsg.ACLResourcePatternTypePrefixed):
 		return fmt.Sprintf("an ACL matches a name, a prefix or all names, so the * in %q is an ordinary character", r.Name)
-	case r.Host != "*" && notAnAddress != nil:
-		return fmt.Sprintf("the host of an ACL is one IP address or *, so %q matches no client", r.Host)
+	case !acl.ParseHosts(r.Host).HasAddresses():
+		return fmt.Sprintf("the host of an ACL is an IP address, a network or *, so %q matches no client", r.Host)
+	case r.Inactive:
+		return fmt.Sprintf("an allow for the network %s stays inactive until it is created again, because its cluster has ignored it", r.Host)
 	}
 	return ""
 }

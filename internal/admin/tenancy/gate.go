@@ -158,14 +158,9 @@ func (g *Gate) readACLs(ctx context.Context) (*snapshot, error) {
 	}
 	entries := make([]acl.Entry, len(rules))
 	for i, r := range rules {
-		entries[i] = entryOf(r)
+		entries[i] = r.Entry()
 	}
 	return &snapshot{acl.New(acl.Defaults{}, slices.Values(entries)), rules}, nil
-}
-
-func entryOf(r access.Rule) acl.Entry {
-	return acl.Entry{ResourceType: int8(r.Kind), PatternType: int8(r.Pattern), ResourceName: r.Name,
-		Principal: r.Principal, Host: r.Host, Operation: int8(r.Operation), Permission: int8(r.Permission)}
 }
 
 // warn logs at most one failure a minute.

@@ -44,7 +44,7 @@ func (s *snapshot) wildcards(sensitive []Permission) (everyone, single string) {
 		if r.Principal != acl.AnyUser && r.Name != acl.Wildcard {
 			continue
 		}
-		alone := acl.New(acl.Defaults{}, slices.Values([]acl.Entry{entryOf(r)}))
+		alone := acl.New(acl.Defaults{}, slices.Values([]acl.Entry{r.Entry()}))
 		for _, p := range sensitive {
 			grants := func(rules *acl.Rules) bool {
 				return rules.Allowed(r.Principal, r.Host, p.Operation, p.ResourceType, p.Name)

@@ -2631,6 +2631,7 @@ type DescribeAclsRequest struct {
 	HostFilter         *string
 	Operation          int8
 	PermissionType     int8
+	Activation         bool
 }
 
 func NewDescribeAclsRequest() *DescribeAclsRequest {
@@ -2658,7 +2659,16 @@ func (m *DescribeAclsRequest) Decode(r *Reader, version int16) {
 	m.Operation = r.Int8()
 	m.PermissionType = r.Int8()
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20000:
+				m.Activation = r.Bool()
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -2674,7 +2684,18 @@ func (m *DescribeAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt8(dst, m.Operation)
 	dst = appendInt8(dst, m.PermissionType)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasActivation := m.Activation
+		if hasActivation {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasActivation {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendBool(dst, m.Activation)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -2745,6 +2766,7 @@ type CreateAclsRequestCreations struct {
 	Host                string
 	Operation           int8
 	PermissionType      int8
+	Inactive            bool
 }
 
 func NewCreateAclsRequestCreations() CreateAclsRequestCreations {
@@ -2764,7 +2786,16 @@ func (m *CreateAclsRequestCreations) decode(r *Reader, version int16) {
 	m.Operation = r.Int8()
 	m.PermissionType = r.Int8()
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20000:
+				m.Inactive = r.Bool()
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -2780,7 +2811,18 @@ func (m *CreateAclsRequestCreations) appendTo(dst []byte, version int16) []byte 
 	dst = appendInt8(dst, m.Operation)
 	dst = appendInt8(dst, m.PermissionType)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasInactive := m.Inactive
+		if hasInactive {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasInactive {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendBool(dst, m.Inactive)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -2825,6 +2867,7 @@ type CreateAclsRequestAcls struct {
 	Host           string
 	Operation      int8
 	PermissionType int8
+	Active         bool
 }
 
 func (m *CreateAclsRequestAcls) decode(r *Reader, version int16) {
@@ -2835,7 +2878,16 @@ func (m *CreateAclsRequestAcls) decode(r *Reader, version int16) {
 	m.Host = r.String(true)
 	m.Operation = r.Int8()
 	m.PermissionType = r.Int8()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Active = r.Bool()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *CreateAclsRequestAcls) appendTo(dst []byte, version int16) []byte {
@@ -2846,7 +2898,18 @@ func (m *CreateAclsRequestAcls) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Host, true)
 	dst = appendInt8(dst, m.Operation)
 	dst = appendInt8(dst, m.PermissionType)
-	dst = append(dst, 0)
+	tags := 0
+	hasActive := m.Active
+	if hasActive {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasActive {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendBool(dst, m.Active)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

@@ -3350,6 +3350,7 @@ type DescribeAclsResponseAcls struct {
 	Host           string
 	Operation      int8
 	PermissionType int8
+	Active         bool
 }
 
 func (m *DescribeAclsResponseAcls) decode(r *Reader, version int16) {
@@ -3359,7 +3360,16 @@ func (m *DescribeAclsResponseAcls) decode(r *Reader, version int16) {
 	m.Operation = r.Int8()
 	m.PermissionType = r.Int8()
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20000:
+				m.Active = r.Bool()
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -3370,7 +3380,18 @@ func (m *DescribeAclsResponseAcls) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt8(dst, m.Operation)
 	dst = appendInt8(dst, m.PermissionType)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasActive := m.Active
+		if hasActive {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasActive {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendBool(dst, m.Active)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }

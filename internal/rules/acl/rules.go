@@ -3,7 +3,6 @@ package acl
 
 import (
 	"iter"
-	"net/netip"
 	"slices"
 )
 
@@ -41,6 +40,8 @@ const (
 type Entry struct {
 	ResourceName, Principal, Host                    string
 	ResourceType, PatternType, Operation, Permission int8
+	// Inactive entries match no client; see NeedsActivation. They still close their resource if allow.everyone.if.no.acl.found is set.
+	Inactive bool
 }
 
 // Defaults decide the requests that no ACL entry decides.
@@ -69,7 +70,8 @@ type resources struct {
 }
 
 type entry struct {
-	principal, host       string
+	principal             string
+	hosts                 Hosts
 	operation, permission int8
 }
 
@@ -82,7 +84,7 @@ func New(d Defaults, acls iter.Seq[Entry]) *Rules {
 			of = &resources{literal: make(map[string][]entry), prefixed: make(map[string][]entry)}
 			r.types[a.ResourceType] = of
 		}
-		e := entry{a.Principal, plainHost(a.Host), a.Operation, a.Permission}
+		e := entry{a.Principal, a.Hosts(), a.Operation, a.Permission}
 		if a.PatternType == Prefixed {
 			of.prefixed[a.ResourceName] = append(of.prefixed[a.ResourceName], e)
 			if !slices.Contains(of.lengths, len(a.ResourceName)) {
@@ -93,14 +95,6 @@ func New(d Defaults, acls iter.Seq[Entry]) *Rules {
 		}
 	}
 	return r
-}
-
-// plainHost writes an address in one way: Java and Go differ in theirs of IPv6.
-func plainHost(host string) string {
-	if a, err := netip.ParseAddr(host); err == nil {
-		return a.Unmap().WithZone("").String()
-	}
-	return host
 }
 
 // about yields the lists of entries whose pattern matches a name.
@@ -122,13 +116,13 @@ func (r *Rules) Allowed(principal, host string, operation, resource int8, name s
 	if r.defaults.SuperUsers[principal] {
 		return true
 	}
-	host = plainHost(host)
+	client := ParseHosts(host)
 	found, allowed := false, false
 	for entries := range r.types[resource].about(name) {
 		found = found || len(entries) > 0
 		for i := range entries {
 			e := &entries[i]
-			if !e.concerns(principal, host) || !e.covers(operation) {
+			if !e.concerns(principal, client) || !e.covers(operation) {
 				continue
 			}
 			if e.permission != Allow {
@@ -140,8 +134,8 @@ func (r *Rules) Allowed(principal, host string, operation, resource int8, name s
 	return allowed || !found && r.defaults.AllowIfNoACL
 }
 
-func (e *entry) concerns(principal, host string) bool {
-	return (e.principal == principal || e.principal == AnyUser) && (e.host == Wildcard || e.host == host)
+func (e *entry) concerns(principal string, client Hosts) bool {
+	return (e.principal == principal || e.principal == AnyUser) && e.hosts.Includes(client)
 }
 
 func (e *entry) covers(operation int8) bool { return Includes(e.permission, e.operation, operation) }
@@ -177,10 +171,10 @@ func (r *Rules) AllowedAny(principal, host string, operation, resource int8) boo
 	if of == nil {
 		return false
 	}
-	host = plainHost(host)
+	client := ParseHosts(host)
 	has := func(entries []entry, permission int8) bool {
 		return slices.ContainsFunc(entries, func(e entry) bool {
-			return e.permission == permission && e.concerns(principal, host) && (e.operation == operation || e.operation == All)
+			return e.permission == permission && e.concerns(principal, client) && (e.operation == operation || e.operation == All)
 		})
 	}
 	if has(of.literal[Wildcard], Deny) {
@@ -208,9 +202,9 @@ func (r *Rules) Patterns(principal, host string, operation, resource, permission
 	if of == nil {
 		return nil
 	}
-	host = plainHost(host)
+	client := ParseHosts(host)
 	applies := func(e entry) bool {
-		return e.permission == permission && e.concerns(principal, host) && e.covers(operation)
+		return e.permission == permission && e.concerns(principal, client) && e.covers(operation)
 	}
 	for suffix, names := range map[string]map[string][]entry{"": of.literal, Wildcard: of.prefixed} {
 		for name, entries := range names {

@@ -1,7 +1,6 @@
 package copyrules
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -58,12 +57,7 @@ func includesPrincipals(a, b acl.Entry) bool {
 }
 
 func includesHosts(a, b acl.Entry) bool {
-	if a.Host == b.Host || a.Host == acl.Wildcard {
-		return true
-	}
-	x, errA := netip.ParseAddr(a.Host)
-	y, errB := netip.ParseAddr(b.Host)
-	return errA == nil && errB == nil && x.Unmap().WithZone("") == y.Unmap().WithZone("")
+	return b.Inactive || a.Hosts().Includes(b.Hosts())
 }
 
 func includesOperation(e acl.Entry, operation int8) bool {
@@ -71,9 +65,10 @@ func includesOperation(e acl.Entry, operation int8) bool {
 }
 
 // shared returns the intersection of two ACLs: a, narrowed to the requests to which b also applies, as one ACL for each operation.
+// Two networks overlap only if one includes the other.
 func shared(a, b acl.Entry) (parts []acl.Entry) {
 	either := func(includes func(a, b acl.Entry) bool) bool { return includes(a, b) || includes(b, a) }
-	if !either(includesPrincipals) || !either(includesResources) || !either(includesHosts) {
+	if a.Inactive || b.Inactive || !either(includesPrincipals) || !either(includesResources) || !either(includesHosts) {
 		return nil
 	}
 	part := a

@@ -72,7 +72,8 @@ func randomACLs(r *rand.Rand) (all []acl.Entry) {
 	for range r.IntN(6) {
 		e := pick(r, copycases.Allow, copycases.Deny)(pick(r, "User:a", acl.AnyUser),
 			pick[int8](r, acl.All, acl.Read, acl.Write, acl.Describe), pick(r, "*", "a*", "ab*", "a", "ab"))
-		e.Host = pick(r, "*", "*", "::1", "0:0:0:0:0:0:0:1")
+		e.Host = pick(r, "*", "*", "::1", "0:0:0:0:0:0:0:1", "::/127", "::2/127", "::/64")
+		e.Inactive = e.NeedsActivation() && r.IntN(3) == 0
 		all = append(all, e)
 	}
 	return all

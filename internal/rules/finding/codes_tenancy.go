@@ -27,6 +27,15 @@ var (
 		Remedy: "Replace the ACL with ACLs for single users and prefixes, unless it belongs to a backup or a standby, which must read all topics.",
 	})
 	// Verdict: harmless.
+	AccessInactiveACL = define(Kind{
+		Code:     "access.inactive_acl",
+		Severity: Warning,
+		Meaning: "An ACL matches no client. Either its host is not a valid network, or it allows a network and comes from a cluster that " +
+			"ignored networks: Millrace 0.10.0 or Apache Kafka 4.3, or an earlier release. It stays inactive so that an upgrade gives nobody access.",
+		Remedy: "If the ACL is still intended, create it again with `millrace acl allow` and a valid --host. Otherwise delete it with " +
+			"`millrace acl remove`.",
+	})
+	// Verdict: harmless.
 	TopicPolicyViolated = define(Kind{
 		Code:        "topic.policy_violated",
 		Severity:    Warning,

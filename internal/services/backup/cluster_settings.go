@@ -147,7 +147,8 @@ func (c *cluster) acls(ctx context.Context) (all []format.ACL, err error) {
 	rules, err := access.Rules(ctx, c.client, nil)
 	for _, r := range rules {
 		all = append(all, format.ACL{ResourceType: int8(r.Kind), ResourceName: r.Name, PatternType: int8(r.Pattern),
-			Principal: r.Principal, Host: r.Host, Operation: int8(r.Operation), Permission: int8(r.Permission)})
+			Principal: r.Principal, Host: r.Host, Operation: int8(r.Operation), Permission: int8(r.Permission),
+			Active: r.Entry().NeedsActivation() && !r.Inactive})
 	}
 	return all, err
 }

@@ -56,7 +56,8 @@ func describeACLs(c *call, request *wire.DescribeAclsRequest) wire.Message {
 			response.Resources = append(response.Resources, wire.DescribeAclsResponseResources{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType})
 		}
 		to := &response.Resources[index]
-		to.Acls = append(to.Acls, wire.DescribeAclsResponseAcls{Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission})
+		to.Acls = append(to.Acls, wire.DescribeAclsResponseAcls{Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission,
+			Active: request.Activation && a.Entry().NeedsActivation() && !a.Inactive})
 	}
 	return response
 }

@@ -48,9 +48,7 @@ func Unloaded(s Settings) *Rules {
 func New(s Settings, acls iter.Seq[*metadata.ACL]) *Rules {
 	return acl.New(acl.Defaults{SuperUsers: s.super, AllowIfNoACL: s.open}, func(yield func(acl.Entry) bool) {
 		for a := range acls {
-			e := acl.Entry{ResourceType: a.ResourceType, PatternType: a.PatternType, ResourceName: a.ResourceName,
-				Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.Permission}
-			if !yield(e) {
+			if !yield(a.Entry()) {
 				return
 			}
 		}

@@ -43,7 +43,7 @@ func (v *view) syncLinkACLsAndQuotas(source *wire.CreateAclsRequestLink) decisio
 }
 
 // ruleRecord returns the record that sets or removes an ACL or a quota, and a description for the server log. It validates the rule
-// as if a user had sent it.
+// as if a user had sent it, except for the host of an ACL: without a refused deny, the copied allows would give too much access.
 func (v *view) ruleRecord(r metadata.Rule) (one record, text string, err error) {
 	if text = "set " + r.String(); r.Value == 0 {
 		text = "remove " + r.String()
@@ -60,7 +60,7 @@ func (v *view) ruleRecord(r metadata.Rule) (one record, text string, err error) 
 	case r.Value == 0:
 		return record{&wire.RemoveAccessControlEntryRecord{ID: r.ACL.ID}, 0}, text, nil
 	}
-	return v.aclRecord(r.ACL), text, checkACL(&r.ACL)
+	return record{v.aclRecord(r.ACL), 0}, text, checkACL(&r.ACL)
 }
 
 // keepSharedRules returns the records that update the marks of the other links when a link is deleted, so that those links do not

@@ -357,7 +357,8 @@ func (c *Controller) activateIfPending() {
 		c.shortenSession(c.formerLeader, max(c.disconnectTimeout, c.sessionTimeout-minLeaderSilence))
 	}
 	c.log.Info("this node is now the active controller", "node", c.nodeID, "epoch", c.epoch)
-	records := c.view(now).activationRecords()
+	v := c.view(now)
+	records := append(v.activationRecords(), v.activateImportedACLs()...)
 	if c.openTransaction {
 		// Verdict: harmless.
 		c.log.Warn("aborting a metadata transaction that the previous controller left open")

@@ -135,6 +135,18 @@ func (r *runner) checkAccess(ctx context.Context, src *source, node int32, rules
 	unready("these SCRAM users have ACLs, and cannot authenticate in the standby", missing, "add them with `millrace user add`")
 }
 
+// reportInactiveCopies reports the ACLs whose clients have access at the source, and would have none here.
+func reportInactiveCopies(image *metadata.Image, rules *wire.CreateAclsRequestLink, report *Report) {
+	var names []string
+	for _, rule := range image.InactiveCopies(rules) {
+		names = append(names, rule.String())
+	}
+	if len(names) > 0 {
+		report.Unready = append(report.Unready, "these ACLs apply at the source, and are inactive here: "+kafka.SomeOf(names)+
+			"; create them again here with `millrace acl allow`")
+	}
+}
+
 // userRemarks names what a link cannot keep equal about users. A user that only the standby has may have been removed from the active
 // cluster, or may be meant for the standby, like that of the other cluster's link. So it does not make the standby unready.
 func userRemarks(users sourceUsers, image *metadata.Image, local linkproto.Patterns) (remarks []string) {

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/linkproto"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 	"github.com/millrace-io/millrace/server/internal/logged"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/peer"
@@ -33,7 +36,7 @@ var errNoAuthorizer = errors.New("it has no authorizer")
 func (s *source) acls(ctx context.Context, node int32, lane peer.Lane, rules *wire.CreateAclsRequestLink) error {
 	const matchAny = 1
 	request := &wire.DescribeAclsRequest{ResourceTypeFilter: matchAny, PatternTypeFilter: matchAny, Operation: matchAny,
-		PermissionType: matchAny}
+		PermissionType: matchAny, Activation: true}
 	response, err := call[*wire.DescribeAclsResponse](ctx, s, node, lane, request)
 	switch {
 	case err != nil:
@@ -45,13 +48,36 @@ func (s *source) acls(ctx context.Context, node int32, lane peer.Lane, rules *wi
 	case response.ErrorCode != kafka.None:
 		return response.ErrorCode
 	}
+	allActive := sync.OnceValues(func() (bool, error) { return s.isKafkaWithNetworks(ctx, node, lane) })
 	for _, r := range response.Resources {
 		for _, a := range r.Acls {
+			if a.PermissionType == acl.Allow && acl.IsNetwork(a.Host) && acl.CheckHost(a.Host) == nil && !a.Active {
+				if a.Active, err = allActive(); err != nil {
+					return err
+				}
+			}
 			rules.Acls = append(rules.Acls, wire.CreateAclsRequestAcls{ResourceType: r.ResourceType, ResourceName: r.ResourceName,
-				PatternType: r.PatternType, Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.PermissionType})
+				PatternType: r.PatternType, Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.PermissionType, Active: a.Active})
 		}
 	}
 	return nil
+}
+
+// isKafkaWithNetworks reports whether the source is an Apache Kafka whose ACLs match networks. All its allows are active.
+func (s *source) isKafkaWithNetworks(ctx context.Context, node int32, lane peer.Lane) (bool, error) {
+	const firstWithFeatures = 3
+	request := wire.NewApiVersionsRequest()
+	request.ClientSoftwareName, request.ClientSoftwareVersion = peer.FeatureProbe, "1"
+	response, err := call[*wire.ApiVersionsResponse](ctx, s, node, lane, peer.AtMost{Message: request, Version: firstWithFeatures})
+	if err != nil {
+		return false, err
+	}
+	isMillrace := slices.ContainsFunc(response.SupportedFeatures, func(f wire.ApiVersionsResponseSupportedFeatures) bool {
+		return f.Name == metadata.MillraceFeature
+	})
+	return !isMillrace && slices.ContainsFunc(response.FinalizedFeatures, func(f wire.ApiVersionsResponseFinalizedFeatures) bool {
+		return f.Name == metadata.MetadataVersionFeature && f.MaxVersionLevel >= acl.NetworksVersion
+	}), nil
 }
 
 // quotas adds all client quotas of the source to rules.
@@ -133,6 +159,7 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step, began *met
 		// A standby is offered the refused rules again, so they alone are no progress.
 		due = outcome.Remaining > 0 && (len(outcome.Changed) > 0 || len(outcome.Refused) == 0)
 	}
+	reportInactiveCopies(r.m.o.Image(), rules, report)
 	if role == passive && s.hasCopies() {
 		r.checkAccess(ctx, src, s.source.node, rules, report)
 	}

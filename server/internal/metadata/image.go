@@ -371,6 +371,8 @@ type ACL struct {
 	Host         string
 	Operation    int8
 	Permission   int8
+	// Inactive is true if the ACL needs activation, and its ID does not record that (acl_activation.go).
+	Inactive bool
 }
 
 func (a *ACL) compareByName(other *ACL) int {

@@ -49,7 +49,7 @@ const (
 // Entry returns the ACL without its id.
 func (a ACL) Entry() acl.Entry {
 	return acl.Entry{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType, Principal: a.Principal,
-		Host: a.Host, Operation: a.Operation, Permission: a.Permission}
+		Host: a.Host, Operation: a.Operation, Permission: a.Permission, Inactive: a.Inactive}
 }
 
 // Covers reports whether the resource pattern of an ACL matches any of names, which must be sorted.
@@ -120,8 +120,10 @@ func (i *Image) Rules() Rules {
 func SourceRules(source *wire.CreateAclsRequestLink) Rules {
 	all := make(Rules)
 	for _, a := range source.Acls {
-		all.add(Rule{Value: 1, ACL: ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType,
-			Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType}})
+		r := Rule{Value: 1, ACL: ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType,
+			Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType}}
+		r.ACL.Inactive = r.ACL.Entry().NeedsActivation() && !a.Active
+		all.add(r)
 	}
 	for _, q := range source.Quotas {
 		r := Rule{Entity: []QuotaEntity{}, Key: q.Key, Value: q.Value}
@@ -264,12 +266,29 @@ func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rul
 	entries := theirs.entries()
 	for key, r := range i.Rules() {
 		switch a := r.ACL; {
-		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.accepts(r), scope.hasLocalPrincipal(r), i.markedByAnother(source.Name, key):
+		case theirs[key].Value != 0 && !theirs[key].ACL.Inactive, a.Permission != acl.Allow, a.Inactive:
+		case !scope.accepts(r), scope.hasLocalPrincipal(r), i.markedByAnother(source.Name, key):
 		case !slices.ContainsFunc(entries, func(e acl.Entry) bool { return copyrules.Implies(e, a.Entry()) }):
 			surplus = append(surplus, r)
 		}
 	}
 	return surplus
+}
+
+// InactiveCopies returns the ACLs that are inactive here, and active at the source of a link. A link never activates an existing ACL,
+// because the upgrade of a cluster must not widen access to it.
+func (i *Image) InactiveCopies(source *wire.CreateAclsRequestLink) (inactive []Rule) {
+	local := i.InactiveACLs()
+	if len(local) == 0 {
+		return nil
+	}
+	theirs := SourceRules(source)
+	for _, a := range local {
+		if original, found := theirs[Rule{ACL: *a}.markKey()]; found && !original.ACL.Inactive {
+			inactive = append(inactive, original)
+		}
+	}
+	return inactive
 }
 
 func (s ruleScope) hasLocalPrincipal(r Rule) bool {

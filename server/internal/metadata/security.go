@@ -23,7 +23,8 @@ func (d *Delta) copyACLsOnWrite() {
 
 func (d *Delta) replayACL(m *wire.AccessControlEntryRecord) error {
 	d.copyACLsOnWrite()
-	a := &ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType}
+	a := &ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType, false}
+	a.Inactive = a.Entry().NeedsActivation() && a.ID != ActiveACLID(a.ID)
 	if old, replaced := d.next.acls.ReplaceOrInsert(a); replaced {
 		d.next.aclsByName.Delete(old)
 	}

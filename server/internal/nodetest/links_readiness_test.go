@@ -227,3 +227,29 @@ func TestAStandbyCompletesASwapThatBeganWithOneTopic(t *testing.T) {
 	primary.failsOverTo(standby)
 	primary.assesses(links.Passive, true, "")
 }
+
+func TestALinkCopiesAnInactiveAllowAsInactive(t *testing.T) {
+	primary := restrictedSource(t)
+	active := copycases.From("10.0.0.0/8", copycases.Allow("User:ann", acl.Read, "orders"))
+	inactive := copycases.From("10.0.0.0/8", copycases.Allow("User:bob", acl.Read, "orders"))
+	inactive.Inactive = true
+	for _, e := range []acl.Entry{copycases.Allow("User:ANONYMOUS", acl.All, "orders"), active, inactive} {
+		primary.addACL(e)
+	}
+	standby := watchedStandby(t, primary)
+	standby.must(kafka.ResourceLink, "far", "link.sync=acls")
+	var copied []access.Rule
+	testrun.Await(t, time.Minute, "the copies of the ACLs", func() bool {
+		copied, _ = access.Rules(t.Context(), standby.client, nil)
+		return len(copied) == 3
+	})
+	if !slices.Contains(copied, access.RuleOf(active)) || !slices.Contains(copied, access.RuleOf(inactive)) {
+		t.Fatalf("the standby has %#v", copied)
+	}
+	standby.assesses(links.Passive, true, "")
+	inactive.Inactive = false
+	primary.addACL(inactive)
+	standby.assesses(links.Passive, false, "are inactive here: allow User:bob")
+	standby.addACL(inactive)
+	standby.assesses(links.Passive, true, "")
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/admin/access"
 	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/rules/acl"
 )
 
 func ACLCommand() *cobra.Command {
@@ -121,7 +122,12 @@ func aclListCommand() *cobra.Command {
 			line := map[string]string{
 				"resource": resource, "permission": permission, "principal": r.Principal, "operation": operation, "host": r.Host,
 			}
-			list.Add(line, resource, permission, r.Principal, operation, r.Host)
+			host := r.Host
+			if r.Inactive {
+				line["state"] = "inactive"
+				host += " (inactive)"
+			}
+			list.Add(line, resource, permission, r.Principal, operation, host)
 		}
 		return list.End("There are no entries.")
 	}
@@ -158,7 +164,7 @@ func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Comman
 	c.Flags(cmd)
 	command.DryRunFlag(cmd)
 	c.ControllerFlag(cmd)
-	cmd.Flags().StringVar(&host, "host", "*", "the client address that the ACL applies to")
+	cmd.Flags().StringVar(&host, "host", "*", "the client address, or the network such as 10.0.0.0/8, that the ACL applies to")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rules, err := parseACLRule(args, host)
 		if err != nil {
@@ -198,6 +204,9 @@ func addRules(cmd *cobra.Command, cl *command.Cluster, rules []access.Rule) erro
 	if kind, name, _ := strings.Cut(rules[0].Principal, ":"); kind == "" || name == "" {
 		return fmt.Errorf("the principal %q is not of the form type:name", rules[0].Principal)
 	}
+	if err := acl.CheckHost(rules[0].Host); err != nil {
+		return err
+	}
 	if _, err := access.RulesLike(cmd.Context(), cl.Requestor(), rules); err != nil { // fails without an authorizer
 		return err
 	}
@@ -218,7 +227,7 @@ func aclRemoveCommand() *cobra.Command {
 	c.Flags(cmd)
 	command.DryRunFlag(cmd)
 	c.ControllerFlag(cmd)
-	cmd.Flags().StringVar(&host, "host", "", "only ACLs that apply to this client address")
+	cmd.Flags().StringVar(&host, "host", "", "only ACLs with exactly this host")
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rules, err := parseACLRule(args, host)

@@ -34,7 +34,7 @@ It exits with 0 when the operation is allowed and with 1 when it is denied.`,
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "text")
-	cmd.Flags().StringVar(&host, "host", "", "the client's address; without it, ACLs for a specific host are ignored")
+	cmd.Flags().StringVar(&host, "host", "", "the client's address; without it, ACLs for a specific host or network are ignored")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		requested, err := parseACLRule(args, host)
 		switch {
@@ -145,9 +145,10 @@ func (s authorizerSettings) decide(requested access.Rule, rules []access.Rule) (
 		return true, "it is among super.users"
 	}
 	var allows *access.Rule
+	client := acl.ParseHosts(requested.Host)
 	for i := range rules {
 		r := &rules[i]
-		if r.Principal != requested.Principal && r.Principal != "User:*" || r.Host != "*" && r.Host != requested.Host {
+		if r.Principal != requested.Principal && r.Principal != "User:*" || !r.Entry().Hosts().Includes(client) {
 			continue
 		}
 		switch covers := r.Operation == requested.Operation || r.Operation == kmsg.ACLOperationAll; {
@@ -168,11 +169,16 @@ func (s authorizerSettings) decide(requested access.Rule, rules []access.Rule) (
 	return false, "no entry is about the resource"
 }
 
-// proviso says which settings may decide otherwise, as brokers do not show them.
+// proviso names the principal's inactive ACLs, and says which settings may decide otherwise, as brokers do not show them.
 func (s authorizerSettings) proviso(requested access.Rule, rules []access.Rule) string {
 	text := ""
+	for _, r := range rules {
+		if r.Inactive && (r.Principal == requested.Principal || r.Principal == acl.AnyUser) {
+			text += ". The entry `" + r.String() + "` is inactive until it is created again"
+		}
+	}
 	if slices.Contains(s.hidden, "super.users") {
-		text = fmt.Sprintf(". Brokers do not show super.users: if %s is among them, it may do everything", requested.Principal)
+		text += fmt.Sprintf(". Brokers do not show super.users: if %s is among them, it may do everything", requested.Principal)
 	}
 	if len(rules) == 0 && slices.Contains(s.hidden, "allow.everyone.if.no.acl.found") {
 		text += ". Nor do they show allow.everyone.if.no.acl.found, which may allow what no entry is about"

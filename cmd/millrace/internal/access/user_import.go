@@ -112,16 +112,8 @@ func importUsers(cmd *cobra.Command, cl *command.Cluster, all []access.Credentia
 
 // requireMillrace refuses a cluster that would ignore the imported keys.
 func requireMillrace(ctx context.Context, to kmsg.Requestor) error {
-	request := kmsg.NewPtrApiVersionsRequest()
-	request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace-feature-probe", "1" // other clients do not see the feature
-	versions, err := request.RequestWith(ctx, to)
-	if err != nil {
+	if features, err := access.ProbeFeatures(ctx, to); err != nil || features.IsMillrace {
 		return err
-	}
-	for _, feature := range versions.SupportedFeatures {
-		if feature.Name == "millrace.version" {
-			return nil
-		}
 	}
 	return errors.New("this is not a Millrace cluster; Apache Kafka cannot import credentials")
 }

@@ -171,7 +171,9 @@ func (r *run) exportUsers(ctx context.Context) (all []Document, _ error) {
 	}
 	slices.SortFunc(rules, func(a, b access.Rule) int { return strings.Compare(a.String(), b.String()) })
 	for _, rule := range rules {
-		if name, ofUser := strings.CutPrefix(rule.Principal, "User:"); ofUser {
+		if rule.Inactive {
+			r.warnings = append(r.warnings, fmt.Sprintf("the ACL %q is left out, because it is inactive and apply would activate it", rule))
+		} else if name, ofUser := strings.CutPrefix(rule.Principal, "User:"); ofUser {
 			user(name).allow(rule)
 		} else {
 			r.warnings = append(r.warnings, fmt.Sprintf("no kind describes the ACL %q, whose principal is no user", rule))

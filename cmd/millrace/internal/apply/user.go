@@ -81,6 +81,10 @@ func (r *run) ruleSteps(wanted, have []access.Rule) (steps []step) {
 		}
 		steps = append(steps, s)
 	}
+	have = slices.Clone(have)
+	for i := range have {
+		have[i].Inactive = false // the step above has activated those that are wanted
+	}
 	if removed := lacking(have, wanted); len(removed) > 0 {
 		s := step{do: func(ctx context.Context) error {
 			_, err := access.RemoveRules(ctx, r.Kafka, removed)

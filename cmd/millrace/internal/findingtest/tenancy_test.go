@@ -3,6 +3,9 @@ package findingtest_test
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/admin/access"
+	"github.com/millrace-io/millrace/internal/rules/acl"
+	"github.com/millrace-io/millrace/internal/rules/copyrules/copycases"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 )
 
@@ -35,6 +38,17 @@ func init() {
 					"authentication.kafka.security.protocol=SASL_PLAINTEXT"))
 				s.see(finding.Subject("service", "connect/workers"))
 				s.byHand("replace the ACL", func() { s.millrace("acl", "remove", "User:*", "read", "topic:connect-*") })
+			},
+		},
+		scenario{
+			code:       finding.AccessInactiveACL,
+			properties: settings{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"},
+			play: func(s *scene) {
+				stored := access.RuleOf(copycases.From("10.0.0.0/8", copycases.Allow("User:ann", acl.Read, "orders")))
+				stored.Inactive = true
+				s.must(access.AddRules(s.Context(), s.cluster.Client(), []access.Rule{stored}))
+				s.seeSaying("acl", "User:ann READ on topic orders from 10.0.0.0/8")
+				s.byHand("create the ACL again", func() { s.millrace("acl", "allow", "ann", "read", "topic:orders", "--host", "10.0.0.0/8") })
 			},
 		},
 		scenario{code: finding.TopicPolicyViolated, play: func(s *scene) {

@@ -74,7 +74,8 @@ func (e aclEntry) String() string {
 // aclsOf is a resource pattern with its ACL entries, or with the entries that a filter selects.
 type aclsOf struct {
 	aclPattern
-	entries []aclEntry
+	entries  []aclEntry
+	inactive []aclEntry // those of entries that --add must create again
 }
 
 func (a *aclsOf) lines() string {
@@ -296,7 +297,11 @@ func (s *aclCommand) find(of *aclPattern) ([]aclsOf, error) {
 			found = append(found, aclsOf{aclPattern: aclPattern(r.Resource)})
 		}
 		last := &found[len(found)-1]
-		last.entries = append(last.entries, aclEntry{r.Principal, r.Host, r.Operation, r.Permission})
+		entry := aclEntry{r.Principal, r.Host, r.Operation, r.Permission}
+		last.entries = append(last.entries, entry)
+		if r.Inactive {
+			last.inactive = append(last.inactive, entry)
+		}
 	}
 	for _, one := range found {
 		slices.SortFunc(one.entries, func(a, b aclEntry) int { return strings.Compare(a.String(), b.String()) })
@@ -322,7 +327,7 @@ func (s *aclCommand) add(wanted []aclsOf) error {
 		there := present[i]
 		fresh := aclsOf{aclPattern: one.aclPattern}
 		for _, e := range one.entries {
-			if len(there) > 0 && slices.Contains(there[0].entries, e) {
+			if len(there) > 0 && slices.Contains(there[0].entries, e) && !slices.Contains(there[0].inactive, e) {
 				s.Printf("Acl (pattern=%v, entry=%v) already exists.\n", one.aclPattern, e)
 				continue
 			}

@@ -23,6 +23,7 @@ var privateTags = map[string][]string{
 	"the tag asks for more in the response, and the sender sees that it is missing": {
 		"AlterReplicaLogDirs: recopy",
 		"BrokerHeartbeat: distrusted distrusted_offset witness_logs",
+		"DescribeAcls: activation",
 		"DescribeCluster: processes findings submission",
 		"DescribeCluster: clients usage inspect letter_query",
 		"DescribeConfigs: link",
@@ -40,6 +41,7 @@ var privateTags = map[string][]string{
 		"AlterPartition: hands_over handed_over successor",
 		"BrokerHeartbeat: object_storage stamps log_ends takes_start objections unreachable",
 		"BrokerRegistration: tailless stamps distrusted",
+		"CreateAcls: inactive active",
 		"Envelope: broker_id listener_name ticket_epoch ticket_issued_ms ticket_topics ticket_since_offset ticket_waited_ms",
 		"Fetch: flushed_offset must_flush history_id last_timestamp",
 		"InitializeShareGroupState: topic_stamp start_timestamp",
@@ -59,6 +61,7 @@ var privateResponseTags = map[string][]string{
 	"the request asks for it with a private tag": {
 		"AlterReplicaLogDirs: recopy",
 		"CreateAcls: link",
+		"DescribeAcls: active",
 		"DescribeCluster: broker_epoch processes findings submitted census usage inspection letter_list",
 		"DescribeConfigs: link promoted_at",
 		"DescribeLogDirs: written read tiered verify",

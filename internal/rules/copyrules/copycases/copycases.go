@@ -77,6 +77,15 @@ var ACLs = []ACLCase{
 	{"deny for everyone", []acl.Entry{Allow(Refused, acl.All, Topic), Deny(acl.AnyUser, acl.Read, "pay.*")}},
 	{"prefixed allow", []acl.Entry{Allow(Refused, acl.Read, "pay.*"), Deny(Refused, acl.Read, Topic)}},
 	{"wildcard allow", []acl.Entry{Allow(acl.AnyUser, acl.All, "*"), Deny(Refused, acl.Read, "pay.c*")}},
+	{"deny for a network", []acl.Entry{
+		From("127.0.0.1", Allow(Refused, acl.Read, Topic)), From("127.0.0.0/8", Deny(Refused, acl.Read, "pay.*")),
+	}},
+}
+
+// From returns an ACL with another host.
+func From(host string, e acl.Entry) acl.Entry {
+	e.Host = host
+	return e
 }
 
 // Reads reports whether some ACLs let a principal read a topic.

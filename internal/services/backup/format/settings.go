@@ -96,6 +96,8 @@ type ACL struct {
 	Host         string `json:"host"`
 	Operation    int8   `json:"operation"`
 	Permission   int8   `json:"permission"`
+	// Active marks an allow for a network that was in force. Without it, as in the backups of 0.10.0, such an ACL is restored as inactive.
+	Active bool `json:"active,omitempty"`
 }
 
 // Quota has the quotas of one entity.

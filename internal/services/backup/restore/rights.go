@@ -36,8 +36,10 @@ func (r *Restore) savedRules() (rules []access.Rule) {
 	for _, a := range r.settings.ACLs {
 		on := access.Resource{Kind: kmsg.ACLResourceType(a.ResourceType), Name: a.ResourceName,
 			Pattern: kmsg.ACLResourcePatternType(a.PatternType)}
-		rules = append(rules, access.Rule{Resource: on, Principal: a.Principal, Host: a.Host,
-			Operation: kmsg.ACLOperation(a.Operation), Permission: kmsg.ACLPermissionType(a.Permission)})
+		rule := access.Rule{Resource: on, Principal: a.Principal, Host: a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), Permission: kmsg.ACLPermissionType(a.Permission)}
+		rule.Inactive = rule.Entry().NeedsActivation() && !a.Active
+		rules = append(rules, rule)
 	}
 	return rules
 }

@@ -100,3 +100,20 @@ func TestAnAuditLogDoesNotBlockTheRestoreOfACluster(t *testing.T) {
 	target.restore(b, restore.Request{Topics: []string{"audit"}, As: "audit-restored"})
 	target.has("audit-restored", "0:old")
 }
+
+func TestARestoreActivatesOnlyTheAllowsThatWereActive(t *testing.T) {
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, secured...)
+	active := access.RuleOf(copycases.From("10.0.0.0/8", copycases.Allow("User:ann", acl.Read, copycases.Topic)))
+	inactive, invalid := active, active
+	inactive.Principal, inactive.Inactive = "User:bob", true
+	invalid.Host, invalid.Inactive = "10.0.0.0/33", true
+	check(access.AddRules(source.ctx, source.client, []access.Rule{active, inactive, invalid}))
+	target.restore(source.backUp(t.TempDir()), restore.Request{})
+	restored := must(access.Rules(target.ctx, target.client, nil))
+	for _, want := range []access.Rule{active, inactive, invalid} {
+		if !slices.Contains(restored, want) {
+			t.Errorf("%#v lack %#v", restored, want)
+		}
+	}
+}

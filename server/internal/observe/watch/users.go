@@ -1,6 +1,8 @@
 package watch
 
 import (
+	"fmt"
+
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
@@ -15,4 +17,12 @@ func usersToCompare(image *metadata.Image) *finding.Users {
 		users.Mechanisms[c.User] = append(users.Mechanisms[c.User], c.Mechanism)
 	}
 	return users
+}
+
+// reportInactiveACLs lists the ACLs that match no client until they are created again.
+func reportInactiveACLs(image *metadata.Image, r *finding.Round) {
+	for _, a := range image.InactiveACLs() {
+		text := fmt.Sprintf("the ACL %q is inactive, and matches no client", metadata.Rule{ACL: *a})
+		r.See(finding.AccessInactiveACL, finding.Subject("acl", a.ID.String()), text)
+	}
 }

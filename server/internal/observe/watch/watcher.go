@@ -87,6 +87,7 @@ func (f *Watcher) CheckCluster(_ context.Context, r *finding.Round) error {
 		view.Nodes[i].Demoted = controller.IsDemoted(n.Loader.Image(), view.Nodes[i].ID)
 	}
 	r.Show(view.Evaluate())
+	reportInactiveACLs(n.Loader.Image(), r)
 	return nil
 }
 
