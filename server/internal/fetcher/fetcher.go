@@ -83,6 +83,8 @@ type following struct {
 	lateFor time.Duration
 	// stuck is true while its directory has not stored the last response (store.go), or its log is being opened (open.go).
 	stuck bool
+	// reportDue makes the next request report the position of a stuck replica, and ask for no records (awaitGrant).
+	reportDue bool
 	// dropped is true from a response that was dropped for the opening of its log until the next response. Without it: 1. the opening
 	// fails, 2. the next response starts another one and is dropped too, 3. no Store ever reports the error.
 	dropped bool
@@ -292,9 +294,12 @@ func (f *fetcher) request() *wire.FetchRequest {
 	}
 	topics := map[kafka.TopicID]int{}
 	flushing := f.due[:0]
+	var reported []*following
 	for _, x := range f.due {
 		x.isDue = false
-		if x.leftOut() {
+		if x.reportDue && !x.over && !x.late {
+			reported = append(reported, x)
+		} else if x.leftOut() {
 			continue
 		}
 		now := x.Replica.Position()
@@ -324,6 +329,10 @@ func (f *fetcher) request() *wire.FetchRequest {
 		}
 	}
 	f.gone = f.gone[:0]
+	for _, x := range reported { // the next request forgets them again
+		x.reportDue = false
+		f.stick(x)
+	}
 	f.sessionEpoch = fetchsession.NextEpoch(f.sessionEpoch)
 	return r
 }
@@ -362,6 +371,9 @@ func (f *fetcher) partitionRequest(x *following, now Position) wire.FetchRequest
 	if !o.Consumer {
 		request.LastFetchedEpoch, request.LogStartOffset, request.FlushedOffset, request.HighWatermark = now.LastEpoch, now.Start, now.Flushed, now.High
 		request.ReplicaDirectoryID, request.MustFlush = x.DirectoryID, now.MustFlush
+		if x.reportDue {
+			request.PartitionMaxBytes = 0 // the leader may still send one batch in the whole response
+		}
 		if now.Full {
 			request.PartitionMaxBytes = NoSpace
 		}
@@ -420,11 +432,14 @@ func (f *fetcher) take(r fetchResult) {
 		for j := range t.Partitions {
 			a := &t.Partitions[j]
 			if x := f.parts[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: a.PartitionIndex}]; x != nil {
+				if x.stuck { // it has only reported its position, and the leader repeats the response
+					continue
+				}
 				f.markDue(x) // whatever becomes of the response, the next request says where the log is
-				if f.mustOpen(x, a) {
-					openings = append(openings, f.beginOpening(x, a))
+				if response, mustWait := f.admit(x, a); mustWait {
+					openings = append(openings, f.beginOpening(response))
 				} else {
-					came.add(x, a)
+					came.add(response)
 				}
 				f.noteRefusal(x, a.ErrorCode)
 				if len(a.Records) > 0 || x.high <= x.requested.End {

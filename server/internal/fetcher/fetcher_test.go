@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/server/internal/logdir/backlog"
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
@@ -19,6 +20,7 @@ import (
 type stub struct {
 	throttled, later atomic.Bool
 	requests, end    atomic.Int64
+	backlog          *backlog.Backlog
 }
 
 func (s *stub) Position() Position { return Position{End: s.end.Load(), Flushed: s.end.Load()} }
@@ -27,6 +29,7 @@ func (s *stub) InSync() bool       { return false }
 func (s *stub) Arriving() bool     { return false }
 
 func (s *stub) MustOpen(*wire.FetchResponsePartitions) bool { return false }
+func (s *stub) Backlog() *backlog.Backlog                   { return s.backlog }
 func (s *stub) Open()                                       {}
 
 func (s *stub) Store(answers []PartitionResponse) {
@@ -43,13 +46,13 @@ func (s *stub) Fetch(ctx context.Context, _ int32, _, _ int, request *wire.Fetch
 	}
 	response := wire.NewFetchResponse()
 	for _, t := range request.Topics {
-		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: backlog()})
+		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: farBehind()})
 	}
 	return response, func() {}, nil
 }
 
-// backlog is an answer of 1000 bytes that leaves the follower far behind.
-func backlog() []wire.FetchResponsePartitions {
+// farBehind is an answer of 1000 bytes that leaves the follower far behind.
+func farBehind() []wire.FetchResponsePartitions {
 	return []wire.FetchResponsePartitions{{Records: make([]byte, 1000), HighWatermark: 1 << 40}}
 }
 
@@ -136,7 +139,7 @@ func (l *parking) Fetch(ctx context.Context, _ int32, _, lane int, request *wire
 	response.SessionID = 1
 	for _, t := range request.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p wire.FetchRequestPartitions) bool { return p.Partition == 0 }) {
-			response.Responses = []wire.FetchResponseResponses{{Partitions: backlog()}}
+			response.Responses = []wire.FetchResponseResponses{{Partitions: farBehind()}}
 			return response, func() {}, nil
 		}
 	}

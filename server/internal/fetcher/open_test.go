@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/server/internal/logdir/backlog"
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
@@ -78,5 +79,65 @@ func TestOpeningLogsHoldsUpNoOtherPartition(t *testing.T) {
 		}
 		p.Close()
 		time.Sleep(time.Second)
+	})
+}
+
+// inSyncReplica counts the requests that report its position.
+type inSyncReplica struct {
+	coldReplica
+	reports atomic.Int64
+}
+
+func (r *inSyncReplica) InSync() bool { return true }
+
+func (r *inSyncReplica) Position() Position {
+	r.reports.Add(1)
+	return r.coldReplica.Position()
+}
+
+func (r *inSyncReplica) Store(responses []PartitionResponse) { r.end.Add(int64(len(responses))) }
+
+func TestAReplicaThatWaitsForItsDiskIsNotSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPool(new(lender), new(quota.Throttle))
+		r := new(inSyncReplica)
+		r.hot.Store(true)
+		r.backlog = backlog.New(time.Second, func() {})
+		r.backlog.Reserve(backlog.Producer, 1).Release(1 << 30)
+		p.Follow(new(Slot), Partition{Replica: r, Directory: r}, 1, 0)
+		time.Sleep(10 * time.Second)
+		if reports, stored := r.reports.Load(), r.end.Load(); reports < 10 || reports > 50 || stored > 0 {
+			t.Errorf("in 10 s it has sent %d reports, and stored %d responses", reports, stored)
+		}
+		p.Close()
+		time.Sleep(time.Second)
+	})
+}
+
+func TestABusyDiskHoldsUpNoOtherDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPool(new(lender), new(quota.Throttle))
+		busy, other := &coldReplica{dir: new(coldDirectory)}, &coldReplica{dir: new(coldDirectory)}
+		busy.backlog = backlog.New(time.Second, func() {})
+		for range 1000 {
+			busy.backlog.Reserve(backlog.Producer, 1).Release(backlog.SmallWrite)
+		}
+		for i, r := range []*coldReplica{busy, other} {
+			r.hot.Store(true)
+			r.dir.responds = make(chan struct{})
+			close(r.dir.responds)
+			p.Follow(new(Slot), Partition{Replica: r, Directory: r.dir, Key: kafka.TopicIDPartition{Partition: int32(i)}}, 1, 0)
+		}
+		time.Sleep(time.Second)
+		if busy.end.Load() != 0 || other.end.Load() < 50 {
+			t.Errorf("the busy directory has stored %d responses, and the other %d", busy.end.Load(), other.end.Load())
+		}
+		busy.backlog.SyncBegan()
+		time.Sleep(time.Second)
+		p.Close()
+		time.Sleep(time.Second)
+		if stored, counted := busy.end.Load(), busy.backlog.SyncBegan(); stored < 50 || counted != stored {
+			t.Errorf("after an fsync it has stored %d responses of one byte, and its backlog has %d bytes", stored, counted)
+		}
 	})
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/server/internal/logdir/backlog"
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
@@ -46,6 +47,8 @@ type Replica interface {
 	MustOpen(*wire.FetchResponsePartitions) bool
 	// Open reads the log. It may hang with the disk. If it fails, the next Store meets the same error and handles it.
 	Open()
+	// Backlog returns the backlog in which records must be reserved before they are stored, or nil.
+	Backlog() *backlog.Backlog
 }
 
 // Position has the last leader epoch and the offsets of a follower's log, which a fetch request reports to the leader.
@@ -84,6 +87,8 @@ type PartitionResponse struct {
 	Later bool
 
 	of *following
+	// reservation is released when the response has been stored or dropped.
+	reservation backlog.Reservation
 }
 
 // Partition describes a replica that is to follow.

@@ -109,7 +109,7 @@ func TestPartitionsTakeTurnsWithoutASession(t *testing.T) {
 		for _, topic := range pool.Next(1).Topics {
 			for _, p := range topic.Partitions {
 				if p.Partition < busy && len(response.Responses) == 0 {
-					records := backlog()
+					records := farBehind()
 					records[0].PartitionIndex = p.Partition
 					response.Responses = []wire.FetchResponseResponses{{TopicID: topic.TopicID, Partitions: records}}
 					served[topic.TopicID[0]][p.Partition]++

@@ -34,8 +34,8 @@ func (x *following) partitionResponse(response *wire.FetchResponsePartitions) Pa
 }
 
 // add adds the response for a replica. The caller holds fetcher.mu.
-func (all *deliveries) add(x *following, response *wire.FetchResponsePartitions) {
-	a := x.partitionResponse(response)
+func (all *deliveries) add(a PartitionResponse) {
+	x := a.of
 	for _, d := range *all {
 		if d.dir == x.Directory {
 			d.responses = append(d.responses, a)
@@ -86,8 +86,10 @@ func (f *fetcher) store(d *delivery) {
 	d.dir.Store(d.responses)
 	for i := range d.responses {
 		if a := &d.responses[i]; a.Later {
+			a.reservation.Release(0)
 			f.leaveOut(a.of)
 		} else {
+			a.reservation.Release(len(a.Response.Records))
 			a.of.lateFor = 0
 			f.throttle(a.of, a.Response)
 		}
@@ -130,7 +132,7 @@ func (f *fetcher) stick(x *following) {
 }
 
 func (f *fetcher) unstick(x *following) {
-	x.stuck = false
+	x.stuck, x.reportDue = false, false
 	f.markDue(x)
 }
 

@@ -6,6 +6,7 @@
 // # Terms
 //
 //   - A round is one group commit. It makes everything durable that was appended while the previous round ran (sync.go).
+//   - The backlog is what the next round has to fsync. Writers wait while it is full (package backlog).
 //   - The journal is the directory's write-ahead log. One fsync of it makes the small appends to many logs durable (journal.go). It
 //     has two files, its halves. A drain fsyncs the logs that depend on a full half, so that the half can be reused
 //     (journal_drain.go). A run is one use of a half, from a switch to it until the next switch. A frame is the unit that the journal

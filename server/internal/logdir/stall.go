@@ -49,6 +49,8 @@ type syncWatch struct {
 	begun time.Time
 	// lastProgress is the time of the last progress, counted from Dir.createdAt.
 	lastProgress atomic.Int64
+	// longestGap is the longest time between two reports of progress of the watched operation.
+	longestGap atomic.Int64
 
 	// Guarded by stallWatch.mu.
 	timer *time.Timer
@@ -67,6 +69,7 @@ const (
 func (w *syncWatch) start() {
 	w.begun = time.Now()
 	w.progress()
+	w.longestGap.Store(0)
 	w.stall.mu.Lock()
 	defer w.stall.mu.Unlock()
 	w.state = watchRunning
@@ -79,7 +82,19 @@ func (w *syncWatch) start() {
 }
 
 // progress records that a write or an fsync of the watched operation has returned, which restarts the stall timeout.
-func (w *syncWatch) progress() { w.lastProgress.Store(int64(time.Since(w.stall.dir.createdAt))) }
+func (w *syncWatch) progress() {
+	now := int64(time.Since(w.stall.dir.createdAt))
+	gap := now - w.lastProgress.Swap(now)
+	for longest := w.longestGap.Load(); gap > longest && !w.longestGap.CompareAndSwap(longest, gap); {
+		longest = w.longestGap.Load()
+	}
+}
+
+// longestWait returns the longest time for which the watched operation has made no progress.
+func (w *syncWatch) longestWait() time.Duration {
+	sinceProgress := time.Since(w.stall.dir.createdAt) - time.Duration(w.lastProgress.Load())
+	return max(time.Duration(w.longestGap.Load()), sinceProgress)
+}
 
 // report runs when the timer fires. It reports a hang if there was no progress for the whole timeout, and otherwise sets the timer
 // again.

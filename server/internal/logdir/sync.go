@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/server/internal/logdir/backlog"
 )
 
 // syncer schedules the group commits of one directory, which are called rounds (sync_round.go). A round takes every log that became
@@ -58,6 +59,10 @@ type syncer struct {
 	dirChanges, purgeable atomic.Int64
 
 	direct directSync
+	// backlog makes writers wait while the next full round has enough to fsync. backlogFull requests that round, even if no log is
+	// dirty or a leader delays the commit; it is guarded by mu.
+	backlog     *backlog.Backlog
+	backlogFull bool
 
 	// Only the goroutine that runs a round touches these.
 	items     []syncItem
@@ -85,6 +90,26 @@ func (s *syncer) init(d *Dir) {
 	s.goroutineExited.L = &s.mu
 	s.runner = s.run
 	s.direct.init(d)
+	s.backlog = backlog.New(d.config.SyncStallTimeout/fullSyncsPerStallTimeout, s.drainBacklog)
+}
+
+// fullSyncsPerStallTimeout is the factor by which a disk may slow down before the fsync of a full backlog counts as hanging.
+const fullSyncsPerStallTimeout = 8
+
+// Backlog returns the bound on the bytes that wait for an fsync. It is nil in the simulator, in which nothing may block.
+func (d *Dir) Backlog() *backlog.Backlog {
+	if d.tasks.simAfter != nil {
+		return nil
+	}
+	return d.sync.backlog
+}
+
+// drainBacklog requests a full round, because writers wait for it to begin.
+func (s *syncer) drainBacklog() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.backlogFull = true
+	s.start()
 }
 
 // durableFloorSyncDelay is how long durable floor entries wait for their fsync, so that they share it.
@@ -204,7 +229,7 @@ func (s *syncer) hasWork() bool {
 	if s.direct.state == directRunning {
 		return dirty && len(s.removed) == 0
 	}
-	return dirty || len(s.awaitingDirectSync) > 0 || s.fullRoundRequested
+	return dirty || len(s.awaitingDirectSync) > 0 || s.fullRoundRequested || s.backlogFull
 }
 
 // nextRound removes the queued work from the syncer, and returns it as the next group commit. During a direct sync it takes only the
@@ -218,6 +243,7 @@ func (s *syncer) nextRound() (r round) {
 	} else {
 		r.removed, s.removed = s.removed, nil
 		r.tasks, s.tasks = s.tasks, nil
+		s.backlogFull = false
 		r.syncDurableFloors, s.fullRoundRequested = s.fullRoundRequested, false
 		s.dirty = slices.Insert(s.dirty, 0, s.awaitingDirectSync...)
 		s.awaitingDirectSync = slices.Delete(s.awaitingDirectSync, 0, len(s.awaitingDirectSync))

@@ -21,6 +21,7 @@ type directSync struct {
 
 	// A full round sets these fields. From then on, the goroutine of the direct sync owns them.
 	items             []syncItem
+	bytes             int64 // of the backlog that the items have
 	syncDurableFloors bool
 	floorErr          error
 
@@ -56,11 +57,15 @@ func (x *directSync) init(d *Dir) {
 
 // start begins to fsync the items that were not chosen for the journal. With syncDurableFloors it also fsyncs the file of durable
 // floors. The caller is a full round, that is, a group commit that began while no direct sync was running.
-func (x *directSync) start(items []syncItem, syncDurableFloors bool) {
+func (x *directSync) start(items []syncItem, backlogBytes int64, syncDurableFloors bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++
+	x.bytes = backlogBytes
 	for _, it := range items {
-		if !it.chosenForJournal {
+		if it.chosenForJournal {
+			bytes, _ := it.flush.JournalBytes()
+			x.bytes -= bytes
+		} else {
 			it.log.lastDirectSync = x.number
 			it.flush.Progress = x.progress
 			x.items = append(x.items, it)
@@ -89,6 +94,7 @@ func (x *directSync) run() {
 	begun := time.Now()
 	err := x.syncAll()
 	s.observe(x.items, begun)
+	x.adaptBacklog(time.Since(begun))
 	err = s.endFlushes(x.items, err, notices)
 	d.stall.direct.stop()
 	s.notify(x.items, err, notices)
@@ -100,6 +106,14 @@ func (x *directSync) run() {
 	s.start()
 	s.mu.Unlock()
 	s.respondAndExit(notices)
+}
+
+// adaptBacklog passes the duration of the fsyncs to the backlog. Many logs take several turns of syncsAtOnce, however few their bytes
+// are. Only the time without progress counts then, or a volume at its IOPS limit would get ever smaller writes.
+func (x *directSync) adaptBacklog(took time.Duration) {
+	if turns := (len(x.items) + syncsAtOnce - 1) / syncsAtOnce; turns > 0 {
+		x.dir.sync.backlog.Observe(x.bytes, max(took/time.Duration(turns), x.dir.stall.direct.longestWait()))
+	}
 }
 
 // syncAll issues the fsyncs together. It returns the first failure of the disk.

@@ -57,6 +57,10 @@ func (s *syncer) flush(r round, notices Notices) {
 	d := s.dir
 	d.stall.round.start()
 	items := s.beginFlushes(r)
+	var backlogBytes int64
+	if r.kind == fullRound {
+		backlogBytes = s.backlog.SyncBegan()
+	}
 	if len(items) == 0 && r.kind == fullRound {
 		d.journal.releaseBuffer()
 	}
@@ -69,7 +73,7 @@ func (s *syncer) flush(r round, notices Notices) {
 	// skipSyncs is a deliberate bug, with which the simulator is tested (Simulation.SkipSyncs).
 	if err == nil && !(planted.Enabled && s.skipSyncs) {
 		if r.kind == fullRound {
-			s.direct.start(items, r.syncDurableFloors)
+			s.direct.start(items, backlogBytes, r.syncDurableFloors)
 		}
 		items = slices.DeleteFunc(items, func(it syncItem) bool { return !it.chosenForJournal })
 		err = s.writeJournal(items)
@@ -177,6 +181,7 @@ func (s *syncer) writeJournal(items []syncItem) error {
 			d.stall.round.progress()
 		}
 	}
+	s.backlog.Observe(loadOf(items).journaledBytes, d.stall.round.longestWait())
 	s.observeJournal(items, begun)
 	return d.classifyErrors(items)
 }

@@ -14,8 +14,10 @@ import (
 // purgatory.
 
 // Append appends to partitions that this node leads. It runs on the caller's goroutine and makes one pass over the records. If the
-// acknowledgement has to wait for an fsync or for other replicas, Append returns, and req.Done is called later.
+// acknowledgement has to wait for an fsync or for other replicas, Append returns, and req.Done is called later. A client's request may
+// first block while the disk is busy (backpressure.go).
 func (m *Manager) Append(req *AppendRequest) {
+	m.admit(req)
 	req.pending.Store(1)
 	req.others = false
 	now := time.Now()
@@ -34,6 +36,7 @@ func (m *Manager) Append(req *AppendRequest) {
 		bytes += len(e.Records)
 		e.Records = nil // an entry that waits must not keep the buffer that its request came in
 	}
+	req.admission.release()
 	if req.mayBeDelayed() {
 		req.delay = &m.commitDelay
 		req.group, req.arrived = m.commitDelay.join(req.Window, bytes)
@@ -114,6 +117,9 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOr
 		t.messagesIn.Add(int64(info.Records))
 		t.bytesIn.Add(int64(len(e.Records)))
 		p.bytesProduced.Add(int64(len(e.Records)))
+	}
+	if !info.Duplicate && p.dir == req.admission.dir && p.Durable() {
+		req.admission.appended += len(e.Records)
 	}
 	if !info.Duplicate && !req.marker {
 		t.usage.Wrote(req.Client, len(e.Records), now)

@@ -60,6 +60,7 @@ type AppendRequest struct {
 	// marker says that the entries are markers which end a transaction.
 	marker bool
 
+	admission admission
 	// others says that other replicas are waited for.
 	others bool
 	// delay is set while the request belongs to a group of the commit delay.
