@@ -142,8 +142,11 @@ func (x *transaction) write(p int32, back int16, skip int32) {
 
 // end commits or aborts, some epochs back.
 func (x *transaction) end(commit bool, back int16) {
-	x.w.add(Step{What: fmt.Sprintf("end %s, commit: %v, %d epochs back", x.id, commit, back), Key: wire.KeyEndTxn, Version: x.at(wire.KeyEndTxn, 5, 5), Make: func(s *Side) wire.Message {
+	version := x.at(wire.KeyEndTxn, 5, 5)
+	x.w.add(Step{What: fmt.Sprintf("end %s, commit: %v, %d epochs back", x.id, commit, back), Key: wire.KeyEndTxn, Version: version, Make: func(s *Side) wire.Message {
 		h := s.held[x.id]
+		// A walk whose writes were refused aborts. After a commit of nothing, all that follows would differ (commitLateAndEmpty).
+		commit := commit && (version < 5 || !x.isEmptyIn(s, h.epoch-back))
 		return &wire.EndTxnRequest{TransactionalID: x.id, ProducerID: h.producer, ProducerEpoch: h.epoch - back, Committed: commit}
 	}, After: func(s *Side, m wire.Message) {
 		if r := m.(*wire.EndTxnResponse); r.ErrorCode == kafka.None {
@@ -151,6 +154,39 @@ func (x *transaction) end(commit bool, back int16) {
 		}
 	}})
 	x.settled()
+}
+
+// isEmptyIn reports whether the id is held in an epoch, and has no open transaction.
+func (x *transaction) isEmptyIn(s *Side, epoch int16) bool {
+	m, err := s.call(&wire.DescribeTransactionsRequest{TransactionalIDs: []string{x.id}}, wire.KeyDescribeTransactions, 0)
+	if err != nil {
+		return false // the request of the step fails too
+	}
+	one := m.(*wire.DescribeTransactionsResponse).TransactionStates[0]
+	return one.ErrorCode == kafka.None && one.ProducerEpoch == epoch && one.TransactionState != "Ongoing"
+}
+
+// commitLateAndEmpty sends the two commits that Apache Kafka 4.4 refuses as invalid, and its later fixes do not: one that arrives after an
+// abort, and one of nothing. The epochs then differ, so the stored records of the id are not compared.
+func commitLateAndEmpty(w *world) {
+	x := w.newTransaction("")
+	w.seq.Transactions = slices.DeleteFunc(w.seq.Transactions, func(id string) bool { return id == x.id })
+	end := func(commit bool, later int16) {
+		w.add(Step{What: fmt.Sprintf("end %s, commit: %v, %d epochs later", x.id, commit, later), Key: wire.KeyEndTxn, Version: 5, Make: func(s *Side) wire.Message {
+			h := s.held[x.id]
+			return &wire.EndTxnRequest{TransactionalID: x.id, ProducerID: h.producer, ProducerEpoch: h.epoch + later, Committed: commit}
+		}})
+		x.settled()
+	}
+	end(false, 0)
+	end(true, 0)
+	w.add(Step{What: "add a partition to " + x.id, Key: wire.KeyAddPartitionsToTxn, Version: 3, Make: func(s *Side) wire.Message {
+		h := s.held[x.id]
+		return &wire.AddPartitionsToTxnRequest{V3AndBelowTransactionalID: x.id, V3AndBelowProducerID: h.producer, V3AndBelowProducerEpoch: h.epoch + 1,
+			V3AndBelowTopics: []wire.AddPartitionsToTxnRequestV3AndBelowTopics{{Name: x.topic.name, Partitions: []int32{0}}}}
+	}})
+	end(true, 1)
+	end(true, 2)
 }
 
 func (x *transaction) offsets(back int16) {
@@ -286,6 +322,7 @@ var transactionsBad = []move{
 	walked(func(x *transaction) { x.end(true, 0); x.end(false, 1) }),
 	walked(func(x *transaction) { x.end(false, 0); x.end(true, 1) }),
 	walked(func(x *transaction) { x.end(true, 0); x.end(true, 0) }), // a commit of nothing
+	commitLateAndEmpty,
 	walked(func(x *transaction) { x.end(true, -1) }),
 	walked(func(x *transaction) { two := int16(2); x.end(true, 0); x.init(&two) }),
 	walked(func(x *transaction) { x.offsets(1) }),

@@ -30,15 +30,18 @@ func endClassic(t *transaction, p Producer, commit bool, c clock) (*transaction,
 }
 
 // end ends a transaction for a producer that works by transaction.version 2: the epoch rises (KIP-890). So a request in the
-// current epoch is about the transaction that the producer holds open now, and may abort one that has written nothing; a
-// request in the epoch before repeats the last one, whose answer was lost.
+// current epoch is about the transaction that the producer holds open now, and may end one that has written nothing. A
+// request in the epoch before repeats the last one, whose answer was lost, or comes after the transaction has timed out.
 //
-//	              in this epoch            in the epoch before
-//	              commit       abort       commit            abort
-//	Empty         refused      ends        fenced            fenced
-//	Ongoing       ends         ends        fenced            fenced
-//	Prepare…      being completed          being completed
-//	Complete…     refused      ends        done, if it was the same; else refused
+//	                in this epoch       in the epoch before
+//	                commit or abort     commit            abort
+//	Empty, Ongoing  ends                fenced            fenced
+//	Prepare…        being completed     being completed   being completed
+//	CompleteCommit  ends                done              refused
+//	CompleteAbort   ends                fenced            done
+//
+// Kafka 4.4 refuses a commit of nothing, and one after an abort, with INVALID_TXN_STATE, which is fatal to a client. This table follows
+// Kafka's later fixes (KAFKA-20785, KAFKA-21181).
 func end(t *transaction, p Producer, commit bool, c clock) (*transaction, error) {
 	if t == nil {
 		return nil, holds(t, p)
@@ -53,16 +56,16 @@ func end(t *transaction, p Producer, commit bool, c clock) (*transaction, error)
 			return nil, nil
 		case t.state.decided():
 			return nil, completing
+		case commit:
+			return nil, fenced("the transaction was aborted before its commit arrived, as happens after transaction.timeout.ms")
 		}
-		return nil, wrongState(t, commit) // it has timed out and was aborted meanwhile, or both commit and abort were requested
+		return nil, wrongState(t, commit)
 	}
 	switch {
-	case t.Epoch == p.Epoch && t.state.decided(): // the producer was quick to abort the next one
+	case t.Epoch == p.Epoch && t.state.decided(): // the producer was quick to end the next one
 		return nil, completing
 	case t.Epoch != p.Epoch:
 		return nil, fenced("the transactional id is held in epoch %d, not %d", t.Epoch, p.Epoch)
-	case t.state != Ongoing && commit:
-		return nil, wrongState(t, commit)
 	}
 	return finish(t, preparing(commit), c)
 }
