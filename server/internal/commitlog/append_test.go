@@ -91,7 +91,7 @@ func TestAppendFollower(t *testing.T) {
 		}
 	}
 	for epoch, end := range map[int32]int64{1: 7, 4: far + 1} {
-		if found, at := l.EndOffsetForEpoch(epoch); found != epoch || at != end {
+		if found, at := noError2(l.EndOffsetForEpoch(epoch)); found != epoch || at != end {
 			t.Errorf("epoch %d ends at %d", epoch, at)
 		}
 	}

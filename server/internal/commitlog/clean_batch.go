@@ -146,9 +146,9 @@ func (p *cleanerPass) filterLegacy(dst []byte, b *segment.Batch, bytes []byte) (
 	if staying == 0 {
 		return dst, batchDropped, nil
 	}
-	epoch := int32(record.NoLeaderEpoch)
-	if known := p.log.EpochAt(b.BaseOffset); known >= 0 {
-		epoch = known
+	epoch, err := p.log.EpochAt(b.BaseOffset)
+	if err != nil {
+		return dst, batchKept, err
 	}
 	compressor := compressors.Get().(*record.Compressor)
 	defer compressors.Put(compressor)

@@ -142,7 +142,7 @@ func (h *history) compactToTheEnd(limiter Limiter) {
 // checkTable compares the last committed values between the log's start and its last stable offset.
 func (h *history) checkTable() {
 	h.Helper()
-	start, stable := h.log.StartOffset(), h.log.LastStable(h.log.EndOffset())
+	start, stable := h.log.StartOffset(), noError(h.log.LastStable(h.log.EndOffset()))
 	got, want := map[string]string{}, map[string]string{}
 	for _, w := range h.written[start:stable] {
 		if w.state == committed {

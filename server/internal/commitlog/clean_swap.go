@@ -183,8 +183,11 @@ func (o *cleanOutput) write(batches []byte) error {
 // finish extends the output to the offset end, writes its transaction index, and makes it durable.
 func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	if o.next < end {
-		epoch := max(o.epoch, o.pass.log.EpochAt(end-1)) // a later epoch may have begun in a gap before the next segment
-		if err := o.add(emptyBatch(end-1, epoch), end); err != nil {
+		epoch, err := o.pass.log.EpochAt(end - 1) // a later epoch may have begun in a gap before the next segment
+		if err != nil {
+			return err
+		}
+		if err := o.add(emptyBatch(end-1, max(o.epoch, epoch)), end); err != nil {
 			return err
 		}
 	}

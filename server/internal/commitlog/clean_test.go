@@ -172,7 +172,7 @@ func (h *history) clean() {
 func (h *history) options() CleanOptions {
 	room := int64(1 + h.dice.IntN(12))
 	return CleanOptions{
-		FirstDirty: h.firstDirty, Limit: h.log.LastStable(h.log.EndOffset()), Now: h.now, BufferBytes: 100 + h.dice.IntN(2000),
+		FirstDirty: h.firstDirty, Limit: noError(h.log.LastStable(h.log.EndOffset())), Now: h.now, BufferBytes: 100 + h.dice.IntN(2000),
 		Keys: func(maxKeys int64) *KeyMap { return NewKeyMap(1<<10, 1, min(maxKeys, room)) },
 	}
 }
@@ -239,7 +239,7 @@ func (h *history) read(l *Log) (all []survivor) {
 func (h *history) check(l *Log, covered, reached int64) {
 	h.Helper()
 	left := h.read(l)
-	stable := l.LastStable(l.EndOffset())
+	stable := noError(l.LastStable(l.EndOffset()))
 	there := map[int64]bool{}
 	table, want := map[string]string{}, map[string]string{}
 	newest := map[string]int64{}
@@ -367,7 +367,7 @@ func TestPowerCutsInCompaction(t *testing.T) {
 						t.Fatalf("after a cut at %s: %v", c.what, err)
 					}
 					h.check(l, first, h.firstDirty)
-					done, err := l.Clean(context.Background(), CleanOptions{FirstDirty: first, Limit: l.LastStable(l.EndOffset()), Now: h.now})
+					done, err := l.Clean(context.Background(), CleanOptions{FirstDirty: first, Limit: noError(l.LastStable(l.EndOffset())), Now: h.now})
 					if err != nil {
 						t.Fatalf("the next pass after a cut at %s: %v", c.what, err)
 					}

@@ -12,10 +12,10 @@ import (
 //
 // The answer decides where a follower truncates, and the epoch file has no checksum. So an answer that rests on the file is first compared
 // with the batches on both sides of that offset. The answer to a follower that has the whole log needs no read.
-func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
+func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64, err error) {
 	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
-		return -1, -1
+		return -1, -1, err
 	}
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
@@ -27,7 +27,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
 	}
 	hasWholeLog := foundEpoch == epoch && boundary == loadedEnd && !h.epochBeyondEnd
 	if hasWholeLog || epoch < 0 || loadedEnd <= l.start.Load() || h.checkedEpochEnds[boundary] {
-		return foundEpoch, end
+		return foundEpoch, end, nil
 	}
 	segs := h.segs
 	l.viewMu.Unlock()
@@ -37,7 +37,8 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
 		h.checkedEpochEnds = map[int64]bool{}
 	}
 	h.checkedEpochEnds[boundary] = checked
-	return h.epochs.endOf(epoch, l.end.Load())
+	foundEpoch, end = h.epochs.endOf(epoch, l.end.Load())
+	return foundEpoch, end, nil
 }
 
 // checkEpochsAround compares the leader epochs of the batches before and at an offset with the epoch cache, which is corrected if the file

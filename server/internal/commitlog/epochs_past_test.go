@@ -25,7 +25,7 @@ func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
 		}
 		mustAppend(t, l, plain(1, "e"), 6, now)
 		check("at first", want)
-		if epoch := l.EpochAt(3); epoch != -1 {
+		if epoch := noError(l.EpochAt(3)); epoch != -1 {
 			t.Errorf("followers would be told of epoch %d below the start", epoch)
 		}
 		mustClose(t, l)

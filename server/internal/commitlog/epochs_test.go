@@ -50,7 +50,7 @@ func TestEndOffsetForEpoch(t *testing.T) {
 	for asked, want := range map[int32][2]int64{
 		-1: {-1, -1}, 0: {0, 0}, 1: {1, 0}, 2: {2, 4}, 3: {2, 4}, 4: {2, 4}, 5: {5, 6}, 6: {5, 6}, 7: {7, 8}, 8: {-1, -1},
 	} {
-		if epoch, end := l.EndOffsetForEpoch(asked); int64(epoch) != want[0] || end != want[1] {
+		if epoch, end := noError2(l.EndOffsetForEpoch(asked)); int64(epoch) != want[0] || end != want[1] {
 			t.Errorf("epoch %d: %d ends at %d, want %v", asked, epoch, end, want)
 		}
 	}
@@ -59,12 +59,12 @@ func TestEndOffsetForEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for asked, want := range map[int32][2]int64{7: {7, 8}, 8: {7, 8}, 9: {9, 8}} {
-		if epoch, end := l.EndOffsetForEpoch(asked); int64(epoch) != want[0] || end != want[1] {
+		if epoch, end := noError2(l.EndOffsetForEpoch(asked)); int64(epoch) != want[0] || end != want[1] {
 			t.Errorf("epoch %d: %d ends at %d, want %v", asked, epoch, end, want)
 		}
 	}
 	for offset, want := range map[int64]int32{0: 2, 3: 2, 4: 5, 6: 7, 7: 7, 8: 9} {
-		if epoch := l.EpochAt(offset); epoch != want {
+		if epoch := noError(l.EpochAt(offset)); epoch != want {
 			t.Errorf("the epoch at %d is %d, want %d", offset, epoch, want)
 		}
 	}

@@ -145,7 +145,7 @@ func serves(t *testing.T, l *Log, want []got) {
 		t.Errorf("aborted transactions: %+v, %v", aborted, err)
 	}
 	for epoch, end := range map[int32]int64{1: 3, 3: 9, 4: int64(len(want))} {
-		if found, at := l.EndOffsetForEpoch(epoch); found != epoch || at != end {
+		if found, at := noError2(l.EndOffsetForEpoch(epoch)); found != epoch || at != end {
 			t.Errorf("epoch %d ends at %d (as %d), want %d", epoch, at, found, end)
 		}
 	}
@@ -292,7 +292,7 @@ func TestFlippedBitInEpochFile(t *testing.T) {
 				if err != nil {
 					t.Fatalf("clean %v: %v", clean, err)
 				}
-				if epoch, end := fresh.EndOffsetForEpoch(e.Epoch); !later && (epoch != e.Epoch || end != int64(9*(i+1))) {
+				if epoch, end := noError2(fresh.EndOffsetForEpoch(e.Epoch)); !later && (epoch != e.Epoch || end != int64(9*(i+1))) {
 					t.Errorf("clean %v: a follower in epoch %d is told that epoch %d ends at %d", clean, e.Epoch, epoch, end)
 				}
 				mustClose(t, fresh)

@@ -215,3 +215,13 @@ func checkClean(t testing.TB, fsys vfs.FS) {
 		t.Fatalf("check: %v %v", r.Err, r.Findings)
 	}
 }
+
+// noError returns the result of a call that cannot fail on an intact log.
+func noError[T any](result T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return result
+}
+
+func noError2[A, B any](a A, b B, err error) (A, B) { return a, noError(b, err) }

@@ -76,7 +76,7 @@ func TestCuttingAnOpenedRecordBringsTheProducersBack(t *testing.T) {
 		if err := l.TruncateTo(3); err != nil {
 			t.Fatal(err)
 		}
-		if first, open := l.FirstUnstable(); first != 2 || !open {
+		if first, open := noError2(l.FirstUnstable()); first != 2 || !open {
 			t.Errorf("restart %v: the open transaction begins at %d, %v", restart, first, open)
 		}
 	}

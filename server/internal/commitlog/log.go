@@ -442,46 +442,35 @@ func (l *Log) Err() error {
 }
 
 // FirstUnstable returns the first offset of the oldest open transaction, but at least the log start offset. ok is false if no
-// transaction is open, or if the log cannot be loaded.
-func (l *Log) FirstUnstable() (offset int64, ok bool) {
+// transaction is open.
+func (l *Log) FirstUnstable() (offset int64, ok bool, err error) {
 	if _, err := l.ensureLoadedWithRetry(); err != nil {
-		return 0, false
+		return 0, false, err
 	}
 	offset = l.firstOpenTxn.Load()
-	return max(offset, l.start.Load()), offset >= 0
+	return max(offset, l.start.Load()), offset >= 0, nil
 }
 
 // LastStable returns the last stable offset, up to which a read_committed consumer may read. That is the high watermark, or the first
 // offset of a transaction whose marker is not below the high watermark, if that is lower. The caller's high watermark must never
-// decrease, except when the log is truncated.
-func (l *Log) LastStable(highWatermark int64) int64 {
+// decrease, except when the log is truncated. With an error the offset is only a lower bound: the records below it are stable.
+func (l *Log) LastStable(highWatermark int64) (int64, error) {
+	return l.lastStable(highWatermark, l.ensureLoadedWithRetry)
+}
+
+// LastStableNow is LastStable for a caller that holds a lock: it does not wait for a free file descriptor.
+func (l *Log) LastStableNow(highWatermark int64) (int64, error) {
+	return l.lastStable(highWatermark, l.ensureLoaded)
+}
+
+func (l *Log) lastStable(highWatermark int64, load func() (*hotState, error)) (int64, error) {
 	if l.start.Load() == l.end.Load() && l.isColdAndUsable() { // an empty cold log has no transactions, and need not be loaded
-		return highWatermark
+		return highWatermark, nil
 	}
-	h, err := l.ensureLoadedWithRetry()
+	h, err := load()
 	if err != nil {
-		return l.start.Load()
+		return min(l.start.Load(), highWatermark), err
 	}
-	return l.lastStable(h, highWatermark)
-}
-
-// LastStableNow returns the last stable offset. Unlike LastStable it does not wait for a free file descriptor, so the caller may hold
-// a lock. ok is false if the log's state cannot be loaded for lack of one.
-func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
-	if l.start.Load() == l.end.Load() && l.isColdAndUsable() {
-		return highWatermark, true
-	}
-	h, err := l.ensureLoaded()
-	if vfs.IsOutOfFiles(err) {
-		return 0, false
-	}
-	if err != nil {
-		return l.start.Load(), true
-	}
-	return l.lastStable(h, highWatermark), true
-}
-
-func (l *Log) lastStable(h *hotState, highWatermark int64) int64 {
 	stable := highWatermark
 	if first := l.firstOpenTxn.Load(); first >= 0 {
 		stable = min(stable, first)
@@ -492,7 +481,7 @@ func (l *Log) lastStable(h *hotState, highWatermark int64) int64 {
 		stable = min(stable, h.completedTxns[i].first)
 	}
 	l.viewMu.Unlock()
-	return max(stable, min(l.start.Load(), highWatermark))
+	return max(stable, min(l.start.Load(), highWatermark)), nil
 }
 
 // forgetCompletedTxns drops the transactions whose marker lies below the high watermark. The caller holds Log.viewMu.

@@ -478,7 +478,7 @@ func (m *model) checkReads() {
 	if err != nil {
 		m.Fatalf("read at %d: %v", from, err)
 	}
-	if epoch := m.log.EpochAt(from); epoch != m.records[from].epoch {
+	if epoch := noError(m.log.EpochAt(from)); epoch != m.records[from].epoch {
 		m.Errorf("the epoch at %d is %d, want %d", from, epoch, m.records[from].epoch)
 	}
 	if s.Range == nil {
@@ -516,7 +516,7 @@ func (m *model) checkEpochs() {
 			break
 		}
 	}
-	if found, end := m.log.EndOffsetForEpoch(r.epoch); found != r.epoch || end != want {
+	if found, end := noError2(m.log.EndOffsetForEpoch(r.epoch)); found != r.epoch || end != want {
 		m.Errorf("epoch %d ends at %d (as %d), want %d", r.epoch, end, found, want)
 	}
 }
@@ -559,7 +559,7 @@ func (m *model) checkOngoing() {
 			want = first
 		}
 	}
-	got, ok := m.log.FirstUnstable()
+	got, ok := noError2(m.log.FirstUnstable())
 	if ok != (want >= 0) || ok && got != max(want, m.start) {
 		m.Errorf("the first transaction under way began at %d (%v), want %d", got, ok, want)
 	}
@@ -587,7 +587,7 @@ func (m *model) checkTransactions() {
 			want = append(want, e.txn)
 		}
 	}
-	if got := m.log.LastStable(high); got != max(stable, m.start) {
+	if got := noError(m.log.LastStable(high)); got != max(stable, m.start) {
 		m.Errorf("below %d it is stable to %d, want %d (%v, %v under way)", high, got, max(stable, m.start), decided, ongoing)
 	}
 	aborted, err := m.log.AbortedTxns(from, to)

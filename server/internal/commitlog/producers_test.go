@@ -91,7 +91,7 @@ func TestTransactionsAndMarkers(t *testing.T) {
 		_, err := l.Append(marker(1, epoch, true, coordinatorEpoch), AppendOptions{LeaderEpoch: 1, Origin: Coordinator}, t0)
 		return kafka.CodeOf(err)
 	}
-	if first, ok := l.FirstUnstable(); !ok || first != 0 {
+	if first, ok := noError2(l.FirstUnstable()); !ok || first != 0 {
 		t.Errorf("the first unstable offset is %d, %v", first, ok)
 	}
 	if code := end(1, 9); code != kafka.InvalidProducerEpoch {
@@ -103,7 +103,7 @@ func TestTransactionsAndMarkers(t *testing.T) {
 	if code := end(2, 8); code != kafka.TransactionCoordinatorFenced {
 		t.Errorf("a marker of a fenced coordinator: %v", code)
 	}
-	if _, ok := l.FirstUnstable(); ok {
+	if _, ok := noError2(l.FirstUnstable()); ok {
 		t.Error("a transaction is under way")
 	}
 	// The marker lies at offset 1: until the high watermark has passed it, nothing of the transaction is stable.
@@ -113,7 +113,7 @@ func TestTransactionsAndMarkers(t *testing.T) {
 		if _, err := l.Append(marker(1, 2, true, 9), AppendOptions{LeaderEpoch: 1, Origin: Coordinator}, t0); err != nil {
 			t.Fatal(err)
 		}
-		if stable := l.LastStable(high); stable != want {
+		if stable := noError(l.LastStable(high)); stable != want {
 			t.Errorf("below %d it is stable to %d, want %d", high, stable, want)
 		}
 	}

@@ -380,12 +380,12 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 
 // EpochAt returns the leader epoch of the record at offset; at the log end offset that is the latest epoch. It returns -1 if the
 // offset precedes all known epochs.
-func (l *Log) EpochAt(offset int64) int32 {
+func (l *Log) EpochAt(offset int64) (int32, error) {
 	h, err := l.ensureLoadedWithRetry()
 	if err != nil {
-		return -1
+		return -1, err
 	}
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
-	return epochAt(h.epochs.entries, offset)
+	return epochAt(h.epochs.entries, offset), nil
 }

@@ -113,7 +113,7 @@ func TestAdvanceStart(t *testing.T) {
 			t.Errorf("to %d: it starts at %d with %d segments, want %d with %d", c.to, l.StartOffset(), l.NumSegments(), c.start, c.segs)
 		}
 	}
-	if epoch, end := l.EndOffsetForEpoch(3); epoch != 3 || end != 4 {
+	if epoch, end := noError2(l.EndOffsetForEpoch(3)); epoch != 3 || end != 4 {
 		t.Errorf("epoch 3 ends at %d as %d", end, epoch)
 	}
 	if names := listed(t, disk, ".log.deleted"); len(names) != 3 {
@@ -203,7 +203,7 @@ func TestUnusedLogIsNeverSynced(t *testing.T) {
 				t.Errorf("a new log is hot: %v, %d files open", l.Hot(), l.handles.NumOpen())
 			}
 			mustFlush(t, l)
-			if s, err := l.Read(0, 1<<20, 0, true); err != nil || s.Range != nil || s.NextOffset != 0 || l.LastStable(0) != 0 || l.Hot() {
+			if s, err := l.Read(0, 1<<20, 0, true); err != nil || s.Range != nil || s.NextOffset != 0 || noError(l.LastStable(0)) != 0 || l.Hot() {
 				t.Errorf("a reader that waits for the first record: %+v, %v, and the log is hot: %v", s, err, l.Hot())
 			}
 			s := mustClose(t, l)

@@ -120,7 +120,7 @@ func TestDeletedDerivedFilesAreRebuilt(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if got := l.LastStable(summary.EndOffset); got != stable {
+				if got := noError(l.LastStable(summary.EndOffset)); got != stable {
 					t.Errorf("the last stable offset is %d; want %d", got, stable)
 				}
 				if aborted, err := l.AbortedTxns(0, stable); len(aborted) != 1 || err != nil {

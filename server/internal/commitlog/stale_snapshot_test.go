@@ -102,7 +102,7 @@ func TestCrashInARestartLeavesNoOpenTransaction(t *testing.T) {
 			continue
 		}
 		mustAppend(t, l, plain(t0.UnixMilli(), "b"), 2, t0)
-		if stable := l.LastStable(11); stable != 11 {
+		if stable := noError(l.LastStable(11)); stable != 11 {
 			t.Fatalf("crash %d: the last stable offset stays at %d", i, stable)
 		}
 	}

@@ -214,7 +214,7 @@ func TestRecordsThatACrashBringsBackKeepTheirEpochs(t *testing.T) {
 			t.Fatal(err)
 		}
 		for epoch := range int32(3) {
-			if found, end := l.EndOffsetForEpoch(epoch); found != epoch || end != 2*int64(epoch+1) {
+			if found, end := noError2(l.EndOffsetForEpoch(epoch)); found != epoch || end != 2*int64(epoch+1) {
 				t.Errorf("after a start at %d, epoch %d is %d and ends at %d", start, epoch, found, end)
 			}
 		}

@@ -81,7 +81,7 @@ func (h *history) follow(leader *history) {
 
 // compactAll makes a pass, and another if that is given up.
 func (h *history) compactAll(admit func(int64) error) error {
-	o := CleanOptions{Limit: h.log.LastStable(h.log.EndOffset()), Now: h.now, CheckSpace: admit}
+	o := CleanOptions{Limit: noError(h.log.LastStable(h.log.EndOffset())), Now: h.now, CheckSpace: admit}
 	_, err := h.log.Clean(h.Context(), o)
 	if errors.Is(err, ErrSegmentsChanged) {
 		_, err = h.log.Clean(h.Context(), o)

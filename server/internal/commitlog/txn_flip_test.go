@@ -99,7 +99,7 @@ func outcomeAt(l *Log, aborted []AbortedTxn, offset int64, batch record.Batch) s
 		return a.ProducerID == batch.ProducerID() && a.FirstOffset <= offset && offset <= a.LastOffset
 	}
 	switch {
-	case offset >= l.LastStable(l.EndOffset()):
+	case offset >= noError(l.LastStable(l.EndOffset())):
 		return "open"
 	case slices.ContainsFunc(aborted, covers):
 		return "aborted"

@@ -53,7 +53,7 @@ func (l txnLog) want(what string, got, want kafka.ErrorCode) {
 
 func (l txnLog) stable(want int64) {
 	l.t.Helper()
-	if got := l.LastStable(l.EndOffset()); got != want {
+	if got := noError(l.LastStable(l.EndOffset())); got != want {
 		l.t.Errorf("the last stable offset is %d, want %d", got, want)
 	}
 }

@@ -204,7 +204,7 @@ func (l *life) compact(tp kafka.TopicPartition) {
 	a.compacted = a.end
 	generation := r.log.TruncationGeneration()
 	done, err := r.log.Clean(l.t.Context(), commitlog.CleanOptions{
-		FirstDirty: r.FirstDirty(), Limit: r.log.LastStable(r.HighWatermark()), Now: time.Now(), BufferBytes: 4 << 10,
+		FirstDirty: r.FirstDirty(), Limit: noError(r.log.LastStable(r.HighWatermark())), Now: time.Now(), BufferBytes: 4 << 10,
 		PrepareRewrite: func() (func(), error) { return r.PrepareRewrite(KeepAllRecords) },
 		BeforeReplace: func(loss commitlog.Removals) error {
 			r.UpdateCompactionBasis(func(b CompactionBasis) CompactionBasis {

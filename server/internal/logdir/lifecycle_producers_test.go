@@ -197,8 +197,16 @@ func (a *acknowledged) compareProducers(log *commitlog.Log, forgettable int) (wh
 			}
 		}
 	}
-	if got := log.LastStable(int64(end)); got != int64(stable) {
+	if got := noError(log.LastStable(int64(end))); got != int64(stable) {
 		return fmt.Sprintf("the last stable offset is %d, and the batches say %d", got, stable)
 	}
 	return ""
+}
+
+// noError returns the result of a call that cannot fail on an intact log.
+func noError[T any](result T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return result
 }

@@ -184,7 +184,10 @@ func (s *Store) diverging(f Fetch, newest SnapshotID) (_ *SnapshotID, err error)
 	}
 	common, timestampOf := newest, s.snapshotTimestamp
 	if f.Offset > s.commitLog.StartOffset() {
-		common.epoch, common.end = s.commitLog.EndOffsetForEpoch(f.LastEpoch)
+		common.epoch, common.end, err = s.commitLog.EndOffsetForEpoch(f.LastEpoch)
+		if err != nil {
+			return nil, err
+		}
 		timestampOf = s.batchTimestamp
 	}
 	if common.epoch != f.LastEpoch || common.end < f.Offset {

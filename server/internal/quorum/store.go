@@ -130,6 +130,10 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	if known && content.index == 0 && s.state.offset == content.id.end { // Join has stored the index that the snapshot lacks
 		afterSnapshot.index = s.state.index
 	}
+	epochInLog, err := s.commitLog.EpochAt(content.id.end - 1)
+	if err != nil {
+		return err
+	}
 	switch start, end := s.commitLog.StartOffset(), content.id.end; {
 	case start > end:
 		return fmt.Errorf("the log begins at offset %d, but the newest snapshot that can be read is %s: the records between them are lost; restore the snapshots from a copy of the directory", start, content.id)
@@ -145,13 +149,13 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 		if err := s.resetLog(afterSnapshot); err != nil {
 			return err
 		}
-	case end > start && s.commitLog.EpochAt(end-1) >= 0 && s.commitLog.EpochAt(end-1) != content.id.epoch:
+	case end > start && epochInLog >= 0 && epochInLog != content.id.epoch:
 		// The node crashed after it had installed the leader's snapshot, and before it had emptied the log. The divergent part of
 		// the log was never committed.
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
 		s.log.Warn("the metadata log diverges from its newest snapshot; truncating it fully to the snapshot's end offset",
-			"snapshot", content.id.String(), "epoch in the log", s.commitLog.EpochAt(end-1))
+			"snapshot", content.id.String(), "epoch in the log", epochInLog)
 		known = true
 		if err := s.resetLog(afterSnapshot); err != nil {
 			return err

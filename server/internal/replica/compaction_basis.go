@@ -35,7 +35,8 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	if !p.LogConfig().Compact && p.disk.Basis().Offset == 0 { // replicated gaps remain after a change of cleanup.policy
 		return false
 	}
-	if r := p.currentRole(); !r.copiesSource() && p.log.EpochAt(nextEpoch) == r.epoch {
+	epoch, err := p.log.EpochAt(nextEpoch)
+	if r := p.currentRole(); err != nil || !r.copiesSource() && epoch == r.epoch { // the read for the fetch itself reports the error
 		return false
 	}
 	s, err := p.log.Read(followerEnd-1, 1, end, true)

@@ -192,7 +192,10 @@ func (m *Manager) canComplete(f *parkedFetch) bool {
 		if f.follower && !w.throttled && p.deletionWaitsForFollower(w.start) {
 			return true
 		}
-		limit := p.visibleEnd(w.view)
+		limit, err := p.visibleEnd(w.view)
+		if err != nil { // the read reports it
+			return true
+		}
 		if limit <= w.offset || w.throttled {
 			continue
 		}

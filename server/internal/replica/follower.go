@@ -192,9 +192,15 @@ func (p follower) decide(fetched *fetcher.PartitionResponse) (do replication.Fol
 	}
 	f := p.followerState(epoch)
 	if got.HasRecords && got.Basis.Purged > 0 { // a response without records must not open the log
-		_, f.OpenTransaction = p.log.FirstUnstable()
+		_, f.OpenTransaction, err = p.log.FirstUnstable()
+		if err != nil {
+			return do, err
+		}
 	}
 	do = f.HandleResponse(&got)
+	if do.Err != nil {
+		return do, do.Err
+	}
 	switch do.Verified {
 	case replication.VerifyingBasis:
 		p.basisCheckFromEpoch.Store(epoch + 1)

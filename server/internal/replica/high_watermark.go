@@ -19,19 +19,24 @@ const (
 	visibleToLogEnd                          // up to the log end offset, for followers and debugging consumers
 )
 
-// visibleEnd returns the offset after the last record that a reader with this visibility may read.
-func (p *Partition) visibleEnd(v visibility) int64 {
+// visibleEnd returns the offset after the last record that a reader with this visibility may read. With an error, that offset is only
+// a lower bound.
+func (p *Partition) visibleEnd(v visibility) (int64, error) {
 	switch v {
 	case visibleToLastStable:
-		return p.lastStable(p.highWatermark.Load())
+		return p.log.LastStable(p.highWatermark.Load())
 	case visibleToLogEnd:
-		return p.log.EndOffset()
+		return p.log.EndOffset(), nil
 	}
-	return p.highWatermark.Load()
+	return p.highWatermark.Load(), nil
 }
 
-// lastStable returns the last stable offset for a high watermark: every transaction before it has a committed marker.
-func (p *Partition) lastStable(high int64) int64 { return p.log.LastStable(high) }
+// lastStable returns the last stable offset for a high watermark: every transaction before it has a committed marker. With an error,
+// that offset is only a lower bound.
+func (p *Partition) lastStable(high int64) (int64, error) {
+	stable, err := p.log.LastStable(high)
+	return stable, p.readError(err)
+}
 
 // countedEnd returns the offset up to which this replica's own log counts towards the high watermark. That is the log end offset if
 // the records meet the topic's durability, as is usual with durability=cache, and otherwise the fsynced offset.
@@ -134,7 +139,7 @@ func (p *Partition) collectReady(w *wakeList) {
 		}
 		e = next
 	}
-	stable, known := int64(-1), true
+	stable, stableErr := int64(-1), error(nil)
 	for x := p.waiting.fetches.head; x != nil; x = x.next {
 		limit := high
 		switch x.view {
@@ -142,11 +147,11 @@ func (p *Partition) collectReady(w *wakeList) {
 			if stable < 0 && !p.log.Hot() {
 				break // the log's files are closed; if the high watermark has passed the fetch, it opens them outside waitMu
 			}
-			if stable < 0 && known {
-				stable, known = p.log.LastStableNow(high)
+			if stable < 0 {
+				stable, stableErr = p.log.LastStableNow(high)
 			}
-			if limit = stable; !known {
-				limit = math.MaxInt64 // the fetch finds the last stable offset itself, and may wait for a file descriptor
+			if limit = stable; stableErr != nil {
+				limit = math.MaxInt64 // the fetch finds the last stable offset itself, and reports the error or waits for a file descriptor
 			}
 		case visibleToLogEnd:
 			limit = p.log.EndOffset()

@@ -91,7 +91,10 @@ func (req *FetchRequest) dropIdle() {
 // mayIdle reports whether the reader has all the records that it may see, and would get the same response until the partition or the
 // session's terms (sessionTerms) change.
 func (p *Partition) mayIdle(req *FetchRequest, it *FetchPartition, r *FetchedPartition) bool {
-	if r.Err != nil || r.Slice.Range != nil || r.HighWatermark < 0 || r.waitsAt(it) < p.visibleEnd(req.readerVisibility()) {
+	if r.Err != nil || r.Slice.Range != nil || r.HighWatermark < 0 {
+		return false
+	}
+	if end, err := p.visibleEnd(req.readerVisibility()); err != nil || r.waitsAt(it) < end {
 		return false
 	}
 	role := p.currentRole()

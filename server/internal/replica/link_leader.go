@@ -211,7 +211,10 @@ func (r *linkAction) evaluate() (a linklead.Action, err error) {
 	if r.lookup == nil {
 		isrWithinLog, hasOpenTxn := p.isrWithinLog(), false
 		if r.Role.State == metadata.LinkBecomingReadOnly {
-			_, hasOpenTxn = p.log.FirstUnstable()
+			_, hasOpenTxn, err = p.log.FirstUnstable()
+			if err != nil {
+				return a, err
+			}
 			log = r.logState() // read again, to include the marker that has ended the last transaction
 		}
 		if r.Role.State == metadata.LinkBecomingWritable && p.dir.manager.hasPlantedBug(OpensAtOnce) {
@@ -377,7 +380,12 @@ func (m *Manager) sendLinkRequests(actions []*linkAction) []error {
 	for i, r := range actions {
 		errs[i] = kafka.FencedLeaderEpoch
 		if role := r.p.currentRole(); role.leading && role.epoch == r.Role.Epoch && role.link == r.Role.State {
-			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.isrMembers(), link: r.request()})
+			request, err := r.request()
+			if err != nil {
+				errs[i] = err
+				continue
+			}
+			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.isrMembers(), link: request})
 			indexes = append(indexes, i)
 		}
 	}
@@ -392,16 +400,20 @@ func (m *Manager) sendLinkRequests(actions []*linkAction) []error {
 // request returns the action's request to the controller. When the request reports that the partition's promotion (its change from a
 // read-only copy to a writable partition) is complete, it also carries the time and the offset at which the replicated records end.
 // The metadata has to keep that offset, because the log shows it only until retention deletes it.
-func (r *linkAction) request() linklead.Request {
+func (r *linkAction) request() (linklead.Request, error) {
 	request := r.Request
 	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkBecomingWritable {
 		// A promotion raises the leader epoch into a new range of PromotedEpoch epochs, so the replicated records end with the
 		// previous range.
-		if _, end := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1); end >= 0 {
+		_, end, err := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1)
+		if err != nil {
+			return request, err
+		}
+		if end >= 0 {
 			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wallTime().UnixMilli(), end
 		}
 	}
-	return request
+	return request, nil
 }
 
 // sendControllerRequests carries out StepAlterPartition for a batch of linked partitions.

@@ -268,7 +268,11 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*sourceLooku
 			case a.ErrorCode != kafka.None:
 				f.err = a.ErrorCode
 			default:
-				upTo, next := replication.CommonEnd(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.nextEpochToQuery), Offset: a.EndOffset}, f.action.p.log)
+				upTo, next, err := replication.CommonEnd(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.nextEpochToQuery), Offset: a.EndOffset}, f.action.p.log)
+				if err != nil {
+					f.err = err
+					continue
+				}
 				f.CommonEnd, f.nextEpochToQuery, f.Compared = min(f.CommonEnd, upTo), next, f.Compared || a.LeaderEpoch >= 0
 			}
 		}

@@ -36,7 +36,7 @@ func TestALinkCopies(t *testing.T) {
 		check(t, "abort", source.endTransaction(7, false), nil)
 		copied.awaitCopyOf(source)
 		log := copied.leader().replica().log
-		check(t, "stable offset", log.LastStable(5), 3)
+		check(t, "stable offset", noError(log.LastStable(5)), 3)
 		aborted, _ := log.AbortedTxns(0, 5)
 		check(t, "aborted", aborted, []commitlog.AbortedTxn{{ProducerID: 7, FirstOffset: 2, LastOffset: 4, LastStableOffset: 3}})
 		check(t, "late transactions here", len(copied.leader().m.LateTransactions(time.Now().Add(time.Hour))), 0)
@@ -499,7 +499,7 @@ func TestPromotion(t *testing.T) {
 		log := copied.leader().replica().log
 		aborted, _ := log.AbortedTxns(0, 6)
 		check(t, "aborted", aborted, []commitlog.AbortedTxn{{ProducerID: 4, FirstOffset: 3, LastOffset: 4, LastStableOffset: 5}})
-		check(t, "stable offset", log.LastStable(6), 6)
+		check(t, "stable offset", noError(log.LastStable(6)), 6)
 		check(t, "the same id and sequence, at the leader", copied.send(1, 0, false).BaseOffset, 6)
 		copied.elect(2)
 		check(t, "at a former follower", copied.send(2, 0, false).BaseOffset, 7)
@@ -583,4 +583,12 @@ func TestTheWayBack(t *testing.T) {
 		here.linkTo(source)
 		here.awaitCopyOf(source)
 	})
+}
+
+// noError returns the result of a call that cannot fail on an intact log.
+func noError[T any](result T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return result
 }

@@ -88,7 +88,10 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 		}
 		limit = p.highWatermark.Load()
 		if q.Isolation == kafka.ReadCommitted {
-			limit = p.lastStable(limit)
+			limit, err = p.lastStable(limit)
+			if err != nil {
+				endUncertainErr = err
+			}
 		}
 	}
 	if endUncertainErr == nil && q.ReplicaID != debuggingReplica {
@@ -110,7 +113,11 @@ func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult
 			return none, err
 		}
 		start := p.log.StartOffset()
-		return OffsetResult{Offset: start, Timestamp: -1, LeaderEpoch: p.log.EpochAt(start)}, nil
+		epoch, err := p.log.EpochAt(start)
+		if err != nil {
+			return none, p.readFailed(err)
+		}
+		return OffsetResult{Offset: start, Timestamp: -1, LeaderEpoch: epoch}, nil
 	case kafka.TimestampLatestTiered, kafka.TimestampEarliestPendingUpload:
 		return none, nil // the topic is not tiered
 	case kafka.TimestampMax:

@@ -93,8 +93,8 @@ func (x *partitionRead) respond() error {
 		}
 	}
 	if r.Nearest != kafka.NoNode || r.Diverging.Epoch >= 0 {
-		x.fillWatermarks()
-		return nil
+		_, err := x.fillWatermarks()
+		return err
 	}
 	if err := x.recordFollower(); err != nil {
 		return err
@@ -195,23 +195,30 @@ func (x *partitionRead) recordFollower() error {
 }
 
 // fillWatermarks sets the high watermark and the last stable offset in the response. It returns the offset up to which the reader may
-// read.
-func (x *partitionRead) fillWatermarks() (limit int64) {
+// read. If only a lower bound of the last stable offset is known, that fails the read_committed readers who have reached it.
+func (x *partitionRead) fillWatermarks() (limit int64, err error) {
 	high := x.highWatermark.Load()
-	x.out.HighWatermark, x.out.LastStableOffset = high, x.lastStable(high)
+	stable, err := x.lastStable(high)
+	x.out.HighWatermark, x.out.LastStableOffset = high, stable
 	switch x.req.readerVisibility() {
 	case visibleToLastStable:
-		return x.out.LastStableOffset
+		if x.from < stable {
+			return stable, nil
+		}
+		return stable, err
 	case visibleToLogEnd:
-		return x.log.EndOffset()
+		return x.log.EndOffset(), nil
 	}
-	return high
+	return high, nil
 }
 
 // readRecords reads the batches into the response, as far as the replication throttles allow.
 func (x *partitionRead) readRecords() error {
 	r, reader, throttles := x.out, x.req.ReplicaID, &x.dir.manager.throttles
-	limit := x.fillWatermarks() // before the records, so that the records never lag behind the high watermark
+	limit, err := x.fillWatermarks() // before the records, so that the records never lag behind the high watermark
+	if err != nil {
+		return err
+	}
 	if x.withholdIfNoSpace(limit) {
 		return nil
 	}
@@ -334,15 +341,15 @@ func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 			return end, nil
 		}
 	}
-	found, end := p.log.EndOffsetForEpoch(epoch)
-	if found < 0 && role.leading && !role.copiesSource() && epoch >= 0 && epoch <= role.epoch {
+	found, end, err := p.log.EndOffsetForEpoch(epoch)
+	if err == nil && found < 0 && role.leading && !role.copiesSource() && epoch >= 0 && epoch <= role.epoch {
 		// The log has forgotten the current epoch, which has no record yet, because the log was reloaded from its files or emptied.
 		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
 			return EpochEnd{-1, -1}, p.readError(err)
 		}
-		found, end = p.log.EndOffsetForEpoch(epoch)
+		found, end, err = p.log.EndOffsetForEpoch(epoch)
 	}
-	return EpochEnd{found, end}, nil
+	return EpochEnd{found, end}, p.readError(err)
 }
 
 // assignEpoch makes a leader record its current leader epoch in the log. Call it before querying the log about epochs.

@@ -45,7 +45,11 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 	p.disk.Touch()
 	offset = max(offset, p.log.StartOffset()) // earlier records can no longer be read
 	limit := p.clientEnd(p.highWatermark.Load())
-	if stable := p.lastStable(limit); offset <= stable {
+	stable, err := p.lastStable(limit)
+	if err != nil {
+		return 0, false, err
+	}
+	if offset <= stable {
 		limit = stable
 	}
 	for skipped := 0; ; skipped++ {
@@ -112,7 +116,11 @@ func (p *Partition) readableEnd(epoch int32, isolation kafka.IsolationLevel) (in
 	p.disk.Touch()
 	high := p.highWatermark.Load()
 	if isolation == kafka.ReadCommitted {
-		high = p.lastStable(high)
+		var err error
+		high, err = p.lastStable(high)
+		if err != nil {
+			return 0, err
+		}
 	}
 	end := high
 	if before := p.tailSearch.Load(); before != nil && before.epoch == epoch && before.high == high {

@@ -26,7 +26,10 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if p.isCorrupt() {
 		return
 	}
-	shared := p.sharesRecordsBefore(a.StartOffset, a.LastEpoch)
+	shared, err := p.sharesRecordsBefore(a.StartOffset, a.LastEpoch)
+	if p.readError(err) != nil { // the controller asks again
+		return
+	}
 	p.mu.Lock()
 	if r := p.role.Load(); r.removed || r.leader != kafka.NoNode || r.epoch != a.LeaderEpoch {
 		p.mu.Unlock()
@@ -62,12 +65,12 @@ func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 
 // sharesRecordsBefore reports whether another replica, whose log ends in the leader epoch lastEpoch, can have had this log's records
 // before an offset. After an unclean election, later epochs may have put new records at offsets that the other replica has deleted.
-func (p *Partition) sharesRecordsBefore(offset int64, lastEpoch int32) bool {
+func (p *Partition) sharesRecordsBefore(offset int64, lastEpoch int32) (shared bool, err error) {
 	end := p.log.EndOffset()
 	if lastEpoch != kafka.NoEpoch {
-		_, end = p.log.EndOffsetForEpoch(lastEpoch)
+		_, end, err = p.log.EndOffsetForEpoch(lastEpoch)
 	}
-	return offset <= end
+	return offset <= end, err
 }
 
 // acceptsStart reports whether the controller may ask a replica to advance its log start offset. It may not if the replica has

@@ -67,7 +67,8 @@ func (l *LeaderLog) End(readCommitted bool) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return p.visibleEnd(sharedView(readCommitted)), nil
+	end, err := p.visibleEnd(sharedView(readCommitted))
+	return end, p.readError(err)
 }
 
 // Fetch returns the batches that consumers can read, starting with the one that contains the offset. With readCommitted, it also
@@ -159,7 +160,11 @@ func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne 
 		isolation = kafka.ReadCommitted
 	}
 	generation := p.logGeneration()
-	s, aborted, err := p.log.ReadIsolated(offset, maxBytes, p.visibleEnd(sharedView(readCommitted)), minOne, isolation)
+	limit, err := p.visibleEnd(sharedView(readCommitted))
+	if err != nil && offset >= limit {
+		return commitlog.Slice{}, nil, err
+	}
+	s, aborted, err := p.log.ReadIsolated(offset, maxBytes, limit, minOne, isolation)
 	if p.logGeneration() != generation {
 		s.Release()
 		return s, nil, errTruncated

@@ -229,7 +229,9 @@ func (d *logDir) quarantineCorruptLog(p *Partition) {
 func (p *Partition) lastCommitted() (epoch int32, high int64) {
 	high = p.highWatermark.Load()
 	if p.log != nil {
-		return p.log.EpochAt(high - 1), high
+		if epoch, err := p.log.EpochAt(high - 1); err == nil { // the epoch file of a log that cannot be loaded is read below
+			return epoch, high
+		}
 	}
 	epoch = -1
 	entries, _ := commitlog.ReadEpochs(p.dir.FS(), p.dir.File(path.Join(p.tp().String(), commitlog.EpochFile)))
@@ -271,12 +273,12 @@ func (a *strayLog) actionFor(part *metadata.Partition, self int32) strayAction {
 }
 
 // isContainedIn reports whether log has all records that were committed in this stray log. After an unclean election it may not.
-func (a *strayLog) isContainedIn(log *commitlog.Log) bool {
+func (a *strayLog) isContainedIn(log *commitlog.Log) (contained bool, err error) {
 	end := log.EndOffset()
 	if a.Epoch >= 0 && a.Committed > log.StartOffset() {
-		_, end = log.EndOffsetForEpoch(a.Epoch)
+		_, end, err = log.EndOffsetForEpoch(a.Epoch)
 	}
-	return a.Committed <= end
+	return a.Committed <= end, err
 }
 
 // queueStrayCleanup queues cleanUpStrays in each log directory that has a stray log which, according to the image, need not be
@@ -348,10 +350,13 @@ func (d *logDir) evaluateStray(a *strayLog) (action strayAction, why string) {
 		return action, "the replica is no longer on this node"
 	}
 	p, err := m.find("", a.TopicID, a.Partition)
-	switch {
-	case err != nil || p.isCorrupt():
+	if err != nil || p.isCorrupt() {
 		return strayRetain, ""
-	case !a.isContainedIn(p.log):
+	}
+	switch contained, err := a.isContainedIn(p.log); {
+	case err != nil:
+		return strayRetain, ""
+	case !contained:
 		return strayLeaveToOperator, ""
 	}
 	return strayDelete, "the replica is in sync again"

@@ -85,7 +85,10 @@ func (x *partitionRead) divergenceHint(q replication.FetchRequest, end int64) re
 		return replication.NoHint
 	}
 	x.raiseDispute()
-	_, electedWith := x.log.EndOffsetForEpoch(d.electedEpoch - 1)
+	_, electedWith, err := x.log.EndOffsetForEpoch(d.electedEpoch - 1)
+	if x.readError(err) != nil {
+		return replication.LeaderMayLack
+	}
 	if q.LastEpoch >= d.electedEpoch || end != electedWith || q.End <= end || x.highWatermark.Load() > end || !x.readRole.electable(x.req.ReplicaID) {
 		return replication.LeaderMayLack
 	}

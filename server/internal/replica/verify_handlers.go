@@ -82,7 +82,11 @@ func (p *Partition) handleStateQuery(query *verifyproto.StateRequest) (*verifypr
 	}
 	defer p.closeAgainIfIdle()()
 	expired, err := p.retentionExpiredOffset()
-	s := p.state(p.openTransactions())
+	open, openErr := p.openTransactions()
+	if openErr != nil {
+		return nil, openErr
+	}
+	s := p.state(open)
 	s.Expired, s.Expendable = expired, expired
 	// Compaction makes segments smaller and may remove their newest records. Retention by size or time can then delete different
 	// segments on each replica, so any committed record may be missing on another one.
@@ -128,15 +132,15 @@ func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
 	return s
 }
 
-func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
-	if _, hasOpenTxn := p.log.FirstUnstable(); !hasOpenTxn { // this opens an idle log, which LateTransactions does not
-		return nil
+func (p *Partition) openTransactions() (open []verifyproto.Transaction, err error) {
+	if _, hasOpenTxn, err := p.log.FirstUnstable(); err != nil || !hasOpenTxn { // this opens an idle log, which LateTransactions does not
+		return nil, err
 	}
 	for _, t := range p.log.LateTransactions(time.UnixMilli(math.MaxInt64)) {
 		open = append(open, verifyproto.Transaction{Producer: t.ProducerID, First: t.FirstOffset})
 	}
 	slices.SortFunc(open, func(a, b verifyproto.Transaction) int { return cmp.Compare(a.First, b.First) })
-	return open[:min(len(open), verifyproto.MaxOpen)]
+	return open[:min(len(open), verifyproto.MaxOpen)], nil
 }
 
 // clockSkew is how far the clock by which another broker applies retention is assumed to be ahead at most.
@@ -197,7 +201,11 @@ func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestRequest
 	if err != nil {
 		return nil, err
 	}
-	d.After = p.state(p.openTransactions())
+	open, err := p.openTransactions()
+	if err != nil {
+		return nil, err
+	}
+	d.After = p.state(open)
 	return d, nil
 }
 

@@ -5,10 +5,10 @@ import "testing"
 // oneEpoch is a log with ten records of epoch 0.
 type oneEpoch struct{}
 
-func (oneEpoch) StartOffset() int64                     { return 0 }
-func (oneEpoch) EndOffset() int64                       { return 10 }
-func (oneEpoch) LastEpoch() int32                       { return 0 }
-func (oneEpoch) EndOffsetForEpoch(int32) (int32, int64) { return 0, 10 }
+func (oneEpoch) StartOffset() int64                            { return 0 }
+func (oneEpoch) EndOffset() int64                              { return 10 }
+func (oneEpoch) LastEpoch() int32                              { return 0 }
+func (oneEpoch) EndOffsetForEpoch(int32) (int32, int64, error) { return 0, 10, nil }
 
 func TestOnlyARealDivergenceCountsAsALoss(t *testing.T) {
 	for want, c := range map[TruncationCause]LogComparison{

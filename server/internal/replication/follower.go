@@ -19,7 +19,7 @@ type LogBounds interface {
 	LastEpoch() int32
 	// EndOffsetForEpoch returns the largest known epoch that is not above the given one, and its end offset. It returns -1 and -1 if
 	// there is no such epoch.
-	EndOffsetForEpoch(epoch int32) (found int32, end int64)
+	EndOffsetForEpoch(epoch int32) (found int32, end int64, err error)
 }
 
 // Membership says whether a replica is in the ISR, among the eligible leader replicas (ELR, KIP-966), or in neither.
@@ -227,6 +227,8 @@ type FollowerAction struct {
 	// IsPrefixOfLeader is true if the follower's log is a prefix of the leader's. The leader's high watermark and log start offset
 	// then apply to it.
 	IsPrefixOfLeader bool
+	// Err is the error of a log whose epochs could not be read. The step is then StepWait.
+	Err error
 }
 
 func truncate(to int64, c TruncationCause) FollowerAction {
@@ -298,7 +300,10 @@ func (f *Follower) handleOutOfRange(a *FetchResponse) FollowerAction {
 	case log.LastEpoch() > f.Epoch:
 		// The leader of this epoch has responded, so no later epoch exists. A bit has flipped in the epoch of a batch, which no
 		// checksum covers. The records from there on are fetched again.
-		_, to := log.EndOffsetForEpoch(f.Epoch)
+		_, to, err := log.EndOffsetForEpoch(f.Epoch)
+		if err != nil {
+			return FollowerAction{Step: StepWait, Err: err}
+		}
 		return truncate(max(to, log.StartOffset()), CorruptEpoch)
 	case a.Start > log.EndOffset(): // the leader has deleted what would come next
 		return restart(a.Start, OutOfRange)
@@ -315,7 +320,10 @@ func (f *Follower) handleOutOfRange(a *FetchResponse) FollowerAction {
 // can match at most up to the lower of the two ends of that epoch. The next fetch checks whether they do.
 func (f *Follower) handleDiverging(a *FetchResponse) FollowerAction {
 	to, start := a.Diverging.Offset, f.Log.StartOffset()
-	found, end := f.Log.EndOffsetForEpoch(a.Diverging.Epoch)
+	found, end, err := f.Log.EndOffsetForEpoch(a.Diverging.Epoch)
+	if err != nil {
+		return FollowerAction{Step: StepWait, Err: err}
+	}
 	if found >= 0 {
 		to = min(to, end)
 	}

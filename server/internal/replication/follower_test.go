@@ -17,11 +17,16 @@ type fakeEnds struct {
 func (l fakeEnds) StartOffset() int64 { return l.start }
 func (l fakeEnds) EndOffset() int64   { return l.end }
 func (l fakeEnds) LastEpoch() int32 {
-	last, _ := l.EndOffsetForEpoch(math.MaxInt32)
+	last, _ := l.endOf(math.MaxInt32)
 	return last
 }
 
-func (l fakeEnds) EndOffsetForEpoch(epoch int32) (int32, int64) {
+func (l fakeEnds) EndOffsetForEpoch(epoch int32) (int32, int64, error) {
+	found, end := l.endOf(epoch)
+	return found, end, nil
+}
+
+func (l fakeEnds) endOf(epoch int32) (int32, int64) {
 	found, end := int32(-1), int64(-1)
 	for i, e := range l.epochs {
 		if e.Epoch <= epoch {

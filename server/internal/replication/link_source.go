@@ -194,16 +194,18 @@ func CompareBoundary(last *record.Header, v *ValidatedBatches) (rest []byte, agr
 // CommonEnd takes the source's response to OffsetForLeaderEpoch (KIP-320), and returns the offset up to which the two logs can match
 // at most. If the local log lacks the epoch in the response, the logs may diverge earlier, and next is the epoch for the next request
 // (KIP-279). Otherwise next is -1.
-func CommonEnd(theirs EpochEnd, log LogBounds) (upTo int64, next int32) {
+func CommonEnd(theirs EpochEnd, log LogBounds) (upTo int64, next int32, err error) {
 	if theirs.Epoch < 0 || theirs.Offset < 0 { // the source has no epochs
-		return log.EndOffset(), -1
+		return log.EndOffset(), -1, nil
 	}
-	found, end := log.EndOffsetForEpoch(theirs.Epoch)
+	found, end, err := log.EndOffsetForEpoch(theirs.Epoch)
 	switch {
+	case err != nil:
+		return 0, -1, err
 	case found < 0:
-		return min(theirs.Offset, log.EndOffset()), -1
+		return min(theirs.Offset, log.EndOffset()), -1, nil
 	case found < theirs.Epoch:
-		return min(theirs.Offset, end), found
+		return min(theirs.Offset, end), found, nil
 	}
-	return min(theirs.Offset, end), -1
+	return min(theirs.Offset, end), -1, nil
 }

@@ -35,7 +35,7 @@ func TestVetConvertsOldMessagesUnlessTheyAreDamaged(t *testing.T) {
 }
 
 func TestASourceWithoutEpochsTruncatesNothing(t *testing.T) {
-	if upTo, next := CommonEnd(EpochEnd{Epoch: -1, Offset: -1}, logUpTo{end: 8}); upTo != 8 || next != -1 {
+	if upTo, next, err := CommonEnd(EpochEnd{Epoch: -1, Offset: -1}, logUpTo{end: 8}); err != nil || upTo != 8 || next != -1 {
 		t.Errorf("got the offset %d and the epoch %d", upTo, next)
 	}
 }

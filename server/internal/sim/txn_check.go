@@ -26,9 +26,9 @@ func (w *txnWorld) checkFinalState() {
 		seen[a.name] = map[int]int{}
 	}
 	for _, p := range w.parts {
-		if end := p.log.EndOffset(); p.log.LastStable(end) != end {
-			w.fail("when everything has healed, no transaction is open", "the last stable offset of %s is %d of %d", p, p.log.LastStable(end), end)
-			return
+		end := p.log.EndOffset()
+		if stable, err := p.log.LastStable(end); err != nil || stable != end {
+			w.fail("when everything has healed, no transaction is open", "the last stable offset of %s is %d of %d (%v)", p, stable, end, err)
 		}
 		w.read(p, p.log.EndOffset(), func(r record.Record) {
 			var app string

@@ -40,7 +40,7 @@ func (w *txnWorld) clean(p *part) {
 		w.must("roll", p.log.Roll(w.clock()))
 	}
 	w.flush(p)
-	stable := p.log.LastStable(p.log.EndOffset())
+	stable := w.lastStable(p.log)
 	limit := stable
 	if w.bug == CompactsUndecided {
 		limit = p.log.EndOffset()
@@ -82,7 +82,7 @@ func (w *txnWorld) cleanState(l *txnLog) {
 	w.must("flush", err)
 	firstDirty := int64(0)
 	for range 1 + w.roll(3) {
-		firstDirty = w.pass(log, firstDirty, log.LastStable(log.EndOffset()))
+		firstDirty = w.pass(log, firstDirty, w.lastStable(log))
 	}
 	left := []record.Batch{}
 	w.batches(log, log.EndOffset(), func(b record.Batch) { left = append(left, b) })
@@ -113,4 +113,13 @@ func (w *txnWorld) batches(log *commitlog.Log, end int64, each func(record.Batch
 			each(b)
 		}
 	}
+}
+
+// lastStable returns the last stable offset of a log whose records are all committed.
+func (w *txnWorld) lastStable(log *commitlog.Log) int64 {
+	stable, err := log.LastStable(log.EndOffset())
+	if err != nil {
+		w.fail("a log knows its last stable offset", "%s: %v", log.Partition(), err)
+	}
+	return stable
 }

@@ -172,7 +172,11 @@ func (t *Partition) copy(s settings) error {
 			return nil
 		}
 		c := &closed[0]
-		if c.End > min(log.LastStable(t.replica.HighWatermark()), log.Flushed()) {
+		stable, err := log.LastStable(t.replica.HighWatermark())
+		if err != nil && c.End > stable {
+			return logError{err}
+		}
+		if c.End > min(stable, log.Flushed()) {
 			return nil
 		}
 		if !t.stored.Empty() {

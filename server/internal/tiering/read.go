@@ -98,7 +98,11 @@ func (t *Partition) ListOffset(ctx context.Context, timestamp int64) (found comm
 	case timestamp == kafka.TimestampEarliestPendingUpload:
 		next := max(t.Copied(), start)
 		if next >= local {
-			return at(next, t.log.EpochAt(next)), true, nil
+			epoch, err := t.log.EpochAt(next)
+			if err != nil {
+				return none, true, t.replica.ReadFailed(err)
+			}
+			return at(next, epoch), true, nil
 		}
 		return at(next, t.stored.EpochAt(next)), true, nil
 	case start >= local:
@@ -144,7 +148,11 @@ func (t *Partition) olderAtStart(timestamp int64) bool {
 // EndOffsetForEpoch says where a leader epoch ended that is older than the local log. It returns known=false if the local log has to answer.
 func (t *Partition) EndOffsetForEpoch(epoch int32) (found int32, end int64, known bool, err error) {
 	local := t.log.StartOffset()
-	if first := t.log.EpochAt(local); epoch < 0 || local == 0 || first >= 0 && epoch >= first {
+	first, err := t.log.EpochAt(local)
+	if err != nil {
+		return -1, -1, true, t.replica.ReadFailed(err)
+	}
+	if epoch < 0 || local == 0 || first >= 0 && epoch >= first {
 		return -1, -1, false, nil
 	}
 	if !t.Loaded() {

@@ -287,8 +287,12 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 			l.SyncNow() // only flushed segments are compacted, and durability=cache flushes late
 		}
 	}
+	var stable int64
 	if err == nil {
-		s.Cleanable, err = log.Cleanable(l.FirstDirty(), log.LastStable(l.Owner().HighWatermark()), now)
+		stable, err = log.LastStable(l.Owner().HighWatermark())
+	}
+	if err == nil {
+		s.Cleanable, err = log.Cleanable(l.FirstDirty(), stable, now)
 	}
 	j.rescanAt = math.MaxInt64
 	if config.MinCompactionLagMs > 0 || config.MaxCompactionLagMs < math.MaxInt64 || requested {

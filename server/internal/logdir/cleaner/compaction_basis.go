@@ -74,8 +74,11 @@ func (c *basisUpdater) finish(firstDirty int64) error {
 // CompactionBasis.Offset to the argument offset and replacementBound.below to the argument covered, and then applies the function
 // change. It returns commitlog.ErrSegmentsChanged if the log was truncated since the pass began.
 func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.CompactionBasis)) error {
-	log, err := c.log.Records(), error(nil)
-	epoch := max(log.EpochAt(offset-1), 0)
+	log := c.log.Records()
+	epoch, err := log.EpochAt(offset - 1)
+	if err != nil {
+		return err
+	}
 	c.log.UpdateCompactionBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
 		if log.TruncationGeneration() != c.generation {
 			err = commitlog.ErrSegmentsChanged
@@ -83,7 +86,7 @@ func (c *basisUpdater) raise(covered, offset int64, change func(*logdir.Compacti
 		}
 		c.replacing.refresh(b, c.generation)
 		if offset > b.Offset {
-			b.Epoch, b.Offset = epoch, offset
+			b.Epoch, b.Offset = max(epoch, 0), offset
 		}
 		c.replacing.below, c.replacing.offset = max(c.replacing.below, covered), b.Offset
 		change(&b)

@@ -71,8 +71,13 @@ func (t *thread) pass(j *job) error {
 	c.extraRetention, c.replacing = j.cleaner.o.ExtraTombstoneRetention(l), &j.replacing
 	c.replacing.refresh(l.Basis(), generation)
 	c.mayPurge = c.clean >= c.replacing.below
+	stable, err := log.LastStable(l.Owner().HighWatermark())
+	if err != nil {
+		j.total.Store(0)
+		return err
+	}
 	done, err := log.Clean(d.Context(), commitlog.CleanOptions{
-		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: c.now, Keys: t.keysFor,
+		FirstDirty: first, Limit: stable, Now: c.now, Keys: t.keysFor,
 		MayPurge: c.mayPurgeBatch, BeforeReplace: c.recordRemovals,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
 		Limiter:     j.cleaner, CheckSpace: func(bytes int64) error { return d.CheckFreeSpace(int(bytes)) },
