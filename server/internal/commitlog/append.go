@@ -100,6 +100,9 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 		return info, err
 	}
 	if v.producer {
+		if err := h.unknownProducers.from(l.start.Load()).err(); err != nil {
+			return info, err
+		}
 		header, err := record.ParseHeader(v.batches)
 		if err != nil {
 			return info, err
@@ -199,6 +202,9 @@ func (l *Log) appendFollower(records []byte, w writerRole, mayBuffer bool, now t
 	}
 	h, err := l.writable()
 	if err != nil {
+		return info, err
+	}
+	if err := h.unknownProducers.from(l.start.Load()).err(); producer && err != nil {
 		return info, err
 	}
 	if end := l.end.Load(); info.FirstOffset < end {
@@ -356,6 +362,7 @@ func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *reco
 		}
 		return nil
 	}
+	h.hasTxnChecksums = h.hasTxnChecksums || header.Transactional()
 	e, err := h.producers.apply(header, markerOf(bytes, header))
 	if err != nil || e.last < 0 {
 		return err

@@ -131,13 +131,20 @@ type checker struct {
 	txnChecksums  txnChecksums
 	total         int64
 	d             record.Decompressor
+
+	segmentRecord segmentRecord
+	previous      recordedSegment // the segment that was read last
 }
 
 func (c *checker) report(s Severity, file string, position, offset int64, format string, args ...any) {
 	c.r.Findings = append(c.r.Findings, Finding{s, file, position, offset, fmt.Sprintf(format, args...)})
 }
 
-func (c *checker) mayGapBetweenSegments() bool { return c.chain.mayGap() && c.total >= c.o.Size }
+// mayGapBetweenSegments reports whether compaction may have left a gap between the segment that was read last and the offset next.
+func (c *checker) mayGapBetweenSegments(next int64) bool {
+	lost := c.segmentRecord.lostAfter(c.previous, next)
+	return c.chain.mayGap() && c.total >= c.o.Size && (lost.size == 0 || lost.base < c.chain.next)
+}
 
 func (c *checker) run() error {
 	entries, err := c.fs.ReadDir(c.dir)
@@ -184,7 +191,7 @@ func (c *checker) run() error {
 		return err
 	}
 	for i, base := range logs {
-		if i > 0 && base != c.chain.next && (!c.mayGapBetweenSegments() || base < c.chain.next) {
+		if i > 0 && base != c.chain.next && (!c.mayGapBetweenSegments(base) || base < c.chain.next) {
 			c.report(SeverityDamaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
 			c.r.Lost = append(c.r.Lost, Offsets{min(base, c.chain.next), max(base, c.chain.next)})
 			c.chain.next = base
@@ -301,6 +308,9 @@ func (c *checker) checkSmallFiles() error {
 	if c.txnChecksums, err = readTxnChecksums(c.fs, path.Join(c.dir, TxnChecksumFile)); err != nil {
 		return err
 	}
+	if c.segmentRecord, err = readSegmentRecord(c.fs, c.dir, c.o.CompactedTo); err != nil {
+		return err
+	}
 	id, err := ReadPartitionMetadata(c.fs, c.dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -336,12 +346,13 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	if err != nil {
 		return err
 	}
+	c.previous = recordedSegment{base, size}
 	offsets, times, err := c.loadIndexes(seg, size, indexFiles, last)
 	if err != nil {
 		return err
 	}
 	var aborted []seenAbort
-	sc := segment.NewScanner(f, 0, size, segment.BatchWindow)
+	sc := segment.Inspect(f, 0, size, segment.BatchWindow)
 	defer sc.Close()
 	greatest, indexed := int64(-1), int64(-1)
 	for _, e := range times {
@@ -350,13 +361,9 @@ func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) err
 	// A sealed time index ends with the greatest timestamp. That of the last segment may lag, as it does after a crash.
 	mayLag := last || !indexFiles[segment.FileName(base, segment.TimeIndexSuffix)]
 	for {
-		b, err := sc.Next()
+		b, bytes, err := sc.Next()
 		if err == io.EOF {
 			break
-		}
-		var bytes []byte
-		if err == nil {
-			bytes, err = sc.Bytes()
 		}
 		if err != nil {
 			if !segment.IsBadBatch(err) {

@@ -239,8 +239,8 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 		}
 		return done, err
 	}
-	if l.truncatedSince(generation) { // the records that were appended after the truncation are not compacted
-		return done, ErrSegmentsChanged
+	if err := p.finish(); err != nil {
+		return done, err
 	}
 	done.FirstDirty, done.KeysUsed = p.keysCollectedTo, p.keys.utilization()
 	return done, nil
@@ -350,48 +350,59 @@ func (p *cleanerPass) run() error {
 	return nil
 }
 
-// eachBatch calls do for the batches of a segment, beginning at or shortly before the given offset. It verifies their CRCs, because a
-// damaged batch must not be rewritten with a valid CRC.
+// finish records how far the log is compacted, before the caller saves that offset: a record of the segments with a lower one would be
+// void.
+func (p *cleanerPass) finish() error {
+	l := p.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.truncatedSince(p.truncationGeneration) { // the records that were appended after the truncation are not compacted
+		return ErrSegmentsChanged
+	}
+	if l.hot == nil || p.keysCollectedTo <= l.compactedBelow.Load() {
+		return nil
+	}
+	l.compactedBelow.Store(p.keysCollectedTo)
+	return l.saveSegmentRecord(l.hot)
+}
+
+// eachBatch calls do for the batches of a segment, beginning at the given offset. It fails at an unknown range, because a
+// damaged batch must neither be dropped nor be rewritten with a valid CRC.
 func (p *cleanerPass) eachBatch(seg *segment.Segment, from int64, do func(b *segment.Batch, bytes []byte) (more bool, err error)) error {
 	f, err := seg.Log.Acquire()
 	if err != nil {
 		return err
 	}
 	defer seg.Log.Release()
-	at := segment.OffsetEntry{Offset: seg.Base}
-	if from > seg.Base {
-		if at, err = seg.Offsets.Lookup(from); err != nil {
-			return err
-		}
+	batches, err := seg.Batches(f, segment.Walk{From: from, Window: p.BufferBytes})
+	if err != nil {
+		return err
 	}
-	sc := seg.Scan(f, at, seg.Size(), p.BufferBytes)
-	defer sc.Close()
+	defer batches.Close()
 	for {
-		b, err := sc.Next()
-		if err == io.EOF {
-			return nil
-		}
+		b, err := batches.Next()
 		var bytes []byte
 		if err == nil {
-			if err := p.throttle(b.Length); err != nil {
-				return err
-			}
-			p.result.Read += int64(b.Length)
-			bytes, err = sc.Bytes()
+			bytes, err = batches.Bytes()
 		}
-		if err == nil {
-			err = segment.CheckCRC(bytes)
+		switch u, unknown := errors.AsType[*segment.UnknownRange](err); {
+		case err == io.EOF:
+			return nil
+		case unknown:
+			return p.log.damageOf(u)
+		case errors.Is(err, segment.ErrIndexCorrupt):
+			return err
+		case err != nil:
+			return &Damage{Partition: p.log.tp, From: max(from, seg.Base), To: -1, File: seg.Log.Path(), Cause: err}
 		}
-		if errors.Is(err, segment.ErrIndexCorrupt) {
+		if err := p.throttle(b.Length); err != nil {
 			return err
 		}
-		if err != nil {
-			return &Damage{Partition: p.log.tp, From: b.BaseOffset, To: -1, File: seg.Log.Path(), Position: b.Position, Cause: err}
-		}
+		p.result.Read += int64(b.Length)
 		if p.Progress != nil {
 			p.Progress(int64(b.Length))
 		}
-		if more, err := do(&b, bytes); err != nil || !more {
+		if more, err := do(b, bytes); err != nil || !more {
 			return err
 		}
 	}
@@ -452,7 +463,7 @@ func (p *cleanerPass) findMarkers() error {
 	segs, end := p.allSegments, p.end
 	var err error
 	for i := find(segs, p.keysCollectedTo); err == nil && i < len(segs) && len(p.undecidedTxns) > 0; i++ {
-		err = eachHeaderIn(segs[i], p.keysCollectedTo, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+		err = batchScan{from: p.keysCollectedTo, to: end}.each(segs[i], func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			p.txnsDecidedTo = b.NextOffset()
 			if b.Control() {
 				raw, err := bytes()

@@ -120,14 +120,18 @@ func (o *cleanOutput) copy(seg *segment.Segment, size int64) error {
 		return err
 	}
 	defer seg.Log.Release()
-	sc := segment.NewScanner(f, 0, size, o.pass.BufferBytes)
-	defer sc.Close()
-	for sc.Position() < size {
-		b, err := sc.Next()
+	batches, err := seg.Batches(f, segment.Walk{From: seg.Base, Window: o.pass.BufferBytes})
+	if err != nil {
+		return err
+	}
+	defer batches.Close()
+	for position := int64(0); position < size; {
+		b, err := batches.Next()
 		if err != nil {
 			return err
 		}
-		bytes, err := sc.Bytes()
+		position = b.End()
+		bytes, err := batches.Bytes()
 		if err != nil {
 			return err
 		}
@@ -296,6 +300,7 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, output *segme
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	h.boundaries.clear()
 	l.compactionSwaps++
+	h.txnRebuilder.forget()
 	l.size += after - before
 	if i == 0 {
 		l.oldestTime = times.largest
@@ -305,7 +310,7 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, output *segme
 	l.viewMu.Unlock()
 	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	if h.hasTxnChecksums {
-		h.noteUnsyncedIndexes(output) // so that the next checkpoint saves the checksum of its transaction index
+		h.noteUnsyncedIndexes(output) // so that the next checkpoint fsyncs the checksum of its transaction index
 	}
 	l.segments.Store(int32(len(h.segs)))
 	at := p.Now.UnixMilli() + l.Config().FileDeleteDelay.Milliseconds()
@@ -322,14 +327,22 @@ func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, output *segme
 	return before, after, true, nil
 }
 
-// finishSwap removes the .swap suffix from the files of the new segment.
+// finishSwap writes the files that describe the new segment, and removes the .swap suffix from its own. With the checksum of the old
+// transaction index, a start after a crash would have to rebuild the new one.
 func (l *Log) finishSwap(seg *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isClosed() || !l.containsSegment(seg) { // the next startup renames it, or the segment is deleted already
 		return nil
 	}
-	if err := seg.ChangeSuffix(segment.SwapSuffix, ""); err != nil {
+	_, err := l.writeTxnChecksums(l.hot, l.flushed.Load())
+	if err == nil {
+		err = l.saveSegmentRecord(l.hot)
+	}
+	if err == nil {
+		err = seg.ChangeSuffix(segment.SwapSuffix, "")
+	}
+	if err != nil {
 		return l.failPermanently("name a compacted segment", err)
 	}
 	l.viewMu.Lock()

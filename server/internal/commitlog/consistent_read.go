@@ -38,7 +38,7 @@ func (l *Log) beginRemoval() (done func()) {
 
 // readConsistently runs read, which uses the offsets at or above from, and repeats it until that part of the log has not changed
 // during a run. It also retries, at most three times, after an error from a removed file or from a corrupt index that could be
-// rebuilt. The caller must not hold mu.
+// rebuilt. An unknown range that has failed the read is recorded as damage. The caller must not hold mu.
 func (l *Log) readConsistently(from int64, read func() error) error {
 	for attempt := 0; ; {
 		was := l.layout()
@@ -47,7 +47,7 @@ func (l *Log) readConsistently(from int64, read func() error) error {
 			continue
 		}
 		if err == nil || !l.shouldRetryRead(attempt, err) {
-			return err
+			return l.reportUnknown(err)
 		}
 		attempt++
 	}

@@ -8,18 +8,18 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
-	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // dirContents lists the files in a partition's directory, by the offsets in their names.
 type dirContents struct {
-	logs            []int64        // base offsets, ascending
-	indexes         map[int64]bool // whether the segment with that base offset has an offset index
-	snapshots       []int64        // ascending
-	retired         []int64        // base offsets of segments that were being deleted
-	copiedGapsBelow int64          // the highest offset in the name of a .gaps file (gaps.go)
-	unflushed       []int64        // the offsets in the names of .unflushed files (unflushed.go)
-	hasTxnChecksums bool           // TxnChecksumFile exists
+	logs             []int64        // base offsets, ascending
+	indexes          map[int64]bool // whether the segment with that base offset has an offset index
+	snapshots        []int64        // ascending
+	retired          []int64        // base offsets of segments that were being deleted
+	copiedGapsBelow  int64          // the highest offset in the name of a .gaps file (gaps.go)
+	unflushed        []int64        // the offsets in the names of .unflushed files (unflushed.go)
+	hasTxnChecksums  bool           // TxnChecksumFile exists
+	hasSegmentRecord bool           // SegmentRecordFile exists
 }
 
 // listAndCleanDir lists the directory, and finishes the work that a shutdown or a crash has interrupted. It removes temporary files,
@@ -41,6 +41,8 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 			drop = append(drop, name)
 		case name == TxnChecksumFile:
 			c.hasTxnChecksums = true
+		case name == SegmentRecordFile:
+			c.hasSegmentRecord = true
 		case !ok:
 			c.copiedGapsBelow = max(c.copiedGapsBelow, gapsFileOffset(name))
 			if from, ok := offsetInName(name, unflushedSuffix); ok {
@@ -103,7 +105,7 @@ func (l *Log) listAndCleanDir() (dirContents, error) {
 // file.
 func (l *Log) swapIn(c *dirContents, base int64) error {
 	name := segment.FileName(base, segment.LogSuffix)
-	next, err := endOfFile(l.fs(), l.path(name+segment.SwapSuffix), base)
+	next, err := l.endOfSwapFile(base)
 	if err != nil {
 		return err
 	}
@@ -149,16 +151,20 @@ func (l *Log) remove(names ...string) error {
 	return nil
 }
 
-// endOfFile returns the offset after the last complete batch of a file, or base if the file has none.
-func endOfFile(fsys vfs.FS, name string, base int64) (int64, error) {
-	next := base
-	err := ScanFile(fsys, name, func(b segment.Batch, _ []byte) error {
-		next = b.LastOffset() + 1
-		return nil
-	})
-	var bad *BadBatch
-	if err != nil && !errors.As(err, &bad) {
+// endOfSwapFile returns the offset after the last good batch of the .swap file with a base offset, or that offset if it has none.
+func (l *Log) endOfSwapFile(base int64) (next int64, err error) {
+	seg := segment.New(l.handles, l.Dir(), base)
+	defer seg.Close()
+	seg.Log.Moved(seg.Log.Path() + segment.SwapSuffix)
+	info, err := l.fs().Stat(seg.Log.Path())
+	if err != nil {
 		return 0, err
 	}
-	return next, nil
+	seg.Open(info.Size(), info.ModTime(), info.ModTime())
+	next = base
+	err = batchScan{from: base, to: math.MaxInt64, onUnknown: skipUnknown}.each(seg, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		next = b.NextOffset()
+		return nil
+	})
+	return next, err
 }

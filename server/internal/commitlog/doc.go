@@ -19,6 +19,7 @@
 //   - The flushed offset is the offset below which the batches are durable. The durable floor is the offset up to which a log is known to
 //     have been fsynced.
 //   - Damage is the corruption or loss of records that were once durable (errors.go).
+//   - An unknown range is the offsets between two good batches that corrupt bytes separate.
 //   - A hole is a range of offsets that is missing between two segments.
 //   - To seal a segment is to write its indexes in their final form.
 //   - A scrub is a background read of the whole log that verifies its batches. A batchChain checks that the offsets and the leader epoch of
@@ -42,6 +43,7 @@
 //	00000000000000004711.unflushed       a gap between segments from offset 4711 on is from a power loss (unflushed.go)
 //	00000001800000000000.generation      only in a linked or promoted partition: which copy of its source this is (linked.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
+//	millrace-segments                    the closed segments of a compacted log (segment_record.go)
 //	millrace-txn-checksums               the checksums of the transaction indexes (txn_checksums.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
 //	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
@@ -60,13 +62,24 @@
 // a truncation. So the timestamps of a segment are read only through the functions of index_rebuild.go, which rebuild a corrupt index
 // and continue. A deletion or an answer needs timesOf or timesOfLocked, which also check that the time index is complete.
 //
+// # Bad batches
+//
+// A header influences a result only if its batch passes the CRC, and its offsets lie between those of its neighbours. segment.Batches
+// applies that rule, and batchScan (batches.go) wraps it. Only the answers that depend on an unknown range fail:
+//
+//   - A read ends before the range, and a read of it fails. So followers stop there. Compaction fails there too.
+//   - A search by timestamp fails if it would have to pass the range.
+//   - A rebuilt index omits the range. Retention then ages it by the modification time of its segment.
+//   - A replay that passes the range leaves the producer state unknown (unknown_producers.go).
+//
 // # After a crash
 //
 // Everything below the recovery point is trusted, with its indexes. Everything above is read batch by batch (recover.go). Recovery
 // checks the CRCs. Since the first 17 bytes of a batch lie outside of its CRC, it also checks that each batch continues the previous
 // one (batchChain in scrub.go): offsets are consecutive, also from segment to segment, lengths lead to the next batch, and epochs
 // agree with the epoch file, which is made durable together with the batches. A bad batch above the durable floor is a torn write,
-// and the log is truncated there. Below the durable floor it is damage: nothing is truncated, and the log does not open. Before the
+// and the log is truncated there. Below the durable floor it is damage, and nothing is truncated. The log then opens only if the batch is
+// also below the recovery point, since it must know its end and its epochs. Before the
 // owner truncates a log, it lowers the durable floor and the recovery point in the checkpoint.
 //
 // Both compaction and a crash can leave gaps between offsets; the topic's cleanup.policy decides which it was. A caller that opens a
@@ -77,7 +90,8 @@
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and
 // an index that contradicts its segment is rebuilt then (index_rebuild.go). What a killed process wrote and did not fsync is fsynced
 // before a new process relies on it. Producer state and transaction indexes are replayed from the newest snapshot that can be trusted
-// (replay.go). A transaction index that does not match its checksum is rebuilt before it is used (txn_checksums.go). A scrub
+// (replay.go). A transaction index that does not match its checksum is rebuilt before it is used, and one without a checksum is
+// checked then (txn_checksums.go, txn_rebuild.go). A scrub
 // compares the transaction indexes with the markers and rebuilds a wrong index (txn_audit.go).
 // Compaction does the same before it relies on them (clean_audit.go).
 //
@@ -103,6 +117,8 @@
 //
 // Log.viewMu guards what readers see, and is held for a few instructions. A reader takes only viewMu, and checks afterwards that the
 // files which it has read are still those of the log (consistent_read.go). It waits for mu while a truncation removes files.
+//
+// txnRebuilder.checkMu is taken before mu.
 //
 // Log.epochFileMu is held while the epoch file is written, and is taken before viewMu.
 package commitlog

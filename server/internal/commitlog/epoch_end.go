@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"fmt"
 	"io"
 	"math"
 
@@ -17,6 +18,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64, err e
 	if err != nil {
 		return -1, -1, err
 	}
+	layout := l.layout()
 	l.viewMu.Lock()
 	defer l.viewMu.Unlock()
 	foundEpoch, end = h.epochs.endOf(epoch, l.end.Load())
@@ -31,23 +33,27 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64, err e
 	}
 	segs := h.segs
 	l.viewMu.Unlock()
-	checked := l.checkEpochsAround(h, segs, boundary, loadedEnd)
+	err = l.handles.RetryOnFDLimit(func() error { return l.checkEpochsAround(h, segs, boundary, loadedEnd) })
+	changed := err != nil && l.changedSince(layout, 0)
 	l.viewMu.Lock()
+	if err != nil && !changed {
+		return -1, -1, ioError(fmt.Errorf("%s: compare the leader epochs with the batches: %w", l.tp, err))
+	}
 	if h.checkedEpochEnds == nil {
 		h.checkedEpochEnds = map[int64]bool{}
 	}
-	h.checkedEpochEnds[boundary] = checked
+	h.checkedEpochEnds[boundary] = err == nil
 	foundEpoch, end = h.epochs.endOf(epoch, l.end.Load())
 	return foundEpoch, end, nil
 }
 
 // checkEpochsAround compares the leader epochs of the batches before and at an offset with the epoch cache, which is corrected if the file
-// was wrong. It ignores the batches from the offset limit on, and reports whether it could read the others.
-func (l *Log) checkEpochsAround(h *hotState, segs []*segment.Segment, offset, limit int64) bool {
+// was wrong. It ignores the batches from the offset limit on, and corrupt ones, which do not disprove the file.
+func (l *Log) checkEpochsAround(h *hotState, segs []*segment.Segment, offset, limit int64) error {
 	chain := l.epochChain(h, segs)
 	from := max(offset-1, l.start.Load())
 	for _, seg := range segs[find(segs, from):] {
-		err := eachHeaderIn(seg, from, math.MaxInt64, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		err := batchScan{from: from, to: math.MaxInt64, offsetsOnly: true, onUnknown: skipUnknown}.each(seg, func(b *segment.Batch, _ func() ([]byte, error)) error {
 			if b.Magic == 2 && b.BaseOffset < limit {
 				chain.wrongEpoch(b) // a wrong batch is reported when it is read or scrubbed
 			}
@@ -56,9 +62,12 @@ func (l *Log) checkEpochsAround(h *hotState, segs []*segment.Segment, offset, li
 			}
 			return nil
 		})
+		if err == io.EOF {
+			return nil
+		}
 		if err != nil {
-			return err == io.EOF
+			return err
 		}
 	}
-	return true
+	return nil
 }

@@ -201,7 +201,7 @@ func compareEpochFileWithBatches(segs []*segment.Segment, file []EpochEntry, fro
 		if seg.Base >= to {
 			break
 		}
-		err := eachHeaderIn(seg, max(from, seg.Base), to, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		err := batchScan{from: from, to: to, offsetsOnly: true}.each(seg, func(b *segment.Batch, _ func() ([]byte, error)) error {
 			if b.Magic < 2 { // a legacy message has no leader epoch
 				return nil
 			}

@@ -32,8 +32,7 @@ type Damage struct {
 	Cause    error
 
 	endUnknown bool // the start of the next batch is not known, so To is a guess
-	// badBaseOffset says that the batch at Position may have a corrupt base offset. Reads are then refused by file position too.
-	badBaseOffset bool
+	missing    bool // a segment is missing, so no scan of the others meets the damage
 	// lostBytes is the number of bytes by which the log has shrunk. It is set only if nothing else distinguishes this gap from one
 	// that compaction has left (cold_changes.go).
 	lostBytes int64

@@ -375,7 +375,7 @@ func (l *Log) flushAll() error {
 }
 
 // snapshotEvery is how many bytes may be appended before a checkpoint writes a new producer snapshot, so that replay after a crash has
-// little to read.
+// little to read. That includes a log without producers, since a replay verifies every batch.
 const snapshotEvery = 16 << 20
 
 // PrepareCheckpoint makes the indexes, producer snapshots, epochs and the directory durable up to the flushed offset. It then
@@ -409,7 +409,7 @@ func (l *Log) checkpoint() error {
 		l.mu.Unlock()
 		return nil
 	}
-	if h.bytesSinceSnapshot >= snapshotEvery && h.producers.changed && h.producers.count() > 0 {
+	if h.bytesSinceSnapshot >= snapshotEvery {
 		if err := l.snapshotProducers(h, l.end.Load()); err != nil {
 			l.mu.Unlock()
 			return l.fail("write a producer snapshot", err)

@@ -1,13 +1,9 @@
 package commitlog
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
-	"slices"
 
-	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/logged"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -55,33 +51,40 @@ func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, t
 	return err == nil, nil
 }
 
-// rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is about a bad batch (segment.IsBadBatch), the
-// indexes are still usable, and cover the batches as far as their headers can be followed. The caller holds mu.
+// rebuildIndexes rebuilds the offset index and the time index of a segment. They cover the good batches, and the unknown
+// ranges between those are recorded as damage. The caller holds mu.
 func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) error {
 	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
-	var badCRC error
-	err := seg.BeginIndexRebuild()
-	if err == nil {
-		err = seg.WithOpenFiles(func() error {
-			err := seg.Reindex(l.Config().IndexIntervalBytes, checkBatch(seg, &badCRC))
-			if err != nil && !segment.IsBadBatch(err) {
-				return err
-			}
-			return cmp.Or(finishIndexRebuild(seg, seg == h.active()), err)
-		})
-	}
+	err := l.reindex(seg, h.segs)
 	if vfs.IsOutOfFiles(err) || IsDiskFullForBuffered(err) {
 		return err
 	}
 	h.noteUnsyncedIndexes(seg)
-	if err = cmp.Or(err, badCRC); err != nil {
+	if err != nil {
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
 		l.logger.Error("cannot rebuild the index of a segment; check the disk",
 			logged.IndexNotRebuilt, "partition", l.tp, "segment", seg.Base, "err", err)
 	}
 	return err
+}
+
+// reindex rebuilds the offset index and the time index of one of the log's segments.
+func (l *Log) reindex(seg *segment.Segment, segs []*segment.Segment) error {
+	if err := seg.BeginIndexRebuild(); err != nil {
+		return err
+	}
+	return seg.WithOpenFiles(func() error { // a lack of file descriptors must not stop the rebuild halfway
+		unknown, err := seg.Reindex(l.Config().IndexIntervalBytes)
+		for _, u := range unknown {
+			l.addDamage(l.damageOf(u), segs)
+		}
+		if err != nil {
+			return err
+		}
+		return finishIndexRebuild(seg, seg == segs[len(segs)-1])
+	})
 }
 
 // finishIndexRebuild writes rebuilt indexes, and renames the time index back from the temporary name that it has during a rebuild. On
@@ -95,34 +98,19 @@ func finishIndexRebuild(seg *segment.Segment, active bool) error {
 	return seg.CommitIndexRebuild()
 }
 
-// checkBatch returns the check for Segment.Reindex, which validates the batches of one segment in isolation. Offsets must not
-// decrease. The first wrong CRC is stored in badCRC and does not end the scan, because retention must know the timestamps of the
-// later batches.
-func checkBatch(seg *segment.Segment, badCRC *error) func(b *segment.Batch, bytes func() ([]byte, error)) error {
-	next := seg.Base
-	return func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		if b.BaseOffset < next {
-			return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, next)}
-		}
-		next = b.LastOffset() + 1
-		raw, err := bytes()
-		if err == nil && *badCRC == nil {
-			*badCRC = segment.CheckCRC(raw)
-		}
-		return err
-	}
-}
-
 // segmentTimes has the greatest timestamp of a segment in two forms. max has it with its offset, and is -1 if the records have no
 // timestamps. largest is what retention uses: the same timestamp, or else the time of the last write.
 type segmentTimes struct {
 	max     segment.TimeEntry
 	largest int64
+	// incomplete says that max and the time index lack the timestamps of an unknown range.
+	incomplete bool
 }
 
 func readTimes(seg *segment.Segment) (times segmentTimes, err error) {
 	if times.max, err = seg.MaxTime(); err == nil {
 		times.largest, err = seg.LargestTimestamp()
+		times.incomplete = seg.TimesIncomplete()
 	}
 	return times, err
 }
@@ -171,7 +159,7 @@ func (l *Log) indexedTimesLocked(h *hotState, seg *segment.Segment) (segmentTime
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
 	}
-	if err := l.rebuildIndexes(h, seg, err); err != nil && !segment.IsBadBatch(err) { // a reader or the scrubber reports a bad batch
+	if err := l.rebuildIndexes(h, seg, err); err != nil {
 		return times, err
 	}
 	return readTimes(seg)
@@ -188,32 +176,4 @@ func (l *Log) withRepairLock(repair func(*hotState) error) error {
 		}
 		return repair(h)
 	})
-}
-
-// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries are implausible, are out of order, or do not match
-// their checksum. The caller holds mu.
-func (l *Log) rebuildCorruptTxnIndex(h *hotState, seg *segment.Segment) error {
-	_, err := seg.Txns.ValidatedEntries()
-	if !errors.Is(err, segment.ErrIndexCorrupt) {
-		return err
-	}
-	err = l.rebuildTxnIndex(h, seg, l.end.Load(), err)
-	l.viewMu.Lock()
-	l.txnIndexRebuilds++
-	l.viewMu.Unlock()
-	return err
-}
-
-// rebuildTxnIndex rebuilds the transaction index of a segment from its batches below an offset. cause says what is wrong with it. An
-// index whose checksum was merely outdated earns no warning. The caller holds mu.
-func (l *Log) rebuildTxnIndex(h *hotState, seg *segment.Segment, below int64, cause error) error {
-	before, _ := seg.Txns.All()
-	before = slices.DeleteFunc(before, func(t AbortedTxn) bool { return t.LastOffset >= below })
-	err := l.rebuildTxns(h, []*segment.Segment{seg}, below)
-	if after, _ := seg.Txns.All(); err != nil || !errors.Is(cause, segment.ErrTxnChecksum) || !slices.Equal(before, after) {
-		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
-		// copy.
-		l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
-	}
-	return err
 }

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -159,12 +158,6 @@ func TestEveryUseOfATimestampRebuildsACorruptIndex(t *testing.T) {
 	for corruption, corrupt := range map[string]func(t *testing.T, c *closedLog, i int){
 		"the last time entry":   timeEntry,
 		"the last offset entry": func(t *testing.T, c *closedLog, i int) { c.flipLast(t, fileOf(i, segment.IndexSuffix), 3) },
-		"a time entry and an earlier batch": func(t *testing.T, c *closedLog, i int) {
-			timeEntry(t, c, i)
-			if i != 8 { // the searches read the batches of that segment
-				flip(t, c.disk, fileOf(i, segment.LogSuffix), 8*(record.HeaderLen+8))
-			}
-		},
 	} {
 		for name, use := range usesOfTimestamps {
 			t.Run(corruption+"/"+name, func(t *testing.T) {
@@ -231,7 +224,8 @@ func TestNoReaderSeesTheTimestampOfAPartlyRebuiltIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	var readers sync.WaitGroup
-	err = segs[0].Reindex(1, func(*segment.Batch, func() ([]byte, error)) error {
+	must(t, segs[0].BeginIndexRebuild())
+	c.fail.Add(&vfs.Rule{Ops: vfs.OpRead, Path: fileOf(1, segment.LogSuffix), Hook: func(vfs.Op, string) {
 		done := make(chan struct{})
 		readers.Go(func() {
 			defer close(done)
@@ -243,8 +237,8 @@ func TestNoReaderSeesTheTimestampOfAPartlyRebuiltIndex(t *testing.T) {
 		case <-done:
 		case <-time.After(5 * time.Millisecond):
 		}
-		return nil
-	})
+	}})
+	_, err = segs[0].Reindex(1)
 	readers.Wait()
 	if err != nil {
 		t.Fatal(err)

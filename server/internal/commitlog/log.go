@@ -206,9 +206,15 @@ type hotState struct {
 	unresolvedGap      *unresolvedGap  // a gap that Open has found, and that ResolveGap must classify
 	holes              []error         // the gaps between segments that Open has found (RefuseReadsOfHoles)
 
-	// hasTxnChecksums says that TxnChecksumFile exists. Without it: 1. the last aborted transactions are truncated or compacted away,
-	// 2. the file is not written again, 3. every load rebuilds an index. It is guarded by Log.mu.
-	hasTxnChecksums bool
+	// hasTxnChecksums says that TxnChecksumFile exists, or is to be written because the log has transactions. Without it: 1. the last
+	// aborted transactions are truncated or compacted away, 2. the file is not written again, 3. every load rebuilds an index. It is
+	// guarded by Log.mu.
+	hasTxnChecksums  bool
+	txnRebuilder     txnRebuilder
+	unknownProducers unknownProducers
+	// recoveredEpochs has the leader epochs that recovery has met above the recovery point, until loadEpochs adds them. Those batches would
+	// otherwise be read once more.
+	recoveredEpochs epochChanges
 	// lostIndexes has the segments whose offset index was missing when the log was opened. Their transaction index may be lost too,
 	// so they stay listed until recoverTxnIndexes has rebuilt it.
 	lostIndexes []*segment.Segment
@@ -444,7 +450,13 @@ func (l *Log) Err() error {
 // FirstUnstable returns the first offset of the oldest open transaction, but at least the log start offset. ok is false if no
 // transaction is open.
 func (l *Log) FirstUnstable() (offset int64, ok bool, err error) {
-	if _, err := l.ensureLoadedWithRetry(); err != nil {
+	h, err := l.ensureLoadedWithRetry()
+	if err == nil {
+		l.viewMu.Lock()
+		err = h.unknownProducers.from(l.start.Load()).err()
+		l.viewMu.Unlock()
+	}
+	if err != nil {
 		return 0, false, err
 	}
 	offset = l.firstOpenTxn.Load()
@@ -480,8 +492,13 @@ func (l *Log) lastStable(highWatermark int64, load func() (*hotState, error)) (i
 	for i := range h.completedTxns {
 		stable = min(stable, h.completedTxns[i].first)
 	}
+	if unknown := h.unknownProducers.from(l.start.Load()); unknown != nil && stable > unknown.stableBelow {
+		stable, err = unknown.stableBelow, unknown.err()
+	} else if unknown != nil && stable < highWatermark { // the range may have the marker of the open transaction
+		err = unknown.err()
+	}
 	l.viewMu.Unlock()
-	return max(stable, min(l.start.Load(), highWatermark)), nil
+	return max(stable, min(l.start.Load(), highWatermark)), err
 }
 
 // forgetCompletedTxns drops the transactions whose marker lies below the high watermark. The caller holds Log.viewMu.
@@ -647,7 +664,7 @@ func (l *Log) roll(h *hotState, now time.Time) error {
 	l.viewMu.Unlock()
 	h.noteUnsyncedIndexes(old)
 	l.segments.Store(int32(len(h.segs)))
-	return nil
+	return l.saveSegmentRecord(h)
 }
 
 // undoRoll removes the file of a new segment whose creation has failed. If the file stayed while the old segment took more batches,

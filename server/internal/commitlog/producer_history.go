@@ -202,11 +202,11 @@ func loadEarlierBatches(h *hotState, offset, window int64) error {
 
 // lastBatches searches the log for the last batches of some producers, which must be in memory. All searches begin at the offset in
 // the parameter from. The parameter before maps each producer id to the offset at which its search ends. The result has at most
-// keptBatches data batches for each producer, all of its current epoch. Of data batches only the headers are read.
+// keptBatches data batches for each producer, all of its current epoch.
 func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
 	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		h.historySearchCost.bytes += min(int64(b.Length), segment.HeaderWindow)
+		h.historySearchCost.bytes += int64(b.Length)
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
 			if err == nil && record.Batch(raw).IsOpened() { // earlier batches are of another cluster's producers with the same ids
@@ -225,7 +225,7 @@ func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]b
 		to = max(to, offset)
 	}
 	for i := find(h.segs, from); i < len(h.segs) && h.segs[i].Base < to; i++ {
-		if err := eachHeaderIn(h.segs[i], max(from, h.segs[i].Base), to, note); err != nil {
+		if err := (batchScan{from: from, to: to}).each(h.segs[i], note); err != nil {
 			return nil, err
 		}
 	}

@@ -32,7 +32,7 @@ func (l *Log) snapshotPath(offset int64) string {
 // snapshotProducers writes the current producer state as the snapshot for offset. If producers have spilled, it only begins a
 // pendingSnapshot. The caller holds mu.
 func (l *Log) snapshotProducers(h *hotState, offset int64) error {
-	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
+	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset || h.unknownProducers.from(l.start.Load()) != nil {
 		return nil
 	}
 	if h.pendingSnapshot != nil && h.pendingSnapshot.offset == h.interimSnapshot { // the new snapshot replaces it, so do not finish it

@@ -1,10 +1,10 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
@@ -89,11 +89,19 @@ func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 		s.Release()
 		aborted = nil
 		s, err = l.read(offset, maxBytes, limit, minOne)
+		if err == nil && s.Range == nil && !s.HitMaxBytes && l.Damaged() { // only a gap may lie between the offset and the damage
+			err = l.damageBelow(offset, limit)
+		}
 		if s.Range != nil && isolation == kafka.ReadCommitted {
-			aborted, err = l.abortedTxns(offset, s.NextOffset)
+			// Batches that no read has verified were appended since the log was loaded, and so were their index entries.
+			aborted, err = l.abortedTxns(offset, s.NextOffset, s.Range.(*fileRange).seg.Txns.SawTransactional())
 		}
 		return err
 	})
+	if d, ok := errors.AsType[*unknownRangeError](err); ok {
+		s.Release()
+		return Slice{NextOffset: offset}, nil, d.readError(offset)
+	}
 	if err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange || errors.As(err, new(damagedReadError)) {
 		return s, aborted, err
 	}
@@ -131,7 +139,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 
 	// Find the segment and the position at which the slice begins.
 	i := find(segs, offset)
-	position := int64(-1)
+	position, first := int64(-1), offset // first is the offset at which the batch at position is expected
 	if known && from.seg == segs[i] {
 		position = from.position
 		if position >= from.seg.Size() && i+1 < len(segs) {
@@ -142,12 +150,12 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		if i == len(segs) {
 			return s, nil // compaction has removed everything from offset to the log's end
 		}
-		b, ok, err := segs[i].Find(offset, segs[i].Size())
+		b, ok, err := segs[i].Find(offset)
 		if err != nil {
 			return s, err
 		}
 		if ok {
-			position = b.Position
+			position, first = b.Position, b.BaseOffset
 			break
 		}
 	}
@@ -155,61 +163,32 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	s.MoreSegments = i+1 < len(segs) && segs[i+1].Base < limit
 
 	// Find the position at which the slice ends.
-	size := seg.Size()
-	stop, next := int64(-1), limit
-	switch d := l.badBaseOffsetIn(seg, position, size); {
-	case d != nil && d.Position == position:
-		return s, d.readError(offset)
-	case d != nil:
-		size = d.Position
+	r := segmentRead{seg: seg, offset: offset, first: first, limit: limit, position: position, size: seg.Size(), maxBytes: int64(maxBytes), minOne: minOne, stop: -1}
+	switch {
 	case i+1 < len(segs) && segs[i+1].Base <= limit:
-		stop, next = size, segs[i+1].Base
+		r.stop, r.next = r.size, segs[i+1].Base
 	case limitKnown && upTo.seg == seg:
-		stop = upTo.position
+		r.stop, r.next = upTo.position, limit
 	}
-	unread := stop >= 0 && stop-position <= int64(maxBytes) // the end is known without reading a header
-	if !unread {
-		stopAt := int64(math.MaxInt64)
-		if int64(maxBytes) < stopAt-position {
-			stopAt = position + int64(maxBytes)
-		}
-		var first segment.Batch
-		if stop, next, first, err = seg.FindReadEnd(position, stopAt, size, limit); err != nil {
-			return s, err
-		}
-		if next < 0 { // the first batch is larger than maxBytes, or reaches limit
-			shown := first.Length > 0 && first.LastOffset() < limit
-			if !minOne || !shown {
-				s.HitMaxBytes = shown
-				return s, nil
-			}
-			stop, next = first.End(), first.LastOffset()+1
-		}
-		s.HitMaxBytes = next < limit && stop < size
-	}
-	if stop <= position {
+	if position >= r.size || 0 <= r.stop && r.stop <= position {
 		return s, nil
 	}
 	f, err := seg.Log.View()
 	if err != nil {
 		return s, err
 	}
-	unverified := seg.HasUnverifiedBytes(position, stop, l.uptime()) || l.verifyAt.Load() == offset+1
-	if !unverified && unread && i+1 < len(segs) {
-		if unverified, err = hasBadHeader(f, position, stop); err != nil {
-			f.Release()
-			return s, err
-		}
+	found, trusted := readEnd{}, false
+	if l.verifyAt.Load() != offset+1 && !l.Damaged() {
+		found, trusted, err = r.trustedEnd(i+1 < len(segs), l.uptime())
 	}
-	if unverified {
-		good, goodNext, err := l.verifyBatches(h, seg, f, position, stop, offset, truncations, segs)
-		if err != nil {
-			f.Release()
-			return Slice{NextOffset: offset}, err
-		}
-		if good < stop {
-			stop, next, s.HitMaxBytes = good, goodNext, true
-		}
+	if err == nil && !trusted {
+		found, err = r.verifiedEnd(f, l.newReadVerifier(h, segs), l.uptime())
+	}
+	position, s.HitMaxBytes = r.position, found.hitMaxBytes
+	stop, next := found.position, found.next
+	if err != nil || stop <= position {
+		f.Release()
+		return s, err
 	}
 	l.viewMu.Lock()
 	if l.truncationGeneration == generation && l.hot == h {
@@ -219,19 +198,6 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	s.Range = &fileRange{log: l, seg: seg, truncations: truncations, file: f, position: position, length: int(stop - position)}
 	s.NextOffset = next
 	return s, nil
-}
-
-// hasBadHeader reports whether the first batch between two positions has a malformed header. A consumer that received such a batch
-// could not name its offset. Only reads of closed segments check this, so that reading the end of a log needs no system call besides
-// sending it.
-func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
-	sc := segment.NewScanner(f, position, stop, segment.HeaderWindow)
-	defer sc.Close()
-	_, err := sc.Next()
-	if segment.IsBadBatch(err) {
-		return true, nil
-	}
-	return false, err
 }
 
 // errTruncated says that the log was truncated during a read.
@@ -299,19 +265,41 @@ func (r *fileRange) Release() {
 // Read, so use ReadIsolated to get batches together with their aborted transactions.
 func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
 	err = l.readConsistently(from, func() (err error) {
-		all, err = l.abortedTxns(from, to)
+		all, err = l.abortedTxns(from, to, true)
 		return err
 	})
 	return all, err
 }
 
-func (l *Log) abortedTxns(from, to int64) ([]AbortedTxn, error) {
-	segs, err := l.segmentsFrom(from)
+// abortedTxns collects the entries of the transaction indexes. With check, it first verifies those that have no checksum.
+func (l *Log) abortedTxns(from, to int64, check bool) ([]AbortedTxn, error) {
+	h, err := l.ensureLoaded()
 	if err != nil {
 		return nil, err
 	}
+	l.viewMu.Lock()
+	segs, unknown := h.segs[find(h.segs, from):], h.unknownProducers.from(l.start.Load())
+	l.viewMu.Unlock()
+	if unknown != nil && to > unknown.stableBelow {
+		return nil, unknown.err()
+	}
 	var all []AbortedTxn
-	for _, seg := range segs {
+	for i, seg := range segs {
+		if lost := l.missingIn(to, seg.Base); check && i > 0 && lost != nil { // the markers in it are lost with their index
+			if open, err := h.txnRebuilder.openAtEnd(l, h, segs[i-1]); err != nil || open.begunBelow(to) {
+				return nil, ioError(cmp.Or(err, lost))
+			}
+			break
+		}
+		if check && seg.Txns.Unchecked() {
+			needed, err := h.txnRebuilder.check(l, h, seg, to)
+			if err != nil {
+				return nil, ioError(fmt.Errorf("aborted transactions of %s: %w", l.tp, err))
+			}
+			if !needed {
+				break
+			}
+		}
 		var done bool
 		all, done, err = seg.Txns.Collect(all, from, to)
 		if errors.Is(err, segment.ErrIndexCorrupt) {

@@ -1,11 +1,13 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"syscall"
+	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -20,69 +22,119 @@ import (
 // it for a follower that makes no progress. It replaces the offset of an earlier call.
 func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
 
-// verifyBatches verifies the batches between the file positions position and stop of a segment, for a read at offset. It returns the
-// position at which the good batches end, and the offset after them. If the first batch is bad, it returns the error of a read at a
-// damaged offset. Reads of bad batches are refused from then on, and Log.Damaged reports true.
-func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, truncations uint32,
-	segs []*segment.Segment) (good, next int64, err error) {
-	p := readVerifier{gapsAllowed: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}
-	p.compacted = max(l.compactedBelow.Load(), l.copiedGapsBelow.Load())
-	if i := find(segs, seg.Base); i+1 < len(segs) {
-		p.limit = segs[i+1].Base
-	}
-	sc := segment.NewScanner(f, position, stop, segment.BatchWindow)
-	defer sc.Close()
-	for {
-		at := sc.Position()
-		b, err := sc.Next()
-		if err == io.EOF {
-			seg.MarkChecked(position, stop, l.uptime())
-			return stop, p.next, nil
-		}
-		headerParsed := err == nil
-		if headerParsed {
-			err = p.check(sc, &b)
-		}
-		if err == nil {
-			continue
-		}
-		if l.removalsInProgress.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.containsSegment(seg) { // the bytes may be from before and after a change
-			return 0, 0, errTruncated
-		}
-		if !segment.IsBadBatch(err) && !errors.Is(err, syscall.EIO) {
-			return 0, 0, err
-		}
-		d := Damage{Partition: l.tp, From: p.next, To: -1, File: seg.Log.Path(), Position: at, Cause: err}
-		if p.wrongEpoch {
-			d.To = b.LastOffset() + 1
-		} else if b, more := sc.Next(); headerParsed && errors.Is(err, record.ErrCRC) && more == nil && b.BaseOffset > p.next && b.BaseOffset <= p.limit {
-			d.To = b.BaseOffset
-		} else if entry, _, ok := nextIndexedBatch(f, seg, at); ok {
-			// Refuse everything up to the offset of the index entry. A read below that offset would begin at an earlier entry and
-			// scan over the bad batch, whose wrong offset may be mistaken for that of another batch.
-			d.To = entry.Offset
-		}
-		l.addDamage(&d, segs)
-		if p.begun {
-			return at, p.next, nil
-		}
-		if _, refused := l.readableLimit(offset, math.MaxInt64); refused != nil {
-			return 0, 0, refused
-		}
-		return 0, 0, ioError(err) // the bad batch lies before the log's start, so no read is refused because of it
-	}
+// segmentRead is the part of a read that finds where its batches end, in the segment in which they begin.
+type segmentRead struct {
+	seg           *segment.Segment
+	offset, limit int64 // as requested
+	// position is where the first batch begins, and first the offset at which it is expected.
+	position, first int64
+	size, maxBytes  int64
+	minOne          bool
+	// stop is the position after the last batch below limit, and next the offset there. stop is -1 if that is not known.
+	stop, next int64
 }
 
-// readVerifier has the conditions that the next batch of a read must meet.
-type readVerifier struct {
-	gapsAllowed bool       // the topic is compacted, so gaps between offsets are allowed
-	compacted   int64      // gaps below this offset are allowed under any policy
-	next        int64      // the next expected offset; the first batch may begin below it
-	begun       bool       // at least one batch has passed
-	limit       int64      // every batch must end before this offset
-	chain       batchChain // checks the leader epochs
-	wrongEpoch  bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
+// readEnd is where a read ends. The zero value is that of a read without batches.
+type readEnd struct {
+	position, next int64
+	hitMaxBytes    bool
 }
+
+func (r *segmentRead) maxPosition() int64 { return r.position + min(r.maxBytes, r.size-r.position) }
+
+// trustedEnd finds the end of a read without verifying batches. ok is false unless all bytes on which the result rests were written or
+// verified a moment ago.
+func (r *segmentRead) trustedEnd(closed bool, now time.Duration) (end readEnd, ok bool, err error) {
+	if r.seg.HasUnverifiedBytes(r.position, r.position+1, now) {
+		return end, false, nil
+	}
+	// A consumer that received a malformed header could not name its offset. Only reads of closed segments look for one, so that reading
+	// the end of a log needs no system call besides sending it.
+	known := r.stop >= 0 && r.stop <= r.maxPosition()
+	if known && !closed {
+		return readEnd{position: r.stop, next: r.next}, !r.seg.HasUnverifiedBytes(r.position, r.stop, now), nil
+	}
+	maxPosition := r.maxPosition()
+	if known {
+		maxPosition = r.position // only the first header is read
+	}
+	stop, next, first, err := r.seg.FindReadEnd(r.position, maxPosition, r.size, r.limit)
+	switch {
+	case segment.IsBadBatch(err), errors.Is(err, segment.ErrIndexCorrupt):
+		return end, false, nil
+	case err != nil:
+		return end, false, err
+	case known:
+		stop, next = r.stop, r.next
+	case next < 0: // the first batch is larger than maxBytes, or reaches limit
+		if shown := first.Length > 0 && first.LastOffset() < r.limit; !r.minOne || !shown {
+			return readEnd{hitMaxBytes: shown}, true, nil
+		}
+		stop, next = first.End(), first.NextOffset()
+	}
+	return readEnd{stop, next, !known && next < r.limit && stop < r.size}, !r.seg.HasUnverifiedBytes(r.position, stop, now), nil
+}
+
+// verifiedEnd finds the end of a read by verifying its batches. The read ends before a bad batch. If that is the first, the error is a
+// *segment.UnknownRange.
+func (r *segmentRead) verifiedEnd(f io.ReaderAt, v *readVerifier, now time.Duration) (end readEnd, err error) {
+	maxPosition := r.maxPosition()
+	if r.stop >= 0 {
+		maxPosition = min(maxPosition, r.stop)
+	}
+	batches, err := r.seg.Batches(f, segment.Walk{From: r.first, Position: r.position, MaxPosition: max(maxPosition, 1), MinOne: r.minOne, BadSectors: true})
+	if err != nil {
+		return end, err
+	}
+	defer batches.Close()
+	transactional := false
+	for next := r.offset; next < r.limit; next = end.next {
+		b, err := batches.Next()
+		if err == nil && b.LastOffset() < r.limit {
+			err = v.check(r.seg, b, next)
+		}
+		if err == nil && b.LastOffset() < r.limit {
+			end.position, end.next, transactional = b.End(), b.NextOffset(), transactional || b.Transactional()
+			continue
+		}
+		u, unknown := errors.AsType[*segment.UnknownRange](err)
+		if unknown && end.position == 0 && !u.Overlaps(next, segment.UnknownEnd) { // stray bytes that can hold no record
+			r.position, end.next = u.End, next
+			continue
+		}
+		if err != nil && err != io.EOF && (!unknown || end.position == 0) {
+			return readEnd{}, err
+		}
+		end.hitMaxBytes = err != nil && max(end.position, r.position) < r.size && end.position != r.stop
+		break
+	}
+	if end.position == r.stop && end.next < r.next && v.allowsGapAt(end.next) {
+		end.next = r.next
+	}
+	if transactional { // before other reads can skip these batches
+		r.seg.Txns.NoteTransactional()
+	}
+	if end.position > r.position {
+		r.seg.MarkChecked(r.position, end.position, now)
+	}
+	return end, nil
+}
+
+// readVerifier checks what segment.Batches cannot know: where the log may have gaps, and which leader epochs its batches have.
+type readVerifier struct {
+	gapsBelow int64 // gaps that begin below this offset are allowed
+	chain     batchChain
+}
+
+func (l *Log) newReadVerifier(h *hotState, segs []*segment.Segment) *readVerifier {
+	v := &readVerifier{gapsBelow: max(l.compactedBelow.Load(), l.copiedGapsBelow.Load()), chain: l.epochChain(h, segs)}
+	if l.Config().Compact {
+		v.gapsBelow = math.MaxInt64
+	}
+	return v
+}
+
+func (v *readVerifier) allowsGapAt(offset int64) bool { return offset < v.gapsBelow }
 
 // epochChain returns a batchChain that only compares the leader epochs of batches with the log's epoch cache. The batches may lie
 // anywhere in the log.
@@ -94,42 +146,69 @@ func (l *Log) epochChain(h *hotState, segs []*segment.Segment) batchChain {
 	return batchChain{epoch: record.NoLeaderEpoch, epochs: known, epochsValidBelow: math.MaxInt64, resolveEpochMismatch: l.epochMismatchResolver(h, generation, segs, known, start, flushed)}
 }
 
-// check checks one batch. The base offset and the leader epoch lie outside of its CRC, so they are compared with the neighbouring
-// batches and with the epoch file.
-func (p *readVerifier) check(sc *segment.Scanner, b *segment.Batch) error {
-	bytes, err := sc.Bytes()
-	if err != nil {
-		return err
+// check checks a good batch that should have the offset next. The error is a *segment.UnknownRange.
+func (v *readVerifier) check(seg *segment.Segment, b *segment.Batch, next int64) error {
+	if b.Magic < 2 {
+		return nil
 	}
-	if err := segment.CheckCRC(bytes); err != nil {
-		return err
+	from, to, problem := b.BaseOffset, b.NextOffset(), ""
+	if b.BaseOffset > next && !v.allowsGapAt(next) {
+		from, to, problem = next, b.BaseOffset, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, next)
+	} else if problem = v.chain.wrongEpoch(b); problem == "" {
+		return nil
 	}
-	missing := b.BaseOffset > p.next && b.Magic == 2 && !p.gapsAllowed && p.next >= p.compacted
-	if missing || p.begun && b.BaseOffset < p.next || b.LastOffset() < p.next || b.LastOffset() >= p.limit {
-		return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, p.next)}
-	}
-	if b.Magic == 2 {
-		if problem := p.chain.wrongEpoch(b); problem != "" {
-			p.wrongEpoch = true
-			return &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
-		}
-	}
-	p.begun, p.next = true, b.LastOffset()+1
-	return nil
+	cause := &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
+	return &segment.UnknownRange{From: from, To: to, File: seg.Log.Path(), Position: b.Position, End: b.End(), Cause: cause}
 }
 
-// addDamage adds d to the known damage, so that reads of its offsets fail, and logs it.
-func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
-	all := []error{d}
-	if known := l.damages.Load(); known != nil {
-		for i := range *known {
-			all = append(all, &(*known)[i])
-		}
+// unknownRangeError is the error of a read or a search whose result depends on an unknown range.
+type unknownRangeError struct{ *Damage }
+
+func (e *unknownRangeError) Unwrap() error { return e.Damage }
+
+// reportUnknown records the damage if err is about an unknown range, and then returns an *unknownRangeError. The caller must have made
+// sure that the log has not changed during the read.
+func (l *Log) reportUnknown(err error) error {
+	u, ok := errors.AsType[*segment.UnknownRange](err)
+	if !ok {
+		return err
 	}
-	l.setDamage(all, segs)
+	d := l.damageOf(u)
+	l.addDamage(d, nil) // the segments of a loaded log know their ends
+	return &unknownRangeError{d}
+}
+
+// addDamage adds d to the known damage, so that reads of its offsets fail, and logs it. It ignores deleted records.
+func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
+	if 0 <= d.To && d.To <= max(d.From, l.start.Load()) || !l.mergeDamage([]error{d}, segs) {
+		return
+	}
 	// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a copy.
 	l.logger.Error("a log segment is corrupt: fetches of the affected offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
 		"is served. Check the disk, and run `millrace doctor`", logged.HasOwnFinding, "partition", l.tp, "err", d)
+}
+
+// mergeDamage adds the *Damage errors in found to the known damage, and reports whether any of them is new.
+func (l *Log) mergeDamage(found []error, segs []*segment.Segment) (added bool) {
+	for {
+		known, all := l.damages.Load(), []Damage(nil)
+		if known != nil {
+			all = slices.Clone(*known)
+		}
+		n := len(all)
+		for _, d := range boundDamage(found, segs) {
+			if !slices.ContainsFunc(all, func(k Damage) bool { return k.From <= d.From && d.To <= k.To && k.lostBytes >= d.lostBytes }) {
+				all = append(all, d)
+			}
+		}
+		if len(all) == n {
+			return false
+		}
+		slices.SortStableFunc(all, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
+		if l.damages.CompareAndSwap(known, &all) {
+			return true
+		}
+	}
 }
 
 // Damaged reports whether a part of the log is known to be corrupt or missing, so that reads of it are refused.

@@ -18,7 +18,8 @@ import (
 // This file loads a log from its files: at startup (open), and when a cold log, whose state is not in memory, is used again
 // (loadCold). After an unclean shutdown it validates every batch above the recovery point. The durable floor, the offset up to which
 // the log is known to have been fsynced, decides what a bad batch means. Above it, the batch is a write that the crash has torn, and
-// the log is truncated there. Below it, the batch is damage, and nothing is truncated.
+// the log is truncated there. Below it, the batch is damage, and nothing is truncated. A bad batch below the recovery point does not keep
+// the log from loading.
 
 // recoveryScope says which parts of a log can be trusted when it is loaded from its files.
 type recoveryScope struct {
@@ -89,6 +90,11 @@ func (l *Log) open(o *Options, now time.Time) error {
 		l.recoveryPoint.Store(min(end, s.recoveryPoint))
 		h.newDirUnsynced = s.recoveryPoint <= h.segs[0].Base // no checkpoint has made the directory itself durable, as far as is known
 	}
+	lost, err := l.lostSegments(h, &dir)
+	if err != nil {
+		return err
+	}
+	l.refuseReadsOfHoles(h, lost)
 	if err := l.loadEpochs(h, epochFile, s.clean); err != nil {
 		return err
 	}
@@ -196,7 +202,7 @@ func (l *Log) loadCold() (*hotState, error) {
 	}
 	l.end.Store(end)
 	if err == nil && end > 0 {
-		err = l.detectHoles(h)
+		err = l.detectHoles(h, &dir)
 	}
 	if err == nil {
 		err = l.loadEpochs(h, epochFile, true)
@@ -219,29 +225,36 @@ func (l *Log) loadCold() (*hotState, error) {
 
 // detectHoles searches a cold log for missing offsets if its segments have changed since it was last in use. Reads of those offsets
 // are refused, and the rest of the log is served. The caller holds mu.
-func (l *Log) detectHoles(h *hotState) error {
+func (l *Log) detectHoles(h *hotState, dir *dirContents) error {
 	if l.segmentsMatchSummary(h.segs) && h.missingEnd == nil {
 		return nil
 	}
 	size := sizeOf(h.segs)
-	var found []error
+	found, err := l.lostSegments(h, dir)
+	if err != nil {
+		return err
+	}
+	unexplained := l.Size() - size // the bytes that the log has lost besides the recorded segments
+	for _, lost := range found {
+		unexplained -= lost.(*Damage).lostBytes
+	}
 	if hole := l.missingBeforeSegment(l.start.Load(), h.segs[0]); hole != nil {
 		found = append(found, hole)
 	}
 	compacted := l.Config().Compact
 	for i, seg := range h.segs[1:] {
-		next, err := l.segmentEndOffset(h.segs[i])
+		next, err := h.segs[i].EndOffset()
 		var d *Damage
-		switch {
-		case errors.As(err, &d):
-			found = append(found, err)
+		switch u, unknown := errors.AsType[*segment.UnknownRange](err); {
+		case unknown:
+			found = append(found, l.damageOf(u))
 		case err != nil:
 			return err
 		case !compacted && next >= l.compactedBelow.Load():
 			if hole := l.missingBeforeSegment(max(next, l.start.Load()), seg); hole != nil {
 				found = append(found, hole)
 			}
-		case size < l.Size():
+		case unexplained > 0:
 			if errors.As(l.missingBeforeSegment(max(next, l.start.Load()), seg), &d) {
 				d.lostBytes = l.Size() - size
 				found = append(found, d)
@@ -255,24 +268,26 @@ func (l *Log) detectHoles(h *hotState) error {
 	return nil
 }
 
-// RefuseReadsOfHoles makes reads fail for the offsets that were missing between segments when the log was opened, and reports whether there
-// are any. The caller must have set the topic's real configuration, because in a compacted topic such gaps are normal.
+// RefuseReadsOfHoles makes reads fail for the offsets that were missing between segments when the log was opened, and reports whether
+// opening it has found any damage. The caller must have set the topic's real configuration, because in a compacted topic such gaps are
+// normal.
 func (l *Log) RefuseReadsOfHoles() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.hot
-	if h == nil || len(h.holes) == 0 || l.Config().Compact {
+	if h == nil {
 		return false
 	}
-	l.refuseReadsOfHoles(h, h.holes)
-	h.holes = nil
-	return true
+	if !l.Config().Compact {
+		l.refuseReadsOfHoles(h, h.holes)
+		h.holes = nil
+	}
+	return l.Damaged()
 }
 
 // refuseReadsOfHoles makes reads of the missing offsets in found fail, and logs an error. The caller holds mu.
 func (l *Log) refuseReadsOfHoles(h *hotState, found []error) {
-	if len(found) > 0 {
-		l.setDamage(found, h.segs)
+	if l.mergeDamage(found, h.segs) {
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
 		l.logger.Error("log segments are missing: fetches of their offsets fail with CORRUPT_MESSAGE, and the rest of the partition is "+
@@ -286,7 +301,7 @@ func (l *Log) missingBeforeSegment(next int64, seg *segment.Segment) error {
 	if seg.Base <= next {
 		return nil
 	}
-	return &Damage{Partition: l.tp, From: next, To: seg.Base, File: seg.Log.Path(), Cause: fmt.Errorf("the log continues at offset %d; expected offset %d", seg.Base, next)}
+	return &Damage{Partition: l.tp, From: next, To: seg.Base, File: seg.Log.Path(), missing: true, Cause: fmt.Errorf("the log continues at offset %d; expected offset %d", seg.Base, next)}
 }
 
 // publish makes h, the state that was loaded from the files, visible to readers and writers. The log is hot from then on.
@@ -337,6 +352,7 @@ func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progr
 		err = sc.run()
 	}
 	if err == nil {
+		sc.segs[len(sc.segs)-1].SetEnd(sc.end)
 		err = sc.finish()
 	}
 	if err != nil {
@@ -390,6 +406,14 @@ func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 			return ioError(err)
 		}
 		seg.Open(info.Size(), info.ModTime(), now)
+		switch {
+		case i+1 < len(bases):
+			seg.SetEnd(bases[i+1])
+		case sc.cold:
+			seg.SetDurableEnd(l.end.Load())
+		default:
+			seg.SetDurableEnd(sc.recoveryPoint)
+		}
 		sc.segs = append(sc.segs, seg)
 		// A segment that ends exactly at the recovery point is validated too, because it may have been sealed after the checkpoint.
 		if !sc.clean && (i == len(bases)-1 || bases[i+1] >= sc.recoveryPoint) {
@@ -442,7 +466,7 @@ func (sc *recoveryScan) run() error {
 		if !sc.indexes[seg.Base] && seg.Base < sc.recoveryPoint {
 			sc.h.lostIndexes = append(sc.h.lostIndexes, seg)
 		}
-		r, err := sc.read(seg, sc.recoveryPoint, gapsBelow)
+		r, err := sc.read(seg, gapsBelow)
 		if err != nil {
 			return err
 		}
@@ -452,6 +476,10 @@ func (sc *recoveryScan) run() error {
 		sc.h.dirty = append(sc.h.dirty, seg)
 		sc.h.noteUnsyncedIndexes(seg)
 		seg.MarkIndexesUnsynced()
+	}
+	// No successor contradicts a last batch whose base offset was raised, but the durable floor is always the end of a batch.
+	if j := sc.jump; j != nil && j.next == sc.end && j.from < sc.durableFloor && sc.durableFloor < j.next {
+		return sc.damage(j.from, sc.durableFloor, j.seg, j.position, fmt.Errorf("a batch has the base offset %d, but %d was expected", j.base, j.from))
 	}
 	return sc.checkReachesDurableFloor()
 }
@@ -475,14 +503,7 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 			sc.end = sc.segs[i+1].Base
 			return nil
 		}
-		sc.end, err = sc.log.segmentEndOffset(seg)
-		var d *Damage
-		switch {
-		case above && errors.As(err, &d):
-			sc.end, err = sc.segs[i+1].Base, nil // the scrubber or a reader will report the damage
-		case above && err == nil:
-			sc.noteHole(i + 1)
-		}
+		err = sc.findEnd(i, above)
 	}
 	if err == nil && usable || err != nil && !errors.Is(err, segment.ErrIndexCorrupt) {
 		return ioError(err)
@@ -491,40 +512,28 @@ func (sc *recoveryScan) acceptTrusted(i int) error {
 	if !sc.indexes[seg.Base] {
 		sc.h.lostIndexes = append(sc.h.lostIndexes, seg)
 	}
-	if err := seg.BeginIndexRebuild(); err != nil {
+	if err := sc.log.reindex(seg, sc.segs); err != nil {
 		return ioError(err)
 	}
-	// Any gap is accepted, because the topic may have been compacted when the segment was written.
-	var r segment.Recovery
-	err = seg.WithOpenFiles(func() (err error) { // a lack of file descriptors must not stop the rebuild halfway
-		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil {
-			err = finishIndexRebuild(seg, last)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
 	sc.h.noteUnsyncedIndexes(seg)
-	switch {
-	case r.Bad != nil && above:
-		// The scrubber or a reader will report the bad batch. The batches after it are indexed as far as their headers can be
-		// followed.
-		seg.Resize(r.FileSize)
-		if err := seg.Reindex(sc.config.IndexIntervalBytes, func(*segment.Batch, func() ([]byte, error)) error { return nil }); err != nil && !segment.IsBadBatch(err) {
-			return ioError(err)
-		}
-		if err := finishIndexRebuild(seg, last); err != nil {
-			return ioError(err)
-		}
-		seg.MarkSynced(r.FileSize)
-		sc.end = sc.segs[i+1].Base
-		return nil
-	case r.Bad != nil:
-		return sc.damage(r.Next, -1, seg, r.Size, r.Bad)
+	sc.noteProgress(seg.Size())
+	return ioError(sc.findEnd(i, above))
+}
+
+// findEnd advances the scan over the segment with index i, whose batches are not validated. above says that another segment follows it
+// above the log start offset.
+func (sc *recoveryScan) findEnd(i int, above bool) error {
+	end, err := sc.segs[i].EndOffset()
+	switch u, unknown := errors.AsType[*segment.UnknownRange](err); {
+	case unknown && u.To == segment.UnknownEnd:
+		return sc.log.damageOf(u)
+	case unknown:
+		end = u.To
+		sc.log.addDamage(sc.log.damageOf(u), sc.segs)
+	case err != nil:
+		return err
 	}
-	seg.MarkSynced(r.Size)
-	if sc.end = r.Next; above {
+	if sc.end = end; above {
 		sc.noteHole(i + 1)
 	}
 	return nil
@@ -549,43 +558,86 @@ func (sc *recoveryScan) noteHole(i int) {
 	sc.end = seg.Base
 }
 
-// read validates the batches of a segment and rebuilds its indexes, except for the batches below the offset in the parameter trusted,
-// which are known to be durable. Gaps between offsets below gapsBelow are accepted as the result of compaction.
-func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Recovery, error) {
-	fresh := true
-	check := func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		if fresh {
-			fresh, sc.chain.next = false, seg.Base
-			if b.Position > 0 { // the scan began at an index entry, which confirms this batch's offset
-				sc.chain.next = b.BaseOffset
-			}
-		}
-		sc.chain.gapsAllowed = sc.chain.next < gapsBelow
-		if trusted == sc.recoveryPoint && b.Magic == 2 && sc.chain.next >= sc.chain.copiedGapsBelow {
-			switch {
-			case b.BaseOffset > sc.chain.next:
-				sc.noteUnresolvedGap(seg, sc.chain.next, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
-			case b.Count > 0 && b.LastOffsetDelta+1 != b.Count:
-				sc.noteUnresolvedGap(seg, b.BaseOffset, b.Position, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
-			}
-		}
-		from := sc.chain.next
-		err := sc.check(trusted, b, bytes)
-		if err == nil && b.Magic == 2 && b.BaseOffset > from {
-			sc.jump = &offsetJump{seg: seg, position: b.Position, from: from, base: b.BaseOffset, next: b.LastOffset() + 1}
-		}
-		return err
-	}
+// read validates the batches of a segment from the recovery point on, and rebuilds their index entries. Gaps between offsets below
+// gapsBelow are accepted as the result of compaction.
+func (sc *recoveryScan) read(seg *segment.Segment, gapsBelow int64) (segment.Recovery, error) {
 	size := seg.Size()
-	r, err := seg.Recover(trusted, sc.config.IndexIntervalBytes, check)
+	r, err := seg.Recover(sc.recoveryPoint, sc.config.IndexIntervalBytes, &segmentValidator{recoveryScan: sc, seg: seg, gapsBelow: gapsBelow})
 	if err != nil {
 		return r, ioError(fmt.Errorf("%s: recover: %w", sc.log.tp, err))
 	}
-	if sc.scanned += size; sc.progress != nil {
+	sc.noteProgress(size)
+	return r, nil
+}
+
+func (sc *recoveryScan) noteProgress(bytes int64) {
+	if sc.scanned += bytes; sc.progress != nil {
 		sc.total = max(sc.total, sc.scanned)
 		sc.progress(sc.scanned, sc.total)
 	}
-	return r, nil
+}
+
+// segmentValidator implements segment.Validator: it checks that each batch of a segment continues the previous one.
+type segmentValidator struct {
+	*recoveryScan
+	seg       *segment.Segment
+	gapsBelow int64
+	begun     bool
+}
+
+func (v *segmentValidator) Unknown(u *segment.UnknownRange) {
+	v.begun, v.chain.next = true, u.To
+	v.log.addDamage(v.log.damageOf(u), v.segs)
+}
+
+// Durable leaves a wrong leader epoch to the read or the scrub that meets it, since the epoch file is complete below the recovery point.
+func (v *segmentValidator) Durable(b *segment.Batch) error {
+	checked := *b
+	if b.Magic == 2 && v.chain.wrongEpoch(b) != "" {
+		checked.LeaderEpoch = max(v.chain.epoch, epochAt(v.chain.epochs, b.BaseOffset))
+	}
+	_, err := v.check(&checked)
+	return err
+}
+
+func (v *segmentValidator) Recent(b *segment.Batch, _ []byte) error {
+	after, err := v.check(b)
+	if err == nil {
+		if b.Position == 0 { // a gap may lie between the segments
+			after = min(after, v.end)
+		}
+		v.h.recoveredEpochs.note(b, after)
+	}
+	return err
+}
+
+// check advances the chain over b, and returns the offset at which b was expected.
+func (v *segmentValidator) check(b *segment.Batch) (expected int64, bad error) {
+	if !v.begun {
+		v.begun, v.chain.next = true, v.seg.Base
+		if b.Position > 0 { // the scan began at an index entry, which confirms this batch's offset
+			v.chain.next = b.BaseOffset
+		}
+	}
+	expected = v.chain.next
+	v.chain.gapsAllowed = expected < v.gapsBelow
+	if b.Magic == 2 && expected >= v.chain.copiedGapsBelow {
+		switch {
+		case b.BaseOffset > expected:
+			v.noteUnresolvedGap(v.seg, expected, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, expected))
+		case b.Count > 0 && b.LastOffsetDelta+1 != b.Count:
+			v.noteUnresolvedGap(v.seg, b.BaseOffset, b.Position, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
+		}
+	}
+	v.chain.check(b, nil, func(problem string) {
+		if bad == nil {
+			bad = &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
+		}
+	})
+	if bad == nil && b.Magic == 2 && b.BaseOffset > expected {
+		v.jump = &offsetJump{seg: v.seg, position: b.Position, from: expected, base: b.BaseOffset, next: b.NextOffset()}
+	}
+	return expected, bad
 }
 
 // resolveEpochMismatch is called when a batch contradicts the epoch file. It compares the file with all batches that are known to be
@@ -599,25 +651,6 @@ func (sc *recoveryScan) resolveEpochMismatch() ([]EpochEntry, bool) {
 		sc.log.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", sc.log.tp, "dir", sc.log.Dir())
 	}
 	return batchEpochs, fileIsWrong
-}
-
-// check validates that a batch continues the previous one. It also checks the CRC, unless the batch lies below the offset in the
-// parameter trusted, and so is known to be durable.
-func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, error)) error {
-	var raw []byte
-	if b.LastOffset() >= trusted {
-		var err error
-		if raw, err = bytes(); err != nil {
-			return err
-		}
-	}
-	var bad error
-	sc.chain.check(b, raw, func(problem string) {
-		if bad == nil {
-			bad = &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
-		}
-	})
-	return bad
 }
 
 // truncateTail truncates the log where its valid batches end, which r locates in the segment with index i, and removes all later
@@ -673,7 +706,7 @@ func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
 		return nil
 	}
 	found := false
-	err := eachHeaderIn(seg, seg.Base, sc.durableFloor, func(*segment.Batch, func() ([]byte, error)) error {
+	err := batchScan{from: seg.Base, to: sc.durableFloor}.each(seg, func(*segment.Batch, func() ([]byte, error)) error {
 		found = true
 		return io.EOF
 	})
@@ -842,35 +875,4 @@ func lastEntriesUsable(seg *segment.Segment) (bool, error) {
 	}
 	_, err = readTimes(seg)
 	return err == nil, err
-}
-
-// segmentEndOffset returns the offset after the last batch of a segment. It reads the batch headers from the last index entry on.
-func (l *Log) segmentEndOffset(seg *segment.Segment) (next int64, err error) {
-	at, _, err := seg.Offsets.Last()
-	if err != nil {
-		return 0, err
-	}
-	f, err := seg.Log.Acquire()
-	if err != nil {
-		return 0, ioError(err)
-	}
-	defer seg.Log.Release()
-	sc := seg.Scan(f, at, seg.Size(), segment.HeaderWindow)
-	defer sc.Close()
-	next = seg.Base
-	for {
-		b, err := sc.Next()
-		if err == nil && b.BaseOffset < next && b.Magic == 2 {
-			err = &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, next)}
-		}
-		switch {
-		case err == io.EOF:
-			return next, nil
-		case err != nil && segment.IsBadBatch(err):
-			return 0, &Damage{Partition: l.tp, From: next, To: -1, File: seg.Log.Path(), Position: sc.Position(), Cause: err}
-		case err != nil:
-			return 0, err
-		}
-		next = b.LastOffset() + 1
-	}
 }

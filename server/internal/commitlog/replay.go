@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/logged"
 )
@@ -40,24 +38,69 @@ func (l *Log) readEpochs(h *hotState, s recoveryScope) (file []EpochEntry, err e
 	return entries, nil
 }
 
+// epochChanges has the batches at which the leader epoch rises.
+type epochChanges []epochChange
+
+// epochChange is the first batch of an epoch. The previous batch ended at the offset after.
+type epochChange struct {
+	EpochEntry
+	after int64
+}
+
+// note adds b if it begins an epoch, and reports whether it does.
+func (c *epochChanges) note(b *segment.Batch, after int64) bool {
+	if n := len(*c); b.LeaderEpoch < 0 || n > 0 && b.LeaderEpoch <= (*c)[n-1].Epoch {
+		return false
+	}
+	*c = append(*c, epochChange{EpochEntry{b.LeaderEpoch, b.BaseOffset}, after})
+	return true
+}
+
+// scanEpochs finds the epochs of the batches below an offset. An unknown range is an error if an epoch may begin in it.
+func (l *Log) scanEpochs(h *hotState, below int64) (found epochChanges, err error) {
+	var unknown error // the range before the next batch
+	scan := batchScan{to: below, offsetsOnly: true, onUnknown: func(u *segment.UnknownRange) error {
+		unknown = l.damageOf(u)
+		return nil
+	}}
+	next := h.segs[0].Base
+	for _, seg := range h.segs {
+		err := scan.each(seg, func(b *segment.Batch, _ func() ([]byte, error)) error {
+			if found.note(b, next) && unknown != nil {
+				return unknown
+			}
+			next, unknown = b.NextOffset(), nil
+			return nil
+		})
+		if err != nil {
+			return nil, ioError(fmt.Errorf("%s: %w", l.tp, err))
+		}
+	}
+	if len(found) == 0 { // the legacy formats have no epochs
+		return nil, nil
+	}
+	return found, unknown
+}
+
 // loadEpochs adds the epochs of the batches above the recovery point, or of all batches if there was no usable file.
 func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	from, end, usable := l.recoveryPoint.Load(), l.end.Load(), file != nil
-	if !usable {
-		from = h.segs[0].Base
+	changes := h.recoveredEpochs
+	h.recoveredEpochs = nil
+	if !usable && h.segs[0].Base < from {
+		durable, err := l.scanEpochs(h, from)
+		if err != nil {
+			return err
+		}
+		from, changes = h.segs[0].Base, append(durable, changes...)
 	}
 	if from < end {
 		h.epochs.truncateEnd(from)
-		next := from
-		err := l.eachHeader(h, from, end, func(b *segment.Batch) {
-			if b.LeaderEpoch > h.epochs.latest() {
-				h.epochs.assignInGap(file, next, b.BaseOffset, b.LeaderEpoch)
-				h.epochs.assign(b.LeaderEpoch, b.BaseOffset)
-			}
-			next = b.NextOffset()
-		})
-		if err != nil {
-			return err
+	}
+	for _, c := range changes {
+		if c.Epoch > h.epochs.latest() && c.Start < end {
+			h.epochs.assignInGap(file, max(c.after, from), c.Start, c.Epoch)
+			h.epochs.assign(c.Epoch, c.Start)
 		}
 	}
 	h.epochs.truncateEnd(end)
@@ -87,7 +130,7 @@ func (l *Log) loadFirstEpochs(h *hotState) error {
 	}
 	var first epochCache
 	for i := find(h.segs, start); start < known.Start && i < len(h.segs) && h.segs[i].Base < known.Start; i++ {
-		err := eachHeaderIn(h.segs[i], start, math.MaxInt64, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		err := batchScan{from: start, to: math.MaxInt64, offsetsOnly: true, onUnknown: skipUnknown}.each(h.segs[i], func(b *segment.Batch, _ func() ([]byte, error)) error {
 			if b.BaseOffset >= known.Start {
 				return io.EOF
 			}
@@ -96,7 +139,7 @@ func (l *Log) loadFirstEpochs(h *hotState) error {
 			}
 			return nil
 		})
-		if err != nil && err != io.EOF && !segment.IsBadBatch(err) { // the scrubber or a reader reports a bad batch
+		if err != nil && err != io.EOF {
 			return ioError(fmt.Errorf("%s: %w", l.tp, err))
 		}
 	}
@@ -107,89 +150,6 @@ func (l *Log) loadFirstEpochs(h *hotState) error {
 		h.epochs.entries, h.epochs.changed = first.entries, true
 	}
 	return nil
-}
-
-// eachHeader calls fn with the header of each batch whose last offset is in [from, to).
-func (l *Log) eachHeader(h *hotState, from, to int64, fn func(b *segment.Batch)) error {
-	for i := find(h.segs, from); i < len(h.segs) && h.segs[i].Base < to; i++ {
-		err := eachHeaderIn(h.segs[i], from, to, func(b *segment.Batch, _ func() ([]byte, error)) error {
-			fn(b)
-			return nil
-		})
-		if err != nil {
-			return ioError(fmt.Errorf("%s: %w", l.tp, err))
-		}
-	}
-	return nil
-}
-
-// eachHeaderIn calls fn with the header of each batch of a segment whose last offset is in [from, to). fn can call bytes to read the
-// whole batch, and an error from fn ends the scan.
-func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch, bytes func() ([]byte, error)) error) error {
-	at := segment.OffsetEntry{Offset: seg.Base}
-	if from > seg.Base {
-		var err error
-		if at, err = seg.Offsets.Lookup(from); err != nil {
-			return err
-		}
-	}
-	f, err := seg.Log.View()
-	if err != nil {
-		return err
-	}
-	defer f.Release()
-	sc := seg.Scan(f, at, seg.Size(), segment.HeaderWindow)
-	defer func() { sc.Close() }()
-	for {
-		b, err := sc.Next()
-		if errors.Is(err, segment.ErrIndexCorrupt) { // read from the beginning; the next lookup of a record rebuilds the index
-			sc.Close()
-			sc = segment.NewScanner(f, 0, seg.Size(), segment.HeaderWindow)
-			continue
-		}
-		if err == io.EOF || err == nil && b.LastOffset() >= to {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("%s: position %d: %w", seg.Log.Path(), sc.Position(), err)
-		}
-		if b.LastOffset() < from {
-			continue
-		}
-		if err := fn(&b, sc.Bytes); err != nil {
-			return err
-		}
-	}
-}
-
-// eachAscendingHeaderIn is eachHeaderIn for a scan that must miss no batch. No checksum covers a base offset, and a corrupt one could
-// pass for a batch outside [from, to). So it returns a bad batch unless the offsets ascend and stay below segmentEnd, up to the second
-// batch beyond that range.
-func eachAscendingHeaderIn(seg *segment.Segment, from, to, segmentEnd int64, fn func(b *segment.Batch, bytes func() ([]byte, error)) error) error {
-	const unknown = -1
-	size, lastOffset, nextPosition, ascends := seg.Size(), int64(unknown), int64(unknown), true
-	if from <= seg.Base {
-		nextPosition = 0
-	}
-	err := eachHeaderIn(seg, from, math.MaxInt64, func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		follows := b.LastOffset() > lastOffset && (b.Magic < 2 || b.BaseOffset > lastOffset)
-		ascends = follows && b.LastOffset() < segmentEnd && (nextPosition == unknown || b.Position == nextPosition)
-		if !ascends || lastOffset >= to {
-			return io.EOF
-		}
-		if lastOffset, nextPosition = b.LastOffset(), b.End(); lastOffset >= to {
-			return nil
-		}
-		return fn(b, bytes)
-	})
-	switch skippedLast := err == nil && nextPosition != unknown && nextPosition < size; {
-	case !ascends || skippedLast:
-		bad := &record.CorruptError{Offset: max(from, seg.Base), Reason: "the offsets of the batches do not ascend"}
-		return fmt.Errorf("%s: near position %d: %w", seg.Log.Path(), max(nextPosition, 0), bad)
-	case lastOffset >= to && (err == io.EOF || segment.IsBadBatch(err)):
-		return nil
-	}
-	return err
 }
 
 // loadProducers loads the newest producer snapshot that can be trusted, and replays the batches after it. If a segment on the way has
@@ -220,15 +180,21 @@ func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] != h.segs[find(h.segs, h.snapshots[n-1])].Base {
 		h.interimSnapshot = h.snapshots[n-1]
 	}
-	switch err := l.replay(h, from, end, validUpTo); {
-	case s.clean && !known && isUnreadable(err): // the rest of the log is served, and a reader or the scrubber reports the batch
+	// A log that was closed cleanly without a snapshot had no producers, unless an operator has deleted the snapshot.
+	expectsNone := s.clean && !known
+	if err := l.replay(h, from, end, validUpTo, expectsNone); err != nil {
+		return err
+	}
+	if len(h.unknownProducers) > 0 && expectsNone && h.producers.count() == 0 {
+		err := h.unknownProducers[0].damage
+		l.viewMu.Lock()
+		h.unknownProducers = nil
+		l.viewMu.Unlock()
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
 		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
 			"retried batches may be duplicated; check the log with `millrace log check`",
 			logged.ProducerSnapshotMissing, "partition", l.tp, "err", err)
-	case err != nil:
-		return err
 	}
 	h.producers.changed = false
 	return h.producers.expireAll(now.UnixMilli() - l.expiration().Milliseconds())
@@ -276,9 +242,17 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 		_, err := l.fs().Stat(l.path(segment.FileName(seg.Base, segment.TxnIndexSuffix)))
 		return !isMissing(err) || !slices.Contains(h.segs, seg)
 	})
-	h.lostIndexes = nil
-	if len(lost) > 0 {
-		if err := l.rebuildTxns(h, lost, below); err != nil && !isUnreadable(err) { // a reader or the scrubber reports a bad batch
+	h.lostIndexes = lost
+	defer func() { h.lostIndexes = nil }()
+	for _, seg := range lost {
+		seg.Txns.SetUnchecked(true)
+	}
+	for _, seg := range lost {
+		if !seg.Txns.Unchecked() { // an earlier rebuild has passed it
+			continue
+		}
+		// After an unknown range the index stays unchecked, so only the reads that need it fail.
+		if err := h.txnRebuilder.rebuild(l, h, seg, below); err != nil && !segment.IsBadBatch(err) {
 			return ioError(fmt.Errorf("%s: transaction index: %w", l.tp, err))
 		}
 	}
@@ -290,7 +264,7 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 		err := verify()
 		if errors.Is(err, segment.ErrIndexCorrupt) {
 			wellFormed := errors.Is(err, segment.ErrTxnChecksum)
-			if err = l.rebuildTxnIndex(h, seg, below, err); wellFormed && segment.IsBadBatch(err) {
+			if err = h.txnRebuilder.rebuild(l, h, seg, below); wellFormed && segment.IsBadBatch(err) {
 				err = nil // the mismatch stays, so only the reads that need this index fail
 			}
 		}
@@ -304,89 +278,34 @@ func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	return nil
 }
 
-// rebuildTxns rebuilds the transaction indexes of segs, which must be in order, from their batches below the given offset.
-func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) error {
-	// Transactions may have begun before the first of segs. Take them from the newest readable snapshot, and from the batches after
-	// it.
-	open, from := openTxns{}, h.segs[0].Base
-	for n := len(h.snapshots) - 1; n >= 0; n-- {
-		if h.snapshots[n] > segs[0].Base || l.readSnapshot(h.snapshots[n], open.restore) != nil {
-			clear(open)
-			continue
-		}
-		from = max(from, h.snapshots[n])
-		break
-	}
-	for _, s := range h.segs[find(h.segs, from) : find(h.segs, segs[len(segs)-1].Base)+1] {
-		var all []AbortedTxn
-		err := eachAscendingHeaderIn(s, from, below, h.nextBase(find(h.segs, s.Base), math.MaxInt64), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := controlBytes(b, bytes)
-			if err != nil {
-				return err
-			}
-			if aborted, ok := open.step(b, raw); ok && aborted.FirstOffset >= 0 {
-				all = append(all, aborted)
-			}
-			return nil
-		})
-		if err == nil && slices.Contains(segs, s) && (len(all) > 0 || s.Txns.Verify() != nil) { // a segment without aborts needs no file
-			h.noteUnsyncedIndexes(s)
-			err = s.Txns.Replace(all)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// controlBytes reads and verifies a control batch, which may end a transaction or clear the producer state. It returns nil for a data batch,
-// whose header suffices. A transactional batch without a sequence number is verified too, because it may be a marker that has lost its flag.
-func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error) {
-	if b.Control() || b.Transactional() && b.BaseSequence == record.NoSequence {
-		return verifiedBytes(bytes)
-	}
-	return nil, nil
-}
-
-func verifiedBytes(bytes func() ([]byte, error)) ([]byte, error) {
-	raw, err := bytes()
-	if err == nil {
-		err = segment.CheckCRC(raw)
-	}
-	return raw, err
-}
-
-// verifyOpenTxns verifies the first batch of each open transaction that begins in a segment, from an offset on. A corrupt header can open a
-// transaction that no marker ends, and read_committed consumers would wait before that batch forever.
-func verifyOpenTxns(h *hotState, seg *segment.Segment, from int64) error {
-	for _, open := range h.producers.ongoing {
-		if open.first < max(from, seg.Base) {
-			continue
-		}
-		err := eachHeaderIn(seg, open.first, math.MaxInt64, func(_ *segment.Batch, bytes func() ([]byte, error)) error {
-			_, err := verifiedBytes(bytes)
-			return cmp.Or(err, io.EOF)
-		})
-		if err != io.EOF && err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isUnreadable reports whether a scan has ended at a header that cannot be followed. A wrong checksum does not count: it shows that the log
-// has transactions, whose outcomes an incomplete scan would change.
-func isUnreadable(err error) bool { return segment.IsBadBatch(err) && !errors.Is(err, record.ErrCRC) }
-
 // replay applies the batches in [from, to) to the producer state. Aborted transactions whose marker lies at or above firstUnindexed
-// are added to the transaction indexes.
-func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
+// are added to the transaction indexes. With expectsNone, only the batches that claim to have a producer are read whole.
+func (l *Log) replay(h *hotState, from, to, firstUnindexed int64, expectsNone bool) error {
 	l.viewMu.Lock()
+	h.unknownProducers = nil
 	h.completedTxns = slices.DeleteFunc(h.completedTxns, func(t txn) bool { return t.last >= from })
 	l.viewMu.Unlock()
+	noteUnknown := func(d *Damage) {
+		r := unknownReplay{damage: d, stableBelow: d.From}
+		if first := h.producers.firstOngoing(); first >= 0 {
+			r.stableBelow = min(first, d.From)
+		}
+		l.viewMu.Lock()
+		h.unknownProducers = append(h.unknownProducers, r)
+		l.viewMu.Unlock()
+	}
+	scan := batchScan{from: from, to: to, offsetsOnly: expectsNone, onUnknown: func(u *segment.UnknownRange) error {
+		noteUnknown(l.damageOf(u))
+		l.addDamage(l.damageOf(u), h.segs)
+		return nil
+	}}
 	for i := find(h.segs, from); i < len(h.segs) && from < to; i++ {
 		seg := h.segs[i]
+		for _, d := range l.deletedSegments() {
+			if d.To == seg.Base && d.To > from {
+				noteUnknown(d)
+			}
+		}
 		if n := len(h.snapshots); (seg.Base > from || i > 0 && seg.Base == from) && (n == 0 || h.snapshots[n-1] < seg.Base) {
 			err := l.snapshotProducers(h, seg.Base)
 			if err == nil {
@@ -397,15 +316,18 @@ func (l *Log) replay(h *hotState, from, to, firstUnindexed int64) error {
 				return l.fail("write a producer snapshot", err)
 			}
 		}
-		err := eachAscendingHeaderIn(seg, from, to, h.nextBase(i, to), func(b *segment.Batch, bytes func() ([]byte, error)) error {
-			raw, err := controlBytes(b, bytes)
-			if err != nil || !affectsProducers(&b.Header) {
+		err := scan.each(seg, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+			if !affectsProducers(&b.Header) {
+				return nil
+			}
+			raw, err := bytes()
+			if err != nil {
 				return err
 			}
 			return l.applyProducerBatch(h, seg, &b.Header, raw, firstUnindexed)
 		})
-		if err == nil {
-			err = verifyOpenTxns(h, seg, from)
+		if len(h.unknownProducers) > 0 && h.nextBase(i, to) > firstUnindexed { // the new entries may be wrong
+			seg.Txns.SetUnchecked(true)
 		}
 		if err == nil {
 			err = seg.Txns.Store()

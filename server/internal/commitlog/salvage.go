@@ -117,6 +117,7 @@ func (s *Salvage) planSegment(base, next int64) error {
 		return err
 	}
 	seg.Open(info.Size(), info.ModTime(), info.ModTime())
+	s.c.previous = recordedSegment{base, info.Size()}
 	f, err := seg.Log.Acquire()
 	if err != nil {
 		return err
@@ -147,7 +148,7 @@ func (s *Salvage) planSegment(base, next int64) error {
 			"empty directory", seg.Log.Path(), next)
 	}
 	e.drop(kept, seg.Size())
-	if next < math.MaxInt64 && (kept < seg.Size() || !s.c.mayGapBetweenSegments()) {
+	if next < math.MaxInt64 && (kept < seg.Size() || !s.c.mayGapBetweenSegments(next)) {
 		s.fillUpTo(next)
 	}
 	return nil
@@ -157,11 +158,14 @@ func (s *Salvage) planSegment(base, next int64) error {
 // field points, or else at the next entry of the offset index. It does not search for a header, since the value of a record may look
 // like one.
 func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, []byte)) error {
-	sc := segment.NewScanner(f, 0, seg.Size(), segment.BatchWindow)
+	sc := segment.Inspect(f, 0, seg.Size(), segment.BatchWindow)
 	defer func() { sc.Close() }()
 	for intact := int64(0); intact < seg.Size(); {
 		position := sc.Position()
-		b, bytes, err := nextChecked(sc)
+		b, bytes, err := sc.Next()
+		if err == nil {
+			err = segment.CheckCRC(bytes)
+		}
 		switch {
 		case err == nil:
 			visit(&b, bytes)
@@ -174,7 +178,7 @@ func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, 
 				return nil
 			}
 			sc.Close()
-			sc, intact = segment.NewScanner(f, at.Position, seg.Size(), segment.BatchWindow), at.Position
+			sc, intact = segment.Inspect(f, at.Position, seg.Size(), segment.BatchWindow), at.Position
 		}
 	}
 	return nil
@@ -191,8 +195,8 @@ func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment
 		return true
 	}
 	if b.BaseOffset > ch.next { // either records are missing before the batch, or its base offset is too high
-		sc := segment.NewScanner(f, b.End(), seg.Size(), record.HeaderLen)
-		following, err := sc.Next()
+		sc := segment.Inspect(f, b.End(), seg.Size(), record.HeaderLen)
+		following, _, err := sc.Next()
 		sc.Close()
 		overlaps := err == nil && ch.next < following.BaseOffset && following.BaseOffset <= b.LastOffset()
 		if overlaps || !afterLoss && ch.next < s.c.o.DurableFloor && s.c.o.DurableFloor <= b.LastOffset() {
@@ -325,4 +329,22 @@ func writePieces(fsys vfs.FS, name string, old io.ReaderAt, pieces ...filePiece)
 		}
 	}
 	return f.Sync()
+}
+
+// nextIndexedBatch uses the offset index to find where a segment continues after an unreadable batch at position. It returns the
+// index entry, and the base offset of that entry's batch; ok is false if no later entry points to a readable batch. The bad part may
+// be large, so each attempt skips twice as far as the previous one.
+func nextIndexedBatch(f io.ReaderAt, seg *segment.Segment, position int64) (at segment.OffsetEntry, next int64, ok bool) {
+	for skip := int64(0); ; skip = 2*skip + segment.HeaderWindow {
+		at, ok, err := seg.Offsets.FirstAfter(position + skip)
+		if err != nil || !ok {
+			return at, 0, false
+		}
+		sc := segment.Inspect(f, at.Position, seg.Size(), segment.HeaderWindow)
+		b, _, err := sc.Next()
+		sc.Close()
+		if err == nil && b.LastOffset() == at.Offset {
+			return at, b.BaseOffset, true
+		}
+	}
 }

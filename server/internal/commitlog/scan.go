@@ -36,16 +36,12 @@ func ScanFile(fsys vfs.FS, name string, fn func(b segment.Batch, bytes []byte) e
 	if err != nil {
 		return err
 	}
-	sc := segment.NewScanner(f, 0, size, segment.BatchWindow)
+	sc := segment.Inspect(f, 0, size, segment.BatchWindow)
 	defer sc.Close()
 	for {
-		b, err := sc.Next()
+		b, bytes, err := sc.Next()
 		if err == io.EOF {
 			return nil
-		}
-		var bytes []byte
-		if err == nil {
-			bytes, err = sc.Bytes()
 		}
 		if err != nil {
 			if segment.IsBadBatch(err) {

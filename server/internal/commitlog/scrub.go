@@ -9,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"syscall"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
@@ -71,12 +70,14 @@ func (c *batchChain) check(b *segment.Batch, bytes []byte, report func(string)) 
 	if b.Magic == 2 { // the old formats have no epochs
 		if problem := c.wrongEpoch(b); problem != "" {
 			report(problem)
+		} else {
+			c.epoch = max(c.epoch, b.LeaderEpoch)
 		}
 	}
 	if b.Magic == 2 && !gaps && b.Count > 0 && b.LastOffsetDelta+1 != b.Count {
 		report(fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
 	}
-	c.next, c.epoch = b.LastOffset()+1, max(c.epoch, b.LeaderEpoch)
+	c.next = b.NextOffset()
 }
 
 // wrongEpoch describes what is wrong with the leader epoch of a batch. It returns "" if the epoch is right.
@@ -107,7 +108,7 @@ func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
 }
 
-// ScrubEach verifies the log as Scrub does, and also calls visit with the header of each batch, in order. The first batches may lie
+// ScrubEach verifies the log as Scrub does, and also calls visit with the header of each batch, in order. The first batch may begin
 // below the log start offset.
 func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
 	if !l.Hot() {
@@ -144,7 +145,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			ch.epoch = record.NoLeaderEpoch
 		case ch.next > at || ch.next < at && !ch.mayGap():
 			cause := fmt.Errorf("the segment before it ends at offset %d", ch.next)
-			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
+			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause, missing: true})
 		}
 		ch.next, ch.epochs, ch.compactedBelow, ch.copiedGapsBelow = seg.Base, view.epochs, l.compactedBelow.Load(), l.copiedGapsBelow.Load()
 		if ch.resolveEpochMismatch != nil { // a scrub compares the epoch file with all batches at most once
@@ -156,7 +157,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			audit = l.newTxnAudit(view.version, segs, max(start, seg.Base), flushed)
 		}
 		audit.beginSegment(segs, i)
-		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, func(h *record.Header) {
+		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, min(start, next), flushed, func(h *record.Header) {
 			if h.LastOffset() >= at {
 				visit(h)
 			}
@@ -175,7 +176,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			continue
 		}
 		l.timesOf(seg) // this rebuilds a time index that lacks the greatest timestamp; a failure is left to its next use
-		if err := audit.endSegment(); err != nil && !errors.Is(err, ErrSegmentsChanged) {
+		if err := audit.endScrubbedSegment(next); err != nil && !errors.Is(err, ErrSegmentsChanged) {
 			if l.Err() != nil {
 				return err
 			}
@@ -250,7 +251,11 @@ func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 		l.damages.Store(nil)
 		return
 	}
-	var all []Damage
+	l.damages.Store(new(boundDamage(found, segs)))
+}
+
+// boundDamage returns the *Damage errors in found, sorted by offset, each with a known end.
+func boundDamage(found []error, segs []*segment.Segment) (all []Damage) {
 	for _, err := range found {
 		var d *Damage
 		if !errors.As(err, &d) {
@@ -270,7 +275,7 @@ func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 		all = append(all, known)
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].From < all[j].From })
-	l.damages.Store(&all)
+	return all
 }
 
 // damagedReadError is the error of a read at an offset that is known to be damaged. A retry does not help.
@@ -304,6 +309,27 @@ func (l *Log) readableLimit(offset, limit int64) (int64, error) {
 	return limit, nil
 }
 
+// missingIn returns the damage of a missing segment with some of the offsets [from, to), or nil.
+func (l *Log) missingIn(from, to int64) error {
+	if known := l.damages.Load(); known != nil {
+		for i := range *known {
+			if d := &(*known)[i]; d.missing && max(d.From, from) < min(d.To, to) {
+				return d
+			}
+		}
+	}
+	return nil
+}
+
+// damageBelow returns the error of a read of the first known damage in [offset, limit), or nil.
+func (l *Log) damageBelow(offset, limit int64) error {
+	first, err := l.readableLimit(offset, limit)
+	if err == nil && first < limit {
+		_, err = l.readableLimit(first, limit)
+	}
+	return err
+}
+
 // scrubSegment checks the batches of one segment between the log start offset start and the offset flushed. It ignores damage below
 // start, since those records are deleted.
 func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *batchChain, audit *txnAudit, start, flushed int64,
@@ -316,102 +342,46 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	if err := l.checkSegmentFileExists(seg); err != nil {
 		return nil, err
 	}
-	damage := func(from, to, position int64, cause string, endUnknown bool) {
-		if 0 <= to && to <= start {
-			return
-		}
-		found = append(found, &Damage{Partition: l.tp, From: from, To: to, File: seg.Log.Path(), Position: position, Cause: errors.New(cause), endUnknown: endUnknown,
-			badBaseOffset: !endUnknown})
+	batches, err := seg.Batches(f, segment.Walk{From: start, BadSectors: true})
+	if err != nil {
+		return nil, ioError(err)
 	}
-	from := int64(0)
-	if start > seg.Base {
-		at, err := seg.Offsets.Lookup(start)
-		if err != nil {
-			return nil, ioError(err)
-		}
-		sc := segment.NewScanner(f, at.Position, seg.Size(), segment.HeaderWindow)
-		if b, err := sc.Next(); err == nil && b.LastOffset() == at.Offset { // a wrong index entry is left to the next reader
-			from, ch.next = at.Position, b.BaseOffset
-		}
-		sc.Close()
-	}
-	sc := segment.NewScanner(f, from, seg.Size(), segment.BatchWindow)
-	defer func() { sc.Close() }()
-	// resume is the offset at which the log continues if the last batch has a corrupt base offset, rather than missing batches before
-	// it. The next batch shows which of the two it is.
-	resume := int64(-1)
-	order := offsetOrderCheck{log: l, seg: seg, start: start}
+	defer batches.Close()
+	ch.next = max(ch.next, start)
 	var shown record.Header // escapes to the heap, so it is shared by all batches
-	for (ch.next < flushed || 0 <= resume && resume < flushed) && len(found) < maxFindings {
-		position := sc.Position()
-		b, err := sc.Next()
-		if err == io.EOF {
-			break
-		}
+	for ch.next < flushed && len(found) < maxFindings {
+		b, err := batches.Next()
 		var bytes []byte
 		if err == nil {
-			if err := limiter.Wait(ctx, b.Length); err != nil {
-				return found, err
-			}
-			bytes, err = sc.Bytes()
+			bytes, err = batches.Bytes()
 		}
-		// A bad sector counts as damage too, not as a failed disk: most disks have a few, and the records may never be read.
-		if err != nil && (segment.IsBadBatch(err) || errors.Is(err, syscall.EIO)) {
-			at, next, ok := nextIndexedBatch(f, seg, position)
-			if !ok {
-				damage(ch.next, -1, position, err.Error(), true)
-				break
-			}
-			// Refuse everything up to the index entry's offset: a read below it would begin at an earlier entry, and meet the bad
-			// batch.
-			damage(ch.next, at.Offset, position, err.Error(), true)
-			sc.Close()
-			sc, resume, ch.next = segment.NewScanner(f, at.Position, seg.Size(), segment.BatchWindow), -1, next
+		switch u, unknown := errors.AsType[*segment.UnknownRange](err); {
+		case err == io.EOF:
+			return found, nil
+		case unknown:
+			found, ch.next = append(found, l.damageOf(u)), u.To
 			continue
-		}
-		if err != nil {
+		case errors.Is(err, segment.ErrIndexCorrupt): // a wrong index entry is left to the next reader
+			continue
+		case err != nil:
 			return found, ioError(fmt.Errorf("%s: scrub %s: %w", l.tp, seg.Log.Path(), err))
 		}
-		if d := order.step(&b, ch); d != nil {
-			found = append(found, d)
-			continue
+		if err := limiter.Wait(ctx, b.Length); err != nil {
+			return found, err
 		}
-		if b.BaseOffset == resume {
-			ch.next = resume
+		ch.next = min(ch.next, b.BaseOffset) // the log may start inside the batch
+		from, to := b.BaseOffset, b.NextOffset()
+		if from > ch.next && !ch.mayGapInside() && b.Magic == 2 {
+			from, to = ch.next, b.BaseOffset
 		}
-		resume = -1
-		from, to := b.BaseOffset, b.LastOffset()+1
-		if from != ch.next && !ch.mayGapInside() && b.Magic == 2 {
-			from, to = ch.next, ch.next+int64(max(b.LastOffsetDelta, 0))+1
-			resume = to
-		}
-		ch.check(&b, bytes, func(problem string) { damage(from, to, b.Position, problem, false) })
+		ch.check(b, nil, func(problem string) {
+			found = append(found, &Damage{Partition: l.tp, From: from, To: to, File: seg.Log.Path(), Position: b.Position, Cause: errors.New(problem)})
+		})
 		if len(found) == 0 {
-			audit.step(&b, bytes)
+			audit.step(b, bytes)
 		}
 		shown = b.Header
 		visit(&shown)
 	}
-	if resume >= 0 {
-		ch.next = resume
-	}
 	return found, nil
-}
-
-// nextIndexedBatch uses the offset index to find where a segment continues after an unreadable batch at position. It returns the
-// index entry, and the base offset of that entry's batch; ok is false if no later entry points to a readable batch. The bad part may
-// be large, so each attempt skips twice as far as the previous one.
-func nextIndexedBatch(f io.ReaderAt, seg *segment.Segment, position int64) (at segment.OffsetEntry, next int64, ok bool) {
-	for skip := int64(0); ; skip = 2*skip + segment.HeaderWindow {
-		at, ok, err := seg.Offsets.FirstAfter(position + skip)
-		if err != nil || !ok {
-			return at, 0, false
-		}
-		sc := segment.NewScanner(f, at.Position, seg.Size(), segment.HeaderWindow)
-		b, err := sc.Next()
-		sc.Close()
-		if err == nil && b.LastOffset() == at.Offset {
-			return at, b.BaseOffset, true
-		}
-	}
 }

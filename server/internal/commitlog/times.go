@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -36,16 +37,19 @@ func (l *Log) offsetForTimestamp(ts, limit int64) (at TimestampOffset, found boo
 	l.viewMu.Lock()
 	segs := h.segs
 	l.viewMu.Unlock()
-	start := l.start.Load()
+	start, v := l.start.Load(), l.newReadVerifier(h, segs)
 	for i, seg := range segs {
 		times, err := l.timesOf(seg)
 		if err != nil {
 			return at, false, ioError(err)
 		}
-		if times.largest < ts || i+1 < len(segs) && segs[i+1].Base <= start {
+		if err := l.missingIn(start, seg.Base); err != nil {
+			return at, false, err
+		}
+		if times.largest < ts && !times.incomplete || i+1 < len(segs) && segs[i+1].Base <= start {
 			continue
 		}
-		at, found, err = l.searchTime(seg, ts, start)
+		at, found, err = l.searchTime(v, seg, ts, start)
 		if err != nil {
 			return at, false, err
 		}
@@ -57,19 +61,15 @@ func (l *Log) offsetForTimestamp(ts, limit int64) (at TimestampOffset, found boo
 }
 
 // searchTime finds the first record of a segment at or above the offset start whose timestamp is ts or later.
-func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOffset, found bool, err error) {
+func (l *Log) searchTime(v *readVerifier, seg *segment.Segment, ts, start int64) (at TimestampOffset, found bool, err error) {
 	fail := func(err error) (TimestampOffset, bool, error) {
 		return at, false, ioError(fmt.Errorf("%s: search for timestamp %d: %w", l.tp, ts, err))
 	}
 	// Begin at the last time index entry below ts: all records up to its batch have timestamps below ts.
 	before, err := seg.Times.Lookup(ts - 1)
-	if ts == math.MinInt64 {
+	if ts == math.MinInt64 || seg.TimesIncomplete() {
 		before, err = segment.TimeEntry{Timestamp: -1, Offset: seg.Base}, nil
 	}
-	if err != nil {
-		return fail(err)
-	}
-	near, err := seg.Offsets.Lookup(max(before.Offset, start))
 	if err != nil {
 		return fail(err)
 	}
@@ -78,15 +78,21 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 		return fail(err)
 	}
 	defer f.Release()
-	sc := seg.Scan(f, near, seg.Size(), segment.HeaderWindow)
-	defer sc.Close()
+	batches, err := seg.Batches(f, segment.Walk{From: max(before.Offset, start), Window: segment.HeaderWindow})
+	if err != nil {
+		return fail(err)
+	}
+	defer batches.Close()
 	claimed := before.Timestamp >= 0 && before.Offset >= start
 	for {
-		b, err := sc.Next()
+		b, err := batches.Next()
+		if u, ok := errors.AsType[*segment.UnknownRange](err); ok && !u.Overlaps(start, segment.UnknownEnd) {
+			continue
+		}
 		// Verify the index entry: the first batch that reaches its offset, or the timestamp ts, must be the batch that the entry
 		// names.
 		if claimed && (err == io.EOF || err == nil && (b.LastOffset() >= before.Offset || b.MaxTimestamp >= ts)) {
-			if claimed = false; err != nil || !before.Matches(&b) {
+			if claimed = false; err != nil || !before.Matches(b) {
 				return fail(&segment.CorruptIndexError{Base: seg.Base, Reason: fmt.Sprintf("a time entry says that %d is the timestamp at offset %d", before.Timestamp, before.Offset)})
 			}
 		}
@@ -94,23 +100,31 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 			return at, false, nil
 		}
 		if err != nil {
-			return fail(fmt.Errorf("%s: position %d: %w", seg.Log.Path(), sc.Position(), err))
+			return fail(err)
 		}
 		if b.MaxTimestamp < ts || b.LastOffset() < start {
 			continue
 		}
-		bytes, err := sc.Bytes()
+		bytes, err := batches.Bytes()
 		if err != nil {
 			return fail(err)
 		}
-		for r, err := range recordsOf(&b, bytes) {
+		for r, err := range recordsOf(b, bytes) {
 			if err != nil {
 				return fail(err)
 			}
 			if r.Timestamp >= ts && r.Offset >= start {
-				return TimestampOffset{r.Offset, r.Timestamp, b.LeaderEpoch}, true, nil
+				at, found = TimestampOffset{r.Offset, r.Timestamp, b.LeaderEpoch}, true
+				break
 			}
 		}
+		if !found {
+			continue
+		}
+		if err := v.check(seg, b, b.BaseOffset); err != nil { // no CRC covers the leader epoch
+			return fail(err)
+		}
+		return at, true, nil
 	}
 }
 
@@ -162,7 +176,10 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 	l.viewMu.Lock()
 	segs := h.segs
 	l.viewMu.Unlock()
-	start := l.start.Load()
+	start, v := l.start.Load(), l.newReadVerifier(h, segs)
+	if err := l.missingIn(start, limit); err != nil {
+		return at, false, err
+	}
 	greatest := int64(math.MinInt64)
 	for _, seg := range segs[find(segs, start):] {
 		if seg.Base >= limit {
@@ -170,6 +187,9 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 		}
 		times, err := l.timesOf(seg)
 		t := times.max
+		if err == nil && times.incomplete { // fail unless the unknown range lies outside the readable offsets
+			err = batchScan{from: start, to: limit}.each(seg, func(*segment.Batch, func() ([]byte, error)) error { return nil })
+		}
 		if err == nil && t.Offset >= limit { // in a busy log the greatest timestamp is often in a record beyond limit
 			t, err = maxTimeBelow(seg, limit)
 		}
@@ -179,9 +199,9 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 		if t.Timestamp <= greatest {
 			continue
 		}
-		here, ok, err := l.searchTime(seg, t.Timestamp, start)
+		here, ok, err := l.searchTime(v, seg, t.Timestamp, start)
 		if err == nil && (!ok || here.Offset >= limit) { // the timestamp belongs to a record below the log start offset
-			here, ok, err = l.greatestFrom(seg, start, limit)
+			here, ok, err = l.greatestFrom(v, seg, start, limit)
 		}
 		if err != nil {
 			return at, false, err
@@ -197,7 +217,7 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 func maxTimeBelow(seg *segment.Segment, limit int64) (segment.TimeEntry, error) {
 	greatest, err := seg.Times.Before(limit)
 	if err == nil {
-		err = eachHeaderIn(seg, greatest.Offset, limit, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		err = batchScan{from: greatest.Offset, to: limit}.each(seg, func(b *segment.Batch, _ func() ([]byte, error)) error {
 			if b.MaxTimestamp > greatest.Timestamp {
 				greatest = segment.TimeEntry{Timestamp: b.MaxTimestamp, Offset: b.LastOffset()}
 			}
@@ -209,9 +229,9 @@ func maxTimeBelow(seg *segment.Segment, limit int64) (segment.TimeEntry, error) 
 
 // greatestFrom scans the batches of a segment below limit, and returns the first record at or above start with the greatest
 // timestamp.
-func (l *Log) greatestFrom(seg *segment.Segment, start, limit int64) (at TimestampOffset, found bool, err error) {
+func (l *Log) greatestFrom(v *readVerifier, seg *segment.Segment, start, limit int64) (at TimestampOffset, found bool, err error) {
 	greatest := int64(math.MinInt64)
-	err = eachHeaderIn(seg, start, limit, func(b *segment.Batch, bytes func() ([]byte, error)) error {
+	err = batchScan{from: start, to: limit}.each(seg, func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		if b.Count == 0 { // compaction has left only the batch's header
 			return nil
 		}
@@ -236,5 +256,5 @@ func (l *Log) greatestFrom(seg *segment.Segment, start, limit int64) (at Timesta
 	if err != nil || greatest == math.MinInt64 {
 		return at, false, ioError(err)
 	}
-	return l.searchTime(seg, greatest, start)
+	return l.searchTime(v, seg, greatest, start)
 }

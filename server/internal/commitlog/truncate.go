@@ -108,13 +108,16 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 		l.segmentTruncations.Add(1) // again, since a reader may have found positions meanwhile that no longer exist
 		h.noteDirty(seg)
 	}
-	h.producersStale = h.producers.mayNeedReload() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
+	h.producersStale = h.producers.mayNeedReload() || len(h.unknownProducers) > 0 || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
 	l.viewMu.Unlock()
 	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(removed, s) })
 	h.noteUnsyncedIndexes(seg)
 	l.segments.Store(int32(len(h.segs)))
 
-	return l.reloadStaleProducers(h)
+	if err := l.reloadStaleProducers(h); err != nil {
+		return err
+	}
+	return h.unknownProducers.from(l.start.Load()).err()
 }
 
 // EndAfterTruncation returns the log end offset that TruncateTo(offset) would leave. That is below offset if a batch spans it.
@@ -138,20 +141,17 @@ func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 // findTruncationPoint returns the log end offset after a truncation at offset, which lies in seg. b is the first batch to be removed
 // from seg, if ok is true. The caller holds mu.
 func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
-	b, ok, err = seg.Find(offset, seg.Size())
+	b, ok, err = seg.Find(offset)
 	if err != nil {
 		rebuilt, transient := l.rebuildCorruptIndexLocked(h, err)
 		if transient != nil {
 			return 0, b, false, ioError(transient)
 		}
 		if rebuilt {
-			b, ok, err = seg.Find(offset, seg.Size())
+			b, ok, err = seg.Find(offset)
 		}
 	}
 	first := offset
-	if err == nil && ok { // an earlier batch with a corrupt base offset could pass for b
-		err = eachAscendingHeaderIn(seg, offset, offset, h.nextBase(find(h.segs, offset), l.end.Load()), nil)
-	}
 	if err == nil && ok {
 		first, err = firstOffset(seg, &b)
 	}
@@ -174,6 +174,7 @@ func (l *Log) setTruncatedEnd(h *hotState, end int64) {
 	}
 	l.lastEpoch.Store(h.epochs.latest())
 	h.boundaries.clear()
+	h.txnRebuilder.forget()
 	h.dirSeq++
 	kept := h.completedTxns[:0]
 	for _, t := range h.completedTxns {
@@ -274,7 +275,7 @@ func (l *Log) restartAt(h *hotState, offset int64) error {
 	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recoveryPoint} {
 		o.Store(offset)
 	}
-	h.completedTxns = nil
+	h.completedTxns, h.unknownProducers = nil, nil
 	l.size, l.maxTime, l.oldestTime = 0, record.NoTimestamp, record.NoTimestamp
 	l.segments.Store(1)
 	return nil

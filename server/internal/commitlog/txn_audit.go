@@ -204,6 +204,24 @@ func (a *txnAudit) endSegment() error {
 	return a.rebuild()
 }
 
+// endScrubbedSegment is endSegment for an audit that has read the segment up to the offset walked. If that covers all entries from
+// before the log was loaded, an index without a checksum needs no further check.
+func (a *txnAudit) endScrubbedSegment(walked int64) error {
+	if err := a.endSegment(); err != nil || !a.seg.Txns.Unchecked() {
+		return err
+	}
+	l := a.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h := l.hot; h != nil && l.version() == a.version && walked >= min(a.end, h.endAtLoad) {
+		if len(a.expected) > 0 || h.hasTxnChecksums {
+			l.noteTxnIndexChecked(h, a.seg)
+		}
+		a.seg.Txns.SetUnchecked(false)
+	}
+	return nil
+}
+
 // rebuild replaces the transaction index of the current segment with the expected entries. The caller holds Log.mu.
 func (a *txnAudit) rebuild() error {
 	l := a.log
@@ -220,6 +238,7 @@ func (a *txnAudit) rebuild() error {
 		return a.undecidable
 	}
 	if entries, err := a.seg.Txns.All(); err == nil && errors.Is(a.problem, segment.ErrTxnChecksum) && slices.Equal(entries, a.expected) {
+		a.seg.Txns.SetUnchecked(false)
 		a.seg.Txns.SetChecksum(segment.TxnChecksum{}) // only the checksum was outdated, and the next checkpoint replaces it
 		h.noteUnsyncedIndexes(a.seg)
 		return nil
@@ -248,28 +267,25 @@ func (a *txnAudit) walkRest() error {
 		return err
 	}
 	defer a.seg.Log.Release()
-	sc := segment.NewScanner(f, a.position, a.seg.Size(), segment.BatchWindow)
-	defer sc.Close()
+	batches, err := a.seg.Batches(f, segment.Walk{From: max(a.next, a.from), Position: a.position})
+	if err != nil {
+		return err
+	}
+	defer batches.Close()
 	for a.invalid == nil {
-		b, bytes, err := nextChecked(sc)
-		if err == io.EOF {
+		b, err := batches.Next()
+		var bytes []byte
+		if err == nil {
+			bytes, err = batches.Bytes()
+		}
+		switch {
+		case err == io.EOF:
 			return nil
+		case err == nil:
+			a.step(b, bytes)
+		case !errors.Is(err, segment.ErrIndexCorrupt):
+			return err
 		}
-		if err != nil {
-			return fmt.Errorf("%s: position %d: %w", a.seg.Log.Path(), a.position, err)
-		}
-		a.step(&b, bytes)
 	}
 	return a.invalid
-}
-
-// nextChecked returns the next batch if its CRC is right.
-func nextChecked(sc *segment.Scanner) (b segment.Batch, bytes []byte, err error) {
-	if b, err = sc.Next(); err != nil {
-		return b, nil, err
-	}
-	if bytes, err = sc.Bytes(); err != nil {
-		return b, nil, err
-	}
-	return b, bytes, segment.CheckCRC(bytes)
 }

@@ -145,6 +145,16 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 				return nil
 			}))
 		}},
+		"a follower with a gap has lost the index": {"", func(h *history) {
+			leader := scripted(h.T, "k=good t:k=bad")
+			h.follow(leader)
+			leader.play("a=1 a=2 - |")
+			h.must(leader.compactAll(nil))
+			h.follow(leader)
+			h.play("|")
+			h.lose(0, segment.TxnIndexSuffix)
+			h.read(h.log) // its first use rebuilds it
+		}},
 		"the index cannot be parsed": {"k=good t:k=bad - |", func(h *history) {
 			h.flipBits(0, segment.TxnIndexSuffix, versionByte, 1)
 		}},
@@ -170,9 +180,11 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 func TestCompactionStopsWhereAGapMayExplainATransactionIndex(t *testing.T) {
 	for name, c := range map[string]indexCase{
 		"a lost segment had the commit": {"t:k=good | + | t:x=bad - |", func(h *history) {
+			h.must(h.fs.Remove(h.log.path(SegmentRecordFile)))
 			h.lose(1, segment.LogSuffix)
 		}},
 		"compaction has filled its place": {"a=1 a=2 t:k=good | + |", func(h *history) {
+			h.must(h.fs.Remove(h.log.path(SegmentRecordFile)))
 			h.lose(3, segment.LogSuffix)
 			h.must(h.compactAll(nil))
 			h.play("t:x=bad - |")
@@ -184,15 +196,6 @@ func TestCompactionStopsWhereAGapMayExplainATransactionIndex(t *testing.T) {
 			mustClose(h, h.log)
 			h.must(vfs.WriteFile(h.fs, h.file(0, segment.LogSuffix), short))
 			h.log = h.openClean(h.moves)
-		}},
-		"a follower with a gap has lost the index": {"", func(h *history) {
-			leader := scripted(h.T, "k=good t:k=bad")
-			h.follow(leader)
-			leader.play("a=1 a=2 - |")
-			h.must(leader.compactAll(nil))
-			h.follow(leader)
-			h.play("|")
-			h.lose(0, segment.TxnIndexSuffix)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 // TxnChecksumFile has the checksums of a log's transaction indexes. Kafka's format has none, and a segment without aborted transactions
 // has no index file. So without this file, a lost index would make its aborted records count as committed.
 //
-// A checkpoint writes the file once the log has an aborted transaction. An index that does not match it is rebuilt from the batches
+// Checkpoints and compaction write the file once the log has a transaction. An index that does not match it is rebuilt from the batches
 // before it is used. So the file may be outdated, as it is after a crash that follows a truncation, or after Apache Kafka or release
 // 0.9.0, which ignore it, have compacted the log: that only costs a rebuild. If the file is missing or corrupt, the checksums are
-// unknown. The next checkpoint then takes them from the indexes as they are, which only a scrub or compaction verifies (txn_audit.go).
+// unknown. Each index is then compared with the batches when a read first depends on it (txn_rebuild.go), or by a scrub.
 //
 // All integers are big-endian. A segment that is not listed has no abort marker below the offset in the header.
 //
@@ -87,16 +87,18 @@ func formatTxnChecksums(segs []*segment.Segment, below int64) []byte {
 
 // loadTxnChecksums gives the transaction indexes of a log that is being loaded their saved checksums.
 func (l *Log) loadTxnChecksums(h *hotState, dir *dirContents) error {
-	if !dir.hasTxnChecksums {
-		return nil
+	var sums txnChecksums
+	if h.hasTxnChecksums = dir.hasTxnChecksums; h.hasTxnChecksums {
+		var err error
+		if sums, err = readTxnChecksums(l.fs(), l.path(TxnChecksumFile)); err != nil {
+			return ioError(err)
+		}
 	}
-	sums, err := readTxnChecksums(l.fs(), l.path(TxnChecksumFile))
-	if err != nil {
-		return ioError(err)
-	}
-	h.hasTxnChecksums = true
-	for _, seg := range h.segs {
-		seg.Txns.SetChecksum(sums.of(seg.Base))
+	for i, seg := range h.segs {
+		sum := sums.of(seg.Base)
+		seg.Txns.SetChecksum(sum)
+		// The entries from the recovery point on are derived from the batches anyway.
+		seg.Txns.SetUnchecked(max(sum.Below, seg.Base) < min(h.nextBase(i, math.MaxInt64), l.recoveryPoint.Load()))
 	}
 	return nil
 }
@@ -111,17 +113,22 @@ func (l *Log) writeTxnChecksums(h *hotState, below int64) (written bool, err err
 			return false, err
 		}
 	}
-	data := formatTxnChecksums(h.segs, below)
-	if !h.hasTxnChecksums && len(data) == txnChecksumHeaderBytes {
+	if !h.hasTxnChecksums && !slices.ContainsFunc(h.segs, func(seg *segment.Segment) bool { return seg.Txns.Checksum().Entries > 0 }) {
 		return false, nil
 	}
-	name := l.path(TxnChecksumFile)
+	h.hasTxnChecksums = true
+	return l.replaceUnsynced(TxnChecksumFile, formatTxnChecksums(h.segs, below))
+}
+
+// replaceUnsynced replaces a file of the log's directory without an fsync. If disk space or a file descriptor is lacking, the previous
+// file stays, and there is no error.
+func (l *Log) replaceUnsynced(name string, data []byte) (written bool, err error) {
+	name = l.path(name)
 	if err = vfs.WriteFile(l.fs(), name+".tmp", data); err == nil { // the next load removes a leftover file
 		err = l.fs().Rename(name+".tmp", name)
 	}
-	if IsFull(err) || vfs.IsOutOfFiles(err) {
+	if isTransient(err) {
 		return false, nil
 	}
-	h.hasTxnChecksums = h.hasTxnChecksums || err == nil
 	return err == nil, err
 }

@@ -69,19 +69,16 @@ func (r *replay) compareSegment(byteRanges []byteRange, file replayFile) error {
 	if err != nil {
 		return err
 	}
-	scanner, journal := segment.NewScanner(f, 0, size, segment.BatchWindow), journalBatches{replay: r, byteRanges: byteRanges}
+	scanner, journal := segment.Inspect(f, 0, size, segment.BatchWindow), journalBatches{replay: r, byteRanges: byteRanges}
 	defer scanner.Close()
 	var have segment.Batch
+	var raw []byte
 	want, err := journal.next()
 	if err == nil {
-		have, err = scanner.Next()
+		have, raw, err = scanner.Next()
 	}
 	for err == nil {
 		if from := max(have.BaseOffset, want.BaseOffset()); from <= min(have.LastOffset(), want.LastOffset()) {
-			var raw []byte
-			if raw, err = scanner.Bytes(); err != nil {
-				break
-			}
 			if b, _, err := record.Next(raw); err == nil && contradicts(b, want) {
 				return &commitlog.Damage{
 					Partition: file.partition, From: from, To: -1, File: r.name(file), Position: have.Position, Cause: errContradicted,
@@ -89,7 +86,7 @@ func (r *replay) compareSegment(byteRanges []byteRange, file replayFile) error {
 			}
 		}
 		if have.LastOffset() < want.LastOffset() {
-			have, err = scanner.Next()
+			have, raw, err = scanner.Next()
 		} else {
 			want, err = journal.next()
 		}

@@ -77,12 +77,9 @@ func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 
 // isOther reports whether the batch at a position is intact and not among the journal's bytes (want).
 func (w *batchWalk) isOther(want []byte, position int64) (bool, error) {
-	scanner := segment.NewScanner(w.file, position, w.size, segment.HeaderWindow)
+	scanner := segment.Inspect(w.file, position, w.size, segment.HeaderWindow)
 	defer scanner.Close()
-	if _, err := scanner.Next(); err != nil {
-		return false, err
-	}
-	b, err := scanner.Bytes()
+	_, b, err := scanner.Next()
 	return err == nil && segment.CheckCRC(b) == nil && !bytes.Contains(want, b[batchChecksumAt:]), err
 }
 

@@ -135,6 +135,7 @@ var loadsExempt = []loadRow{
 		logdir.startsFile logdir.compactedFile logdir.manifestFile`)),
 	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.strayListFile replica.differencesFile")),
 	exempt("it has an entry for some segments of one log, and is read once into a map", strings.Fields("commitlog.TxnChecksumFile")),
+	exempt("it has an entry for each segment of one log, and is searched by offset", strings.Fields("commitlog.SegmentRecordFile")),
 	exempt("it has a few values", strings.Fields(`
 		server.locationFile logdir.lastUsedTimestampFile scrub.positionFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile logdir.checksumSuffix`)),

@@ -14,6 +14,8 @@
 // Handles, one for each log directory, keeps only the most recently used files open. The indexes of a segment are written late (when a page
 // of entries is full, when the segment is sealed, or for a checkpoint), since recovery rebuilds what a crash loses.
 //
+// Batches is the only way in which a log reads headers from a segment. It skips corrupt bytes as an UnknownRange (batches.go).
+//
 // # Terms
 //
 //   - A file is pinned, and so stays open, between Handle.Acquire and Handle.Release.

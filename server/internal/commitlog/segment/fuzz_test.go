@@ -36,7 +36,7 @@ func FuzzIndexes(f *testing.F) {
 		return s
 	}
 	good := open(f, nil, nil, nil)
-	check := func(*Batch, func() ([]byte, error)) error { return nil }
+	check := acceptAll{}
 	if r, err := good.Recover(0, 1, check); err != nil || r.Size != size {
 		f.Fatal(r, err)
 	}
@@ -59,7 +59,7 @@ func FuzzIndexes(f *testing.F) {
 		s := open(t, offsets, times, txns)
 		defer s.Close()
 		for want := range int64(batches) {
-			b, ok, err := s.Find(want, size)
+			b, ok, err := s.Find(want)
 			if err == nil && ok && b.LastOffset() < want {
 				t.Errorf("offset %d is looked up and %d is found", want, b.LastOffset())
 			}
@@ -74,9 +74,15 @@ func FuzzIndexes(f *testing.F) {
 			t.Fatalf("recovery: %+v %v", r, err)
 		}
 		for want := range int64(batches) {
-			if b, ok, err := s.Find(want, size); err != nil || !ok || b.LastOffset() != want {
+			if b, ok, err := s.Find(want); err != nil || !ok || b.LastOffset() != want {
 				t.Errorf("after recovery offset %d is looked up: %v %v %v", want, b.LastOffset(), ok, err)
 			}
 		}
 	})
 }
+
+type acceptAll struct{}
+
+func (acceptAll) Durable(*Batch) error        { return nil }
+func (acceptAll) Unknown(*UnknownRange)       {}
+func (acceptAll) Recent(*Batch, []byte) error { return nil }

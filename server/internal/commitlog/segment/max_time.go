@@ -3,7 +3,6 @@ package segment
 import (
 	"errors"
 	"fmt"
-	"io"
 )
 
 // A time index that has lost its last entries looks like a complete one with an earlier greatest timestamp. Only the batches after
@@ -22,12 +21,7 @@ func (s *Segment) VerifyMaxTime() error {
 	if size == 0 {
 		return nil
 	}
-	f, err := s.Log.View()
-	if err != nil {
-		return err
-	}
-	defer f.Release()
-	greatest, err := s.scanMaxTime(f, indexed, size)
+	greatest, _, err := s.scanMaxTime(indexed, size, size)
 	if err != nil {
 		return err
 	}
@@ -46,49 +40,50 @@ func (s *Segment) VerifyMaxTime() error {
 }
 
 // scanMaxTime returns the greatest timestamp of the time index entry last and of the batches that follow it, up to the position size.
-// A corrupt batch proves nothing, and is left to the scrubber or a reader: one with a wrong CRC is skipped, and an unreadable header
-// ends the scan.
-func (s *Segment) scanMaxTime(f io.ReaderAt, last TimeEntry, size int64) (TimeEntry, error) {
-	from, err := s.Offsets.Lookup(last.Offset)
-	if err != nil {
-		return last, err
-	}
-	sc := s.Scan(f, from, size, HeaderWindow)
-	defer sc.Close()
-	for greatest := last; ; {
-		b, err := sc.Next()
-		switch {
-		case errors.Is(err, ErrIndexCorrupt): // the offset index entry is wrong, so scan from the beginning
-			sc.pos = 0
-			continue
-		case err == io.EOF, IsBadBatch(err):
-			return greatest, nil
-		case err == nil && b.MaxTimestamp > greatest.Timestamp:
-			var bytes []byte
-			if bytes, err = sc.Bytes(); err == nil && CheckCRC(bytes) == nil {
-				greatest = TimeEntry{Timestamp: b.MaxTimestamp, Offset: b.LastOffset()}
+// Before the position unindexed, a header that agrees with the time index is not verified, and a corrupt batch does not disprove the
+// index. From there on, a corrupt batch makes the result incomplete.
+func (s *Segment) scanMaxTime(last TimeEntry, unindexed, size int64) (greatest TimeEntry, incomplete bool, err error) {
+	greatest = last
+	err = s.walk(Walk{From: last.Offset, OffsetsOnly: true}, func(batches *Batches) error {
+		for position := int64(0); position < size; {
+			b, err := batches.Next()
+			if err == nil && (b.MaxTimestamp > greatest.Timestamp || b.Position >= unindexed) {
+				_, err = batches.Bytes()
+			}
+			switch u, unknown := errors.AsType[*UnknownRange](err); {
+			case unknown:
+				position, incomplete = u.End, incomplete || u.End > unindexed
+			case errors.Is(err, ErrIndexCorrupt): // the walk has begun at an earlier entry
+			case err != nil:
+				return err
+			case b.MaxTimestamp > greatest.Timestamp:
+				position, greatest = b.End(), TimeEntry{Timestamp: b.MaxTimestamp, Offset: b.LastOffset()}
+			default:
+				position = b.End()
 			}
 		}
-		if err != nil && !IsBadBatch(err) {
-			return last, fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.Position(), err)
-		}
-	}
+		return nil
+	})
+	return greatest, incomplete, err
 }
 
 // rescanTime finds the greatest timestamp of a segment that was truncated to size bytes. The indexes must be truncated already.
-func (s *Segment) rescanTime(f io.ReaderAt, size int64) error {
+func (s *Segment) rescanTime(size int64) error {
 	last, ok, err := s.Times.Last()
 	if err != nil {
 		return err
 	}
-	if ok && s.verifyTime(last) != nil {
+	if ok && errors.Is(s.verifyTime(last), ErrIndexCorrupt) {
 		last = TimeEntry{Timestamp: -1, Offset: s.Base}
 	}
-	greatest, err := s.scanMaxTime(f, last, size)
+	at, _, err := s.Offsets.Last()
 	if err != nil {
 		return err
 	}
-	at, _, err := s.Offsets.Last()
+	greatest, incomplete, err := s.scanMaxTime(last, at.Position, size)
+	if err == nil && incomplete {
+		err = s.markTimesIncomplete()
+	}
 	if err != nil {
 		return err
 	}

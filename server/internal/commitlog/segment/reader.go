@@ -82,25 +82,23 @@ func CheckCRC(batch []byte) error {
 	return record.Batch(batch).CheckCRC()
 }
 
-// Scanner iterates over the batches of a file. It reads a window of bytes at a time, so that small batches do not cost a read each,
-// and the bodies of large ones are not read when only headers are wanted.
-type Scanner struct {
-	r       io.ReaderAt
-	pos     int64 // the position of the next batch
-	end     int64 // the position at which the scan ends
-	window  int
-	buf     []byte
-	pooled  *[]byte // the entry of scanBuffers that buf came from
-	bufPos  int64
-	current Batch
-	// indexEntry is the offset index entry at which the scan begins. verifyEntry is true until Next has compared it with the batch
-	// there.
-	indexEntry  OffsetEntry
-	verifyEntry bool
-	base        int64 // the base offset of the segment, for a CorruptIndexError
+// scanner iterates over the headers of a file, and checks nothing. It reads a window of bytes at a time, so that small batches do not
+// cost a read each, and the bodies of large ones are not read when only headers are wanted.
+type scanner struct {
+	r      io.ReaderAt
+	pos    int64 // the position of the next batch
+	end    int64 // the position at which the scan ends
+	window int
+	// readAheadTo is the position beyond which only the bytes that are needed are read.
+	readAheadTo int64
+	buf         []byte
+	pooled      *[]byte // the entry of scanBuffers that buf came from
+	bufPos      int64
+	current     Batch
+	peeked      [8]byte
 }
 
-// The window sizes for a Scanner.
+// The window sizes of a scan.
 const (
 	HeaderWindow = 4 << 10   // headers only
 	BatchWindow  = 256 << 10 // whole batches
@@ -111,36 +109,14 @@ const maxPooledBuffer = 1<<20 + BatchWindow
 
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, 0, HeaderWindow); return &b }}
 
-// NewScanner walks from position pos to end. window is HeaderWindow or BatchWindow.
-func NewScanner(r io.ReaderAt, pos, end int64, window int) *Scanner {
-	return &Scanner{r: r, pos: pos, end: end, window: invariants.Threshold(window, record.HeaderLen)}
+// newScanner walks from position pos to end.
+func newScanner(r io.ReaderAt, pos, end int64, window int) scanner {
+	return scanner{r: r, pos: pos, end: end, readAheadTo: end, window: invariants.Threshold(window, record.HeaderLen)}
 }
-
-// seek moves to an entry of the segment's offset index. If the batch there does not match the entry, Next returns a *CorruptIndexError.
-func (s *Scanner) seek(e OffsetEntry, base int64) {
-	s.pos = e.Position
-	if e.Position != 0 || e.Offset != base { // otherwise it means the beginning of the segment
-		s.indexEntry, s.verifyEntry, s.base = e, true, base
-	}
-}
-
-// Position is where the next batch begins.
-func (s *Scanner) Position() int64 { return s.pos }
 
 // Next returns the header of the next batch, and advances past it. At the end it returns io.EOF. The error is record.ErrTorn for a
 // batch that extends beyond the end, and record.ErrCorrupt for an invalid header; the scanner then does not advance.
-func (s *Scanner) Next() (Batch, error) {
-	if s.verifyEntry {
-		s.verifyEntry = false
-		b, err := Batch{}, error(record.ErrTorn)
-		if s.pos > 0 && s.pos < s.end {
-			b, err = s.Next()
-		}
-		if IsBadBatch(err) || err == nil && b.LastOffset() != s.indexEntry.Offset {
-			return b, &CorruptIndexError{Base: s.base, Reason: fmt.Sprintf("an entry says that a batch that ends at offset %d begins at position %d", s.indexEntry.Offset, s.indexEntry.Position)}
-		}
-		return b, err
-	}
+func (s *scanner) Next() (Batch, error) {
 	if s.pos >= s.end {
 		return Batch{}, io.EOF
 	}
@@ -160,7 +136,7 @@ func (s *Scanner) Next() (Batch, error) {
 }
 
 // Bytes returns the bytes of the batch that Next returned last. They are valid until the next call.
-func (s *Scanner) Bytes() ([]byte, error) {
+func (s *scanner) Bytes() ([]byte, error) {
 	if s.current.Length > max(maxUnverifiedLength, cap(s.buf)) {
 		if err := s.checkInPieces(); err != nil {
 			return nil, err
@@ -174,7 +150,7 @@ func (s *Scanner) Bytes() ([]byte, error) {
 const maxUnverifiedLength = 16 << 20
 
 // checkInPieces verifies the checksum of the current batch without loading the whole batch into memory.
-func (s *Scanner) checkInPieces() error {
+func (s *scanner) checkInPieces() error {
 	const attributesAt, magicAt = 21, 16
 	b := &s.current
 	sum, from := crc32.New(castagnoli), b.Position+attributesAt
@@ -188,7 +164,7 @@ func (s *Scanner) checkInPieces() error {
 }
 
 // Close returns the scanner's buffer to the pool.
-func (s *Scanner) Close() {
+func (s *scanner) Close() {
 	invariants.Poison(s.buf)
 	if s.pooled != nil && cap(s.buf) <= maxPooledBuffer {
 		*s.pooled = s.buf[:0]
@@ -197,11 +173,19 @@ func (s *Scanner) Close() {
 	s.buf, s.pooled = nil, nil
 }
 
-func (s *Scanner) at(pos int64, n int) ([]byte, error) {
-	if off := pos - s.bufPos; off >= 0 && off+int64(n) <= int64(len(s.buf)) {
-		return s.buf[off : off+int64(n)], nil
+// at returns n bytes of the file, which are valid until the next call. It reads only those that the buffer lacks.
+func (s *scanner) at(pos int64, n int) ([]byte, error) {
+	var have []byte
+	if off := pos - s.bufPos; off >= 0 && off <= int64(len(s.buf)) {
+		if have = s.buf[off:]; n <= len(have) {
+			return have[:n], nil
+		}
 	}
-	want := int(min(int64(max(n, s.window)), s.end-pos))
+	if pos+int64(n) > s.end {
+		return nil, record.ErrTorn
+	}
+	// The next header is read too, since it decides whether a batch after a gap is good.
+	want := int(min(max(int64(n+record.HeaderLen), min(int64(s.window), s.readAheadTo+record.HeaderLen-pos)), s.end-pos))
 	if s.buf == nil {
 		s.pooled = scanBuffers.Get().(*[]byte)
 		s.buf = *s.pooled
@@ -214,15 +198,31 @@ func (s *Scanner) at(pos int64, n int) ([]byte, error) {
 		s.buf = make([]byte, capacity)
 	}
 	s.buf, s.bufPos = s.buf[:want], pos
-	got, err := s.r.ReadAt(s.buf, pos)
-	s.buf = s.buf[:got]
-	if got < n {
-		if err == nil || err == io.EOF {
-			err = record.ErrTorn // the file is shorter than its owner thought
-		}
-		return nil, err
+	kept := copy(s.buf, have)
+	got, err := s.r.ReadAt(s.buf[kept:], pos+int64(kept))
+	s.buf = s.buf[:kept+got]
+	if len(s.buf) < n {
+		return nil, shortRead(err)
 	}
 	return s.buf[:n], nil
+}
+
+// peek returns at most 8 bytes of the file, and leaves the buffer as it is.
+func (s *scanner) peek(pos int64, n int) ([]byte, error) {
+	if off := pos - s.bufPos; off >= 0 && off+int64(n) <= int64(len(s.buf)) {
+		return s.buf[off : off+int64(n)], nil
+	}
+	if got, err := s.r.ReadAt(s.peeked[:n], pos); got < n {
+		return nil, shortRead(err)
+	}
+	return s.peeked[:n], nil
+}
+
+func shortRead(err error) error {
+	if err == nil || err == io.EOF {
+		return record.ErrTorn // the file is shorter than its owner thought
+	}
+	return err
 }
 
 // IsBadBatch reports whether an error says that a batch is corrupt or incomplete, as opposed to an I/O error.

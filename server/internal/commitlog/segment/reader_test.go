@@ -13,7 +13,7 @@ func TestLargeBatchesShareABuffer(t *testing.T) {
 	for i := range scans {
 		size := len(file) - scans + i
 		binary.BigEndian.PutUint32(file[8:], uint32(size-12)) // a message of magic 0
-		sc := NewScanner(bytes.NewReader(file), 0, int64(size), BatchWindow)
+		sc := newScanner(bytes.NewReader(file), 0, int64(size), BatchWindow)
 		if _, err := sc.Next(); err != nil {
 			t.Fatal(err)
 		}

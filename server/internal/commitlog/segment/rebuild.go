@@ -20,8 +20,12 @@ func (s *Segment) BeginIndexRebuild() error {
 }
 
 // CommitIndexRebuild makes the time index durable, and gives it its name back. If space or a file descriptor is lacking for the
-// entries, they stay in memory and the name stays temporary, so that retention can still free space.
+// entries, they stay in memory and the name stays temporary, so that retention can still free space. So it does if
+// the index is incomplete.
 func (s *Segment) CommitIndexRebuild() error {
+	if s.TimesIncomplete() {
+		return nil
+	}
 	h := s.Times.h
 	err := s.Times.store()
 	if isOutOfSpaceOrFiles(err) {
@@ -37,6 +41,17 @@ func (s *Segment) CommitIndexRebuild() error {
 		return err
 	}
 	return nil
+}
+
+// markTimesIncomplete records that the time index lacks the timestamps of an unknown range.
+func (s *Segment) markTimesIncomplete() error {
+	s.mu.Lock()
+	s.timesIncomplete = true
+	s.mu.Unlock()
+	if s.RebuildingIndexes() {
+		return nil
+	}
+	return s.BeginIndexRebuild()
 }
 
 // RebuildingIndexes reports whether the time index still has the temporary name that it gets while the indexes are rebuilt.

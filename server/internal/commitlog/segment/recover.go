@@ -4,6 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"sort"
+
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // Recovery is the result of Recover, which scans a segment after an unclean shutdown.
@@ -16,11 +20,19 @@ type Recovery struct {
 	FileSize int64
 }
 
+// A Validator decides for Recover which batches continue the log. An error for which IsBadBatch is true ends the scan before the batch.
+type Validator interface {
+	// Durable is called for a good batch below the recovery point, and Unknown for an unknown range there.
+	Durable(*Batch) error
+	Unknown(*UnknownRange)
+	// Recent is called for each later batch, which a crash may have torn. Its CRC is right.
+	Recent(b *Batch, bytes []byte) error
+}
+
 // Recover scans the segment and rebuilds its indexes. The batches below recoveryPoint are known to be durable with their index
-// entries, so of them only those from the last index entry on are read. check is called for every batch that is read, and an error
-// for which IsBadBatch is true ends the scan before that batch. Recover changes only index files. The caller decides whether to truncate
-// the bad part.
-func (s *Segment) Recover(recoveryPoint int64, indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) (Recovery, error) {
+// entries, so of them only those from the last index entry on are read, and a bad one does not end the scan. Recover changes only index
+// files. The caller decides whether to truncate the bad part.
+func (s *Segment) Recover(recoveryPoint int64, indexInterval int, v Validator) (Recovery, error) {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return Recovery{}, err
@@ -30,78 +42,175 @@ func (s *Segment) Recover(recoveryPoint int64, indexInterval int, check func(b *
 	if err != nil {
 		return Recovery{}, err
 	}
-	from, err := s.trustIndex(f, recoveryPoint, fileSize)
+	x := indexer{seg: s, interval: int64(indexInterval), recoveryPoint: recoveryPoint}
+	if x.from, err = s.trustIndex(f, recoveryPoint, fileSize); err != nil {
+		return Recovery{}, err
+	}
+	batches, err := x.begin(f)
 	if err != nil {
 		return Recovery{}, err
 	}
+	defer batches.Close()
+	x.Recovery = Recovery{Size: x.from.Position, Next: s.Base, FileSize: fileSize}
+	if err = x.addDurable(batches, v); err == nil {
+		err = x.addRecent(&batches.sc, v)
+	}
+	if err != nil && !IsBadBatch(err) {
+		return x.Recovery, fmt.Errorf("read %s: %w", s.Log.Path(), err)
+	}
+	x.Bad = err
+	s.mu.Lock()
+	s.size = x.Size
+	s.synced, s.journalable = 0, false // its bytes, and a truncation by the last process, may be only in the page cache
+	s.mu.Unlock()
+	if x.renamed {
+		return x.Recovery, s.CommitIndexRebuild()
+	}
+	return x.Recovery, nil
+}
+
+// indexer adds the batches of a segment to its indexes, and tracks how far it has come.
+type indexer struct {
+	Recovery
+	seg           *Segment
+	interval      int64
+	recoveryPoint int64
+	from          OffsetEntry // the last entry that is kept; its position is 0 if both indexes are rebuilt
+	renamed       bool        // the time index has got its temporary name
+}
+
+// begin returns an iterator from the entry x.from on. If there is none, it empties the indexes, but lets the iterator keep their
+// positions: only they lead past unreadable bytes.
+func (x *indexer) begin(f io.ReaderAt) (*Batches, error) {
+	s := x.seg
 	s.mu.Lock()
 	s.sinceEntry, s.firstTimeKnown = 0, false
 	s.mu.Unlock()
-
-	r := Recovery{Size: from.Position, Next: s.Base, FileSize: fileSize}
-	sc := NewScanner(f, from.Position, fileSize, BatchWindow)
-	defer sc.Close()
-	rebuilding := false
-	for {
-		b, err := sc.Next()
-		if err == io.EOF {
-			break
+	if x.from.Position > 0 {
+		return s.Batches(f, Walk{From: x.from.Offset})
+	}
+	var old []OffsetEntry
+	if x.recoveryPoint > s.Base {
+		err := s.Offsets.Each(func(_ int, e OffsetEntry) bool {
+			old = append(old, e)
+			return true
+		})
+		if err != nil && !errors.Is(err, ErrIndexCorrupt) && !isNotExist(err) {
+			return nil, err
 		}
-		if err == nil {
-			err = check(&b, sc.Bytes)
-		}
-		if err != nil {
-			if !IsBadBatch(err) {
-				return r, fmt.Errorf("read %s: %w", s.Log.Path(), err)
-			}
-			r.Bad = err
-			break
-		}
-		// Both indexes are being rebuilt, and this batch may get an offset index entry below the recovery point. After another crash,
-		// recovery would trust the time index up to that entry although it may be incomplete. So it gets its temporary name first.
-		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < recoveryPoint {
-			if err := s.BeginIndexRebuild(); err != nil {
-				return r, err
-			}
-			rebuilding = true
-		}
-		if b.Position > from.Position || from.Position == 0 { // the index has the batch at from already
-			if err := s.index(&b, int64(indexInterval)); err != nil {
-				return r, err
-			}
-		} else {
-			s.mu.Lock()
-			s.sinceEntry = int64(b.Length)
-			s.mu.Unlock()
-		}
-		r.Size, r.Next = b.End(), b.LastOffset()+1
 	}
 	s.mu.Lock()
-	s.size = r.Size
-	s.synced, s.journalable = 0, false // its bytes, and a truncation by the last process, may be only in the page cache
+	s.maxTime, s.timeKnown, s.timeUnverifiedBytes, s.timesIncomplete = TimeEntry{Timestamp: -1, Offset: s.Base}, true, 0, false
 	s.mu.Unlock()
-	if rebuilding {
-		return r, s.CommitIndexRebuild()
+	if err := s.Offsets.reset(); err != nil {
+		return nil, err
 	}
-	return r, nil
+	if err := s.Times.reset(); err != nil {
+		return nil, err
+	}
+	batches, err := s.Batches(f, Walk{From: s.Base})
+	if err != nil {
+		return nil, err
+	}
+	batches.entryAfter = func(position int64) (OffsetEntry, bool, error) {
+		if i := sort.Search(len(old), func(i int) bool { return old[i].Position > position }); i < len(old) {
+			return old[i], true, nil
+		}
+		return OffsetEntry{}, false, nil
+	}
+	return batches, nil
+}
+
+// addDurable adds the batches below the recovery point, and passes the unknown ranges that lie wholly below it.
+func (x *indexer) addDurable(batches *Batches, v Validator) error {
+	for x.Next < x.recoveryPoint {
+		b, err := batches.Next()
+		u, unknown := errors.AsType[*UnknownRange](err)
+		switch {
+		case err == io.EOF, err == nil && b.LastOffset() >= x.recoveryPoint, unknown && (u.To > x.recoveryPoint || u.To <= u.From):
+			return nil
+		case unknown:
+			v.Unknown(u)
+			err = x.pass(u)
+		case err == nil:
+			if err = v.Durable(b); err == nil {
+				err = x.add(b)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addRecent adds the remaining batches, up to the first bad one. A torn write may be followed by good bytes, so nothing is skipped.
+func (x *indexer) addRecent(sc *scanner, v Validator) error {
+	for sc.pos = x.Size; ; {
+		b, err := sc.Next()
+		if err == io.EOF {
+			return nil
+		}
+		var bytes []byte
+		if err == nil {
+			bytes, err = sc.Bytes()
+		}
+		if err == nil {
+			if err = CheckCRC(bytes); err != nil {
+				err = &record.CorruptError{Offset: b.BaseOffset, Reason: err.Error()}
+			}
+		}
+		if err == nil {
+			err = v.Recent(&b, bytes)
+		}
+		if err == nil {
+			err = x.add(&b)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (x *indexer) add(b *Batch) error {
+	s := x.seg
+	// Both indexes are being rebuilt, and this batch may get an offset index entry below the recovery point. After another crash,
+	// recovery would trust the time index up to that entry although it may be incomplete. So it gets its temporary name first.
+	if !x.renamed && x.from.Position == 0 && b.Position > x.interval && b.LastOffset() < x.recoveryPoint {
+		if err := s.BeginIndexRebuild(); err != nil {
+			return err
+		}
+		x.renamed = true
+	}
+	if b.Position > x.from.Position || x.from.Position == 0 { // the index has the batch at from already
+		if err := s.index(b, x.interval); err != nil {
+			return err
+		}
+	} else {
+		s.mu.Lock()
+		s.sinceEntry = int64(b.Length)
+		s.mu.Unlock()
+	}
+	x.Size, x.Next = b.End(), b.NextOffset()
+	return nil
+}
+
+// pass advances over an unknown range. The batch after it gets an index entry, so that no lookup of a later offset meets the range.
+func (x *indexer) pass(u *UnknownRange) error {
+	x.seg.mu.Lock()
+	x.seg.sinceEntry = x.interval + 1
+	x.seg.mu.Unlock()
+	x.Size, x.Next = u.End, u.To
+	return x.seg.markTimesIncomplete()
 }
 
 // trustIndex keeps the index entries of batches that end below recoveryPoint, and returns the last of them; the scan begins at its
-// batch. If the offset index does not match the log, or the time index is missing, incomplete or out of order, all entries of both are
-// discarded.
+// batch. If the offset index does not match the log, or the time index is missing, incomplete or out of order, it returns the beginning
+// of the segment, and the caller must discard all entries of both.
 func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEntry, error) {
 	none := OffsetEntry{Offset: s.Base}
-	forget := func() (OffsetEntry, error) {
-		s.mu.Lock()
-		s.maxTime, s.timeKnown, s.timeUnverifiedBytes = TimeEntry{Timestamp: -1, Offset: s.Base}, true, 0
-		s.mu.Unlock()
-		if err := s.Offsets.reset(); err != nil {
-			return none, err
-		}
-		return none, s.Times.reset()
-	}
 	if recoveryPoint <= s.Base {
-		return forget()
+		return none, nil
 	}
 	last, n := none, 0
 	err := s.Offsets.Each(func(i int, e OffsetEntry) bool {
@@ -112,11 +221,13 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 		return true
 	})
 	if err != nil || n == 0 {
-		return forget()
+		return none, nil
 	}
-	b, err := NewScanner(f, last.Position, size, HeaderWindow).Next()
+	sc := newScanner(f, last.Position, size, record.HeaderLen)
+	b, err := sc.Next()
+	sc.Close()
 	if err != nil || b.LastOffset() != last.Offset {
-		return forget()
+		return none, nil
 	}
 	times, ascending := 0, true
 	prev := TimeEntry{Timestamp: -1, Offset: s.Base}
@@ -131,14 +242,14 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 		return true
 	})
 	if err != nil || times == 0 || !ascending { // the greatest timestamp of the trusted batches is unknown
-		return forget()
+		return none, nil
 	}
-	greatest, err := s.scanMaxTime(f, prev, b.End())
+	greatest, _, err := s.scanMaxTime(prev, b.End(), b.End())
 	if err != nil {
 		return none, err
 	}
 	if greatest != prev || errors.Is(s.verifyTime(prev), ErrIndexCorrupt) {
-		return forget()
+		return none, nil
 	}
 	if err := s.Offsets.truncate(n); err != nil {
 		return none, err
@@ -152,26 +263,48 @@ func (s *Segment) trustIndex(f io.ReaderAt, recoveryPoint, size int64) (OffsetEn
 	return last, nil
 }
 
-// Reindex rebuilds the indexes from the batches that check accepts. The size and the synced position do not change, and there must be
-// no append meanwhile. An error means a bad batch or an I/O error. A greatest timestamp that was verified before stays known after
-// either, so that retention can still free a full disk.
-func (s *Segment) Reindex(indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) error {
+// Reindex rebuilds the indexes from the good batches, and returns the unknown ranges between them. The caller must have called
+// BeginIndexRebuild, and there must be no append meanwhile. A greatest timestamp that was verified before stays known even after an
+// error, so that retention can still free a full disk.
+func (s *Segment) Reindex(indexInterval int) (unknown []*UnknownRange, err error) {
 	s.reindexMu.Lock()
 	defer s.reindexMu.Unlock()
 	s.mu.Lock()
-	size, synced, journalable := s.size, s.synced, s.journalable
 	before, verified := s.maxTime, s.timeKnown && s.timeUnverifiedBytes == 0 && !s.reindexFailed
 	s.mu.Unlock()
-	r, err := s.Recover(0, indexInterval, check)
+	unknown, err = s.reindex(indexInterval)
 	s.reindexFailed = err != nil && !verified
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if verified && before.Timestamp > s.maxTime.Timestamp {
 		s.maxTime = before
 	}
-	s.size, s.synced, s.journalable = size, synced, journalable
-	s.mu.Unlock()
-	if err == nil && r.Size < size {
-		err = fmt.Errorf("%s: position %d: %w", s.Log.Path(), r.Size, r.Bad)
+	return unknown, err
+}
+
+func (s *Segment) reindex(indexInterval int) (unknown []*UnknownRange, err error) {
+	f, err := s.Log.Acquire()
+	if err != nil {
+		return nil, err
 	}
-	return err
+	defer s.Log.Release()
+	x := indexer{seg: s, interval: int64(indexInterval), recoveryPoint: math.MaxInt64, renamed: true}
+	batches, err := x.begin(f)
+	if err != nil {
+		return nil, err
+	}
+	defer batches.Close()
+	for err == nil {
+		var b *Batch
+		b, err = batches.Next()
+		if u, ok := errors.AsType[*UnknownRange](err); ok {
+			unknown, err = append(unknown, u), x.pass(u)
+		} else if err == nil {
+			err = x.add(b)
+		}
+	}
+	if err == io.EOF {
+		return unknown, nil
+	}
+	return unknown, fmt.Errorf("read %s: %w", s.Log.Path(), err)
 }

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,6 +37,13 @@ type Segment struct {
 
 	mu   sync.Mutex
 	size int64
+	// end is an offset before which all batches end, or UnknownEnd. Without it, nothing would contradict a last batch whose base offset
+	// corruption has raised. It changes together with size. While it is unknown, durableEnd serves instead: a batch is known to have ended
+	// there, and more may follow.
+	end, durableEnd int64
+	// timesIncomplete says that the time index was built around an unknown range, and so lacks its timestamps. The index then keeps its
+	// temporary name, so that the next load rebuilds it and finds the range again (rebuild.go).
+	timesIncomplete bool
 	// maxTime is the greatest timestamp, with the last offset of its batch. It is valid once timeKnown is set; until then MaxTime
 	// reads it from the last entry of the time index.
 	maxTime   TimeEntry
@@ -67,12 +75,14 @@ type Segment struct {
 func New(handles *Handles, dir string, base int64) *Segment {
 	handle := func(suffix string) *Handle { return handles.NewHandle(path.Join(dir, FileName(base, suffix))) }
 	return &Segment{
-		Base:    base,
-		Log:     handle(LogSuffix),
-		Offsets: OpenOffsetIndex(handle(IndexSuffix), base),
-		Times:   OpenTimeIndex(handle(TimeIndexSuffix), base),
-		Txns:    OpenTxnIndex(handle(TxnIndexSuffix), base),
-		maxTime: TimeEntry{Timestamp: -1, Offset: base},
+		Base:       base,
+		end:        UnknownEnd,
+		durableEnd: -1,
+		Log:        handle(LogSuffix),
+		Offsets:    OpenOffsetIndex(handle(IndexSuffix), base),
+		Times:      OpenTimeIndex(handle(TimeIndexSuffix), base),
+		Txns:       OpenTxnIndex(handle(TxnIndexSuffix), base),
+		maxTime:    TimeEntry{Timestamp: -1, Offset: base},
 	}
 }
 
@@ -131,11 +141,18 @@ func (s *Segment) Size() int64 {
 	return s.size
 }
 
-// Resize sets the segment's size. It lets the caller keep the bytes after the point at which Recover has stopped.
-func (s *Segment) Resize(size int64) {
+// SetEnd tells an opened segment an offset before which all its batches end: the base offset of the next segment, or the log end offset.
+func (s *Segment) SetEnd(end int64) {
 	s.mu.Lock()
-	s.size = size
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	s.end = end
+}
+
+// SetDurableEnd tells an opened segment whose end is not known that the log has once ended at an offset, and was fsynced up to there.
+func (s *Segment) SetDurableEnd(offset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.durableEnd = offset
 }
 
 // Synced returns how many bytes of the log file are fsynced.
@@ -237,28 +254,42 @@ func (s *Segment) MaxTime() (TimeEntry, error) {
 	return t, nil
 }
 
-// verifyTime checks that the batch which a time entry names has the entry's timestamp.
+// verifyTime checks that the batch which a time entry names has the entry's timestamp. A corrupt batch does not disprove the entry, and
+// the error is then an *UnknownRange.
 func (s *Segment) verifyTime(t TimeEntry) error {
-	b, ok, err := s.Find(t.Offset, s.Size())
-	if err == nil && (!ok || !t.Matches(&b)) {
+	matches := false
+	err := s.find(t.Offset, func(b *Batch, batches *Batches) (err error) {
+		if matches = t.Matches(b); !matches {
+			_, err = batches.Bytes()
+		}
+		return err
+	})
+	if err == nil && !matches {
 		err = &CorruptIndexError{Base: s.Base, Reason: fmt.Sprintf("a time entry says that %d is the timestamp at offset %d", t.Timestamp, t.Offset)}
 	}
 	return err
 }
 
-// LargestTimestamp is what retention by time counts from: the greatest timestamp, or the time of the last write
-// when the records have none.
+// LargestTimestamp is what retention by time counts from: the greatest timestamp. The time of the last write stands in for records that
+// have none, or whose timestamps are unknown.
 func (s *Segment) LargestTimestamp() (int64, error) {
 	t, err := s.MaxTime()
-	if err != nil || t.Timestamp >= 0 {
-		return t.Timestamp, err
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.modified, nil
+	if err != nil || t.Timestamp >= 0 && !s.timesIncomplete {
+		return t.Timestamp, err
+	}
+	return max(t.Timestamp, s.modified), nil
 }
 
-// FirstTimestamp returns the max timestamp of the first batch, or -1.
+// TimesIncomplete reports whether MaxTime and the time index lack the timestamps of an unknown range. Call MaxTime first.
+func (s *Segment) TimesIncomplete() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.timesIncomplete
+}
+
+// FirstTimestamp returns the max timestamp of the first batch, or -1 if there is none or that batch is corrupt.
 func (s *Segment) FirstTimestamp() (int64, error) {
 	s.mu.Lock()
 	known, t, size := s.firstTimeKnown, s.firstTime, s.size
@@ -274,19 +305,23 @@ func (s *Segment) FirstTimestamp() (int64, error) {
 		return -1, err
 	}
 	defer f.Release()
-	var head [record.HeaderLen]byte
-	n, err := f.ReadAt(head[:], 0)
-	if err != nil && err != io.EOF {
+	batches, err := s.Batches(f, Walk{From: s.Base, Window: HeaderWindow})
+	if err != nil {
 		return -1, err
 	}
-	b, err := parseBatch(head[:n], 0)
-	if err != nil {
-		return -1, fmt.Errorf("%s: position 0: %w", s.Log.Path(), err)
+	defer batches.Close()
+	switch b, err := batches.Next(); {
+	case err == nil:
+		t = b.MaxTimestamp
+	case err == io.EOF, IsBadBatch(err): // a read or a scrub reports it, and appending after it is still safe
+		t = -1
+	default:
+		return -1, err
 	}
 	s.mu.Lock()
-	s.firstTime, s.firstTimeKnown = b.MaxTimestamp, true
+	s.firstTime, s.firstTimeKnown = t, true
 	s.mu.Unlock()
-	return b.MaxTimestamp, nil
+	return t, nil
 }
 
 // RollOptions are the limits of a segment and what is about to be appended to it.
@@ -326,9 +361,6 @@ func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 		return false, nil
 	}
 	first, err := s.FirstTimestamp()
-	if IsBadBatch(err) { // the scrubber or a reader reports it; appending after it is still safe
-		first, err = -1, nil
-	}
 	if err != nil {
 		return false, err
 	}
@@ -351,19 +383,19 @@ func (s *Segment) canIndex(offset int64) bool {
 	return offset >= s.Base && offset-s.Base <= MaxRelativeOffset
 }
 
-// checkSpan refuses batches that the indexes could not point to.
-func (s *Segment) checkSpan(batches []byte) error {
+// checkSpan refuses batches that the indexes could not point to. It returns the offset after the last batch.
+func (s *Segment) checkSpan(batches []byte) (end int64, err error) {
 	for len(batches) > 0 {
 		b, err := parseBatch(batches, 0)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if !s.canIndex(b.LastOffset()) {
-			return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("it is outside the 2^31 offsets of the segment %d", s.Base)}
+			return 0, &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("it is outside the 2^31 offsets of the segment %d", s.Base)}
 		}
-		batches = batches[b.Length:]
+		batches, end = batches[b.Length:], b.NextOffset()
 	}
-	return nil
+	return end, nil
 }
 
 // ErrPartial says that a write has failed, and that the truncation which should remove its partial bytes has failed too.
@@ -377,11 +409,12 @@ func (s *Segment) Append(batches []byte, indexInterval int, mayBuffer bool, now 
 	if _, err := s.MaxTime(); err != nil { // so that timeKnown is set
 		return err
 	}
-	if err := s.checkSpan(batches); err != nil {
+	end, err := s.checkSpan(batches)
+	if err != nil {
 		return err
 	}
 	at := s.Size()
-	buffered, err := false, error(nil)
+	buffered := false
 	if mayBuffer {
 		buffered, err = s.Log.BufferAppend(batches, at)
 	}
@@ -393,7 +426,7 @@ func (s *Segment) Append(batches []byte, indexInterval int, mayBuffer bool, now 
 	}
 	// The size comes before the indexes, so that a concurrent lookup finds no entry beyond the end.
 	s.mu.Lock()
-	s.size = at + int64(len(batches))
+	s.size, s.end = at+int64(len(batches)), end
 	s.modified = now.UnixMilli()
 	if s.created == 0 {
 		s.created = s.modified
@@ -535,52 +568,86 @@ func (s *Segment) WithOpenFiles(f func() error) error {
 	return f()
 }
 
-// Scan returns a Scanner over the first size bytes of f, the log file. It begins at the batch that the offset index entry from points
-// to.
-func (s *Segment) Scan(f io.ReaderAt, from OffsetEntry, size int64, window int) *Scanner {
-	sc := NewScanner(f, 0, size, window)
-	sc.seek(from, s.Base)
-	return sc
+// Find returns the first batch that ends at or after an offset. ok is false if no batch does. Only the position, the length and the
+// offsets of that batch are verified. If the offset may lie in an unknown range, that is the error.
+func (s *Segment) Find(offset int64) (found Batch, ok bool, err error) {
+	err = s.find(offset, func(b *Batch, _ *Batches) error {
+		found, ok = *b, true
+		return nil
+	})
+	return found, ok, err
 }
 
-// Find returns the first batch that ends at or after an offset. ok is false if no batch does.
-func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
-	at, err := s.Offsets.Lookup(offset)
+func (s *Segment) find(offset int64, found func(*Batch, *Batches) error) error {
+	return s.walk(Walk{From: offset, OffsetsOnly: true}, func(batches *Batches) error {
+		for {
+			b, err := batches.Next()
+			if u, ok := errors.AsType[*UnknownRange](err); ok && !u.Overlaps(offset, UnknownEnd) {
+				continue
+			}
+			if err == nil {
+				return found(b, batches)
+			}
+			return err
+		}
+	})
+}
+
+// EndOffset returns the offset after the last batch. If the segment ends with an unknown range, that is the error, and the offset is
+// where the range begins.
+func (s *Segment) EndOffset() (end int64, err error) {
+	last, _, err := s.Offsets.Last()
 	if err != nil {
-		return b, false, err
+		return 0, err
 	}
+	end = s.Base
+	var unknown error
+	err = s.walk(Walk{From: last.Offset, OffsetsOnly: true}, func(batches *Batches) error {
+		for {
+			b, err := batches.Next()
+			switch u, ok := errors.AsType[*UnknownRange](err); {
+			case ok:
+				end, unknown = u.From, u
+			case err != nil:
+				return err
+			default:
+				end, unknown = b.NextOffset(), nil
+			}
+		}
+	})
+	return end, cmp.Or(err, unknown)
+}
+
+// walk calls do with an iterator. It returns nil for io.EOF.
+func (s *Segment) walk(w Walk, do func(*Batches) error) error {
 	f, err := s.Log.View()
 	if err != nil {
-		return b, false, err
+		return err
 	}
 	defer f.Release()
-	sc := s.Scan(f, at, size, HeaderWindow)
-	defer sc.Close()
-	for {
-		b, err := sc.Next()
-		if err == io.EOF {
-			return b, false, nil
-		}
-		if err != nil {
-			return b, false, fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.Position(), err)
-		}
-		if b.LastOffset() >= offset {
-			return b, true, nil
-		}
+	batches, err := s.Batches(f, w)
+	if err != nil {
+		return err
 	}
+	defer batches.Close()
+	if err := do(batches); err != io.EOF {
+		return err
+	}
+	return nil
 }
 
 // FindReadEnd finds where a read must end. The parameters from and max are file positions: the start of the first batch, and the
 // position that the read must not pass. The result is the last batch boundary at or before max such that all batches before that
 // boundary end below the offset in the parameter limit. next is the offset after the last of those batches, or -1 if there is none.
-// first is the batch at which the read begins, if any.
+// first is the batch at which the read begins, if any. The headers are not checked, so the result counts only if
+// HasUnverifiedBytes is false for those batches.
 func (s *Segment) FindReadEnd(from, max, size, limit int64) (position, next int64, first Batch, err error) {
 	f, err := s.Log.View()
 	if err != nil {
 		return from, -1, first, err
 	}
 	defer f.Release()
-	sc := NewScanner(f, from, size, HeaderWindow)
+	sc := newScanner(f, from, size, HeaderWindow)
 	defer sc.Close()
 	first, err = sc.Next()
 	if err == io.EOF {
@@ -605,7 +672,7 @@ func (s *Segment) FindReadEnd(from, max, size, limit int64) (position, next int6
 		}
 	}
 	if skip.Position > position && skip.Position < size {
-		sc.seek(skip, s.Base)
+		sc.pos = skip.Position
 	}
 	for {
 		b, err := sc.Next()
@@ -613,9 +680,12 @@ func (s *Segment) FindReadEnd(from, max, size, limit int64) (position, next int6
 			return position, next, first, nil
 		}
 		if err != nil {
-			return from, -1, first, fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.Position(), err)
+			return from, -1, first, fmt.Errorf("%s: position %d: %w", s.Log.Path(), sc.pos, err)
 		}
 		if b.Position > position {
+			if b.LastOffset() != skip.Offset {
+				return from, -1, first, &CorruptIndexError{Base: s.Base, Reason: fmt.Sprintf("no batch that ends at offset %d begins at position %d", skip.Offset, skip.Position)}
+			}
 			// The index has skipped ahead to this batch. The skipped batches fit, because they end below the entry's offset.
 			position, next = b.Position, b.BaseOffset
 		}
@@ -649,6 +719,7 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 	s.mu.Lock()
 	s.size, s.synced = position, min(s.synced, max(position-1, 0))
 	s.journaled, s.journalable = min(s.journaled, position), false
+	s.end = offset
 	s.timeKnown, s.timeUnverifiedBytes = false, 0
 	s.sinceEntry = 0
 	s.trusted.truncate(position)
@@ -656,7 +727,7 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 		s.firstTimeKnown = false
 	}
 	s.mu.Unlock()
-	return s.rescanTime(f, position)
+	return s.rescanTime(position)
 }
 
 func (s *Segment) handles() [4]*Handle {

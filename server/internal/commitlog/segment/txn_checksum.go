@@ -51,7 +51,7 @@ func (x *TxnIndex) SetChecksum(sum TxnChecksum) {
 // ExtendChecksum makes the checksum cover the entries below an offset. It reads the file only if the checksum ends earlier, and changes
 // nothing unless the entries match the present checksum. There must be no change of the index meanwhile.
 func (x *TxnIndex) ExtendChecksum(below int64) error {
-	if x.Checksum().Below >= below {
+	if x.Checksum().Below >= below || x.Unchecked() {
 		return nil
 	}
 	entries, err := x.ValidatedEntries()
@@ -60,3 +60,23 @@ func (x *TxnIndex) ExtendChecksum(below int64) error {
 	}
 	return err
 }
+
+// Unchecked reports whether some entries, or their absence, are vouched for neither by a checksum nor by the batches.
+func (x *TxnIndex) Unchecked() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.unchecked
+}
+
+// SetUnchecked sets what Unchecked reports.
+func (x *TxnIndex) SetUnchecked(unchecked bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.unchecked = unchecked
+}
+
+// NoteTransactional records that a read has met a transactional batch in the segment.
+func (x *TxnIndex) NoteTransactional() { x.transactional.Store(true) }
+
+// SawTransactional reports whether NoteTransactional was called.
+func (x *TxnIndex) SawTransactional() bool { return x.transactional.Load() }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // TxnEntryBytes is the size of an entry of a .txnindex file, which exists only in segments that hold the marker of
@@ -78,6 +79,11 @@ type TxnIndex struct {
 	// checksum is what the entries must match. Without it: 1. the file is lost, 2. the segment looks like one without aborted
 	// transactions, 3. read_committed consumers get aborted records.
 	checksum TxnChecksum
+	// unchecked says that the checksum does not cover all entries that the file should have had when the log was loaded, and that the
+	// batches have not confirmed them yet. The checksum is then not extended, since it would vouch for an index that may be wrong.
+	unchecked bool
+	// transactional says that a read has met a transactional batch in the segment. Other reads depend on no transaction index.
+	transactional atomic.Bool
 }
 
 // OpenTxnIndex makes the index of a segment; no file is touched before it is needed.
@@ -234,7 +240,7 @@ func (x *TxnIndex) Replace(entries []AbortedTxn) error {
 	}
 	x.mu.Lock()
 	x.loaded, x.size, x.unwritten = true, 0, entries
-	x.checksum = txnChecksumOf(entries, math.MaxInt64)
+	x.checksum, x.unchecked = txnChecksumOf(entries, math.MaxInt64), false
 	x.mu.Unlock()
 	for _, step := range []func() error{x.h.Sync, x.Store, x.h.Sync} {
 		if err := step(); err != nil {
