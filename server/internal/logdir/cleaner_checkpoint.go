@@ -88,3 +88,8 @@ func (d *Dir) inferCompacted(o *commitlog.Options, durable int64) {
 		o.Compacted = min(basis.Clean, durable)
 	}
 }
+
+// SaveRecoveryPointsBeforeCompaction saves the recovery points that the logs have reached. Compaction removes the producer snapshots in
+// the range that it rewrites, and a start after a crash trusts none above the saved recovery point. Without this call, that start would
+// replay the whole log.
+func (d *Dir) SaveRecoveryPointsBeforeCompaction() error { return d.saveRecoveryPointsNow() }

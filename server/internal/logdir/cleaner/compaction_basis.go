@@ -27,6 +27,8 @@ type basisUpdater struct {
 	// favour of records in the dirty part, because the log was just re-replicated or the last pass has failed. Such a removal may
 	// depend on a marker, and removing that marker would require CompactionBasis.Purged to exceed CompactionBasis.Clean.
 	mayPurge bool
+	// savedRecoveryPoint says that the pass has saved the recovery point, which it need not repeat for each segment.
+	savedRecoveryPoint bool
 }
 
 // replacementBound is an upper bound on the offsets of the superseding records in a log. Compaction removes a value when a newer
@@ -54,6 +56,12 @@ func (c *basisUpdater) mayPurgeBatch(lastOffset, horizon int64) bool {
 
 // recordRemovals durably records in the compaction basis what the cleaner is about to remove.
 func (c *basisUpdater) recordRemovals(removals commitlog.Removals) error {
+	if !c.savedRecoveryPoint {
+		if err := c.log.Dir().SaveRecoveryPointsBeforeCompaction(); err != nil {
+			return err
+		}
+		c.savedRecoveryPoint = true
+	}
 	// The basis includes the transaction markers, because an unclean election that drops a marker changes which values count.
 	return c.raise(removals.KeysCollectedTo, removals.TxnsDecidedTo, func(b *logdir.CompactionBasis) {
 		if removals.Purged {
