@@ -61,10 +61,7 @@ func (l *Log) OpenClosedSegment(c *ClosedSegment) (wire.Range, []AbortedTxn, err
 	f, err := c.seg.Log.View()
 	if err == nil {
 		s.Range = &fileRange{log: l, seg: c.seg, truncations: c.truncations, file: f, length: int(c.Size)}
-		err = l.readConsistently(c.Base, func() (err error) {
-			aborted, err = l.abortedTxns(c.Base, c.End, false) // the upload compares them with the batches
-			return err
-		})
+		aborted, err = l.AbortedTxns(c.Base, c.End)
 	}
 	switch {
 	case l.changedSince(c.listed, c.End-1) || c.End <= c.listed.start:

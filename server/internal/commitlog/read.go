@@ -262,10 +262,11 @@ func (r *fileRange) Release() {
 }
 
 // AbortedTxns returns the aborted transactions that overlap the offsets [from, to) now. The log may have changed since an earlier
-// Read, so use ReadIsolated to get batches together with their aborted transactions.
+// Read, so use ReadIsolated to get batches together with their aborted transactions. Only that also checks an index
+// without a checksum: AbortedTxns is for callers that compare the entries with the batches or with other replicas.
 func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
 	err = l.readConsistently(from, func() (err error) {
-		all, err = l.abortedTxns(from, to, true)
+		all, err = l.abortedTxns(from, to, false)
 		return err
 	})
 	return all, err

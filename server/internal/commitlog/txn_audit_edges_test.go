@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -153,7 +154,9 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 			h.follow(leader)
 			h.play("|")
 			h.lose(0, segment.TxnIndexSuffix)
-			h.read(h.log) // its first use rebuilds it
+			s, _, err := h.log.ReadIsolated(0, 1000, h.log.EndOffset(), true, kafka.ReadCommitted) // its first use rebuilds it
+			s.Release()
+			h.must(err)
 		}},
 		"the index cannot be parsed": {"k=good t:k=bad - |", func(h *history) {
 			h.flipBits(0, segment.TxnIndexSuffix, versionByte, 1)

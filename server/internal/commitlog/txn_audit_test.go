@@ -184,7 +184,7 @@ func TestAnInterruptedRebuildLeavesTheOldOrTheNewTransactionIndex(t *testing.T) 
 		h.transact()
 		batchEpochs := listed(h.log)
 		h.harmIndex(indexHarms["producer"])
-		wrong := noError(h.log.abortedTxns(0, h.log.EndOffset(), false))
+		wrong := listed(h.log)
 		var disks []*vfs.Mem
 		crash := func(vfs.Op, string) {
 			for range 8 {

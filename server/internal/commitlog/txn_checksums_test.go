@@ -34,7 +34,7 @@ func TestALogWithoutAbortsHasNoTxnChecksums(t *testing.T) {
 	}
 }
 
-// A log of release 0.9.0 has no such file. It is not scanned for that, and its indexes are protected from its next checkpoint on.
+// A log of release 0.9.0 has no such file. Its indexes are checked at their first use, and protected from then on.
 func TestAMissingOrCorruptTxnChecksumIsUnknown(t *testing.T) {
 	for name, harm := range map[string]func(*testing.T, *closedLog){
 		"missing": func(t *testing.T, c *closedLog) { must(t, c.disk.Remove(txnChecksumPath)) },
@@ -44,7 +44,7 @@ func TestAMissingOrCorruptTxnChecksumIsUnknown(t *testing.T) {
 			c := newClosedLog(t, 5)
 			harm(t, c)
 			l := c.cold()
-			want, err := l.AbortedTxns(0, l.EndOffset())
+			want, err := l.abortedTxns(0, l.EndOffset(), true)
 			if err != nil || len(want) != 5 || l.TxnIndexRebuilds() != 0 {
 				t.Fatalf("got %v (%v) after %d rebuilds", want, err, l.TxnIndexRebuilds())
 			}
@@ -61,7 +61,7 @@ func TestAMissingOrCorruptTxnChecksumIsUnknown(t *testing.T) {
 func TestAnOutdatedTxnChecksumIsReplacedWithoutAWarning(t *testing.T) {
 	for name, use := range map[string]func(*testing.T, *Log) error{
 		"a read": func(_ *testing.T, l *Log) error {
-			_, err := l.AbortedTxns(0, l.EndOffset())
+			_, err := l.abortedTxns(0, l.EndOffset(), true)
 			return err
 		},
 		"a scrub": func(t *testing.T, l *Log) error { return l.Scrub(t.Context(), unlimited{}) },

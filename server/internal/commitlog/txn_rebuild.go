@@ -231,6 +231,10 @@ func (l *Log) repairTxnIndex(h *hotState, seg *segment.Segment, found *scannedSe
 		l.txnIndexRebuilds++
 	}
 	l.viewMu.Unlock()
+	if isTransient(err) && problem == nil && sameOutcomes(have, found.aborted) { // a full disk must not stop reads of a sound index
+		l.noteTxnIndexChecked(h, seg)
+		return nil
+	}
 	return err
 }
 

@@ -235,7 +235,7 @@ func TestLogThatBeginsAnew(t *testing.T) {
 	}
 }
 
-// TestATruncationThatFindsDamageSparesTheDirectory: every checkpoint repeats the replay of the producers that has failed.
+// TestATruncationThatFindsDamageSparesTheDirectory: the replay of the producers meets a corrupt batch, and later checkpoints find that log.
 func TestATruncationThatFindsDamageSparesTheDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -261,7 +261,7 @@ func TestATruncationThatFindsDamageSparesTheDirectory(t *testing.T) {
 		release()
 		n.d.Checkpoint()
 		n.d.Checkpoint()
-		check(t, "the damaged log is usable", n.log(0).Usable(), false)
+		check(t, "the log is damaged", n.log(0).log.Damaged(), true)
 		check(t, "append to the other log", n.append("t", 1, "b"), nil)
 	})
 }

@@ -372,7 +372,7 @@ func TestDamagedStray(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		data[64] ^= 1
+		data = data[:64] // a log whose end is unknown cannot be loaded
 		err = errors.Join(vfs.WriteFile(mem, "d1/t-0/00000000000000000000.log", data), commitlog.RemoveCleanShutdown(mem, "d1"), mem.Remove("d1/"+recoveryPointFile))
 		if id == idT {
 			err = errors.Join(err, mem.Remove("d1/t-0/"+commitlog.PartitionMetadataFile), mem.Remove("d1/"+floorFile))

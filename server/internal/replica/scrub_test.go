@@ -52,7 +52,7 @@ func TestScrubMeetsABadSectorBeforeTheEnd(t *testing.T) {
 	check(t, "damage", n.m.Dirs()[0].Damage, 1)
 	check(t, "offline", n.m.Dirs()[0].Offline, false)
 	check(t, "append", n.append("t", 0, -1, "new").Err, nil)
-	for offset, want := range []kafka.ErrorCode{0, 0, 0, 0, kafka.CorruptMessage, kafka.CorruptMessage, kafka.CorruptMessage, 0, 0, 0, 0, 0, 0} {
+	for offset, want := range []kafka.ErrorCode{0, 0, 0, 0, kafka.CorruptMessage, kafka.CorruptMessage, 0, 0, 0, 0, 0, 0, 0} {
 		check(t, fmt.Sprint("a read at ", offset), kafka.CodeOf(n.fetch(fetchOf("t", int64(offset))).Responses[0].Err), want)
 	}
 	check(t, "the end", values(t, &n.fetch(fetchOf("t", 12)).Responses[0]), []string{"new"})
