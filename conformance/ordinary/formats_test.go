@@ -124,3 +124,19 @@ func proxyRawDecimalsAndDoubles(s *setup) {
 		s.Errorf("the records are %s, want %s", got, want)
 	}
 }
+
+// Only a table that has a month needs a setting, and the source is refused before a sink can stop.
+func intervals(s *setup) {
+	shop := s.newDatabase("shop", `CREATE TABLE trials (id int PRIMARY KEY, period interval); INSERT INTO trials VALUES (1, '7 days');
+		CREATE TABLE plans (id int PRIMARY KEY, period interval); INSERT INTO plans VALUES (1, '7 days'), (2, '1 month')`)
+	target := s.newDatabase("copy", "")
+	status, answer := s.tryConnector("source", shop.debezium())
+	if status != http.StatusBadRequest || !strings.Contains(answer, "public.plans.period") || !strings.Contains(answer, "interval.handling.mode") {
+		s.Fatalf("a source of months gets %d: %s", status, answer)
+	}
+	s.connector("trials", shop.debezium()+"column.exclude.list=public.plans.period topic.prefix=NAME_days slot.name=NAME_days")
+	s.expectFields("NAME_days.public.trials", "after.period", "604800000000")
+	s.connector("source", shop.debezium()+"interval.handling.mode=string")
+	s.connector("sink", target.debeziumSink()+"topics=NAME.public.plans")
+	target.expectAs(shop, "SELECT * FROM plans ORDER BY id")
+}

@@ -26,6 +26,7 @@ var setups = map[string]func(*setup){
 	"postgres-copy-with-cascade":          postgresCopyWithCascade,
 	"unwrap-into-confluent-sink":          unwrapIntoConfluentSink,
 	"unwrap-protobuf":                     unwrapProtobuf,
+	"intervals":                           intervals,
 	"event-archive-with-toast":            eventArchiveWithTOAST,
 	"jdbc-query-gains-column":             jdbcQueryGainsColumn,
 	"jdbc-utc-values-on-local-server":     jdbcUTCValuesOnLocalServer,

@@ -1,3 +1,4 @@
+-- set interval.handling.mode=numeric
 -- set time.precision.mode=connect
 -- set decimal.handling.mode=double
 -- set binary.handling.mode=base64

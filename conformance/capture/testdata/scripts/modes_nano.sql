@@ -1,3 +1,4 @@
+-- set interval.handling.mode=numeric
 -- set time.precision.mode=nanoseconds
 -- set money.fraction.digits=4
 -- set binary.handling.mode=base64-url-safe

@@ -1,3 +1,4 @@
+-- set interval.handling.mode=numeric
 CREATE TABLE t (id int PRIMARY KEY, d date, t time, t3 time(3), t0 time(0), tz timetz, s timestamp, s3 timestamp(3), s0 timestamp(0),
   z timestamptz, z3 timestamptz(3), z0 timestamptz(0), i interval);
 INSERT INTO t VALUES (0);

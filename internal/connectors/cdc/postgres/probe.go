@@ -104,6 +104,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	}
 	all = append(all, capture.KeyErrors(hostname, k.checkHiding(s)...)...)
 	note(k.checkTypes(s))
+	note(k.checkIntervals(s))
 	if m.Streams {
 		for _, err := range s.checkStreaming(c) {
 			note(err)
