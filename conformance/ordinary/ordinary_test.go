@@ -30,6 +30,7 @@ var setups = map[string]func(*setup){
 	"event-archive-with-toast":            eventArchiveWithTOAST,
 	"jdbc-query-gains-column":             jdbcQueryGainsColumn,
 	"jdbc-utc-values-on-local-server":     jdbcUTCValuesOnLocalServer,
+	"dead-letters-of-upsert-sink":         deadLettersOfUpsertSink,
 	"random-uint64":                       randomUint64,
 	"parsed-time-keys":                    parsedTimeKeys,
 	"proxy-raw-decimals-and-doubles":      proxyRawDecimalsAndDoubles,
