@@ -8,7 +8,6 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/sql/plan"
-	"github.com/millrace-io/millrace/internal/sql/query/decode"
 )
 
 var (
@@ -82,7 +81,7 @@ func (t *sqlTransform) Apply(r *connect.Record) (keep bool, err error) {
 	}
 	row := sqlRow{layout: l, values: valuesOf(r.Value), substitutes: substitutesOf(r.Headers)}
 	if t.where != nil {
-		switch matches, err := t.matches(&row, decode.TypeOf(r.Value.Schema)); {
+		switch matches, err := row.matches(); {
 		case err != nil:
 			return t.withhold(r, err)
 		case !matches && t.tombstones && r.Key.IsNull():
@@ -104,13 +103,12 @@ func isTruncation(event connect.Datum) bool {
 	return op.Str() == "t"
 }
 
-func (t *sqlTransform) matches(row *sqlRow, declared plan.Type) (bool, error) {
-	defer clear(t.where.operands)
-	if err := row.fill(t.where.operands, row.whereFrom); err != nil {
+func (row *sqlRow) matches() (bool, error) {
+	defer clear(row.where.operands)
+	if err := row.fill(row.where, row.whereFrom); err != nil {
 		return false, err
 	}
-	t.where.Declare(declared, t.where.operands)
-	holds, err := t.where.Eval.Holds(t.where.operands)
+	holds, err := row.where.Eval.Holds(row.where.operands)
 	if err != nil {
 		return false, fmt.Errorf("where: %w", refuseAmbiguity(err))
 	}
@@ -131,7 +129,7 @@ func (t *sqlTransform) project(r *connect.Record, row *sqlRow) (keep bool, _ err
 			continue
 		}
 		var err error
-		if values[i], err = out.compute(row, decode.TypeOf(r.Value.Schema)); err == nil {
+		if values[i], err = out.compute(row); err == nil {
 			continue
 		}
 		if inSink(r) {
@@ -147,13 +145,15 @@ func (t *sqlTransform) project(r *connect.Record, row *sqlRow) (keep bool, _ err
 	return true, nil
 }
 
-func (out *output) compute(row *sqlRow, declared plan.Type) (connect.Value, error) {
+func (out *output) compute(row *sqlRow) (connect.Value, error) {
+	if out.refused != nil {
+		return connect.Value{}, out.refused
+	}
 	e := out.computed
 	defer clear(e.operands)
-	if err := row.fill(e.operands, out.from); err != nil {
+	if err := row.fill(e, out.from); err != nil {
 		return connect.Value{}, err
 	}
-	e.Declare(declared, e.operands)
 	v, err := e.Eval(e.operands)
 	if err != nil || v.Kind == plan.Null {
 		return connect.Value{}, refuseAmbiguity(err)

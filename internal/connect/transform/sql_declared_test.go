@@ -21,25 +21,28 @@ func TestSqlAgreesWithPostgreSQLOrStops(t *testing.T) {
 		in          connect.Datum
 		where, want string
 	}{
-		{connect.Int64(7), "v / 2 = 3", "fatal…A::bigint / B::bigint"},
+		{connect.Int64(7), "v / 2 = 3", "{…"},
 		{connect.Int64(6), "v / 2 = 3", "{…"},
 		{connect.Int64(7), "v::bigint / 2 = 3 and v::numeric / 2 = 3.5 and v / 2.0 = 3.5", "{…"},
 		{decimalOf("7", 0), "v / 2 = 3.5", "{…"},
 		{connect.Float64(7), "v / 2 = 3.5", "{…"},
 		{nested, "v.v / 2 = 3.5", "{…"},
-		{tags, "v[1] = 'a'", "fatal…COLUMN->0"},
+		{tags, "v[1] = 'a'", "{…"},
+		{tags, "v[0] = 'a'", "fatal…COLUMN->0"},
+		{connect.Float64(2.5), "round(v) = 2", "{…"},
+		{connect.Int64(7), "v = 7 or v", "fatal…column 10: v is bigint"},
 		{tags, "v->0 = 'a'", "{…"},
 		{document, "v.a[0] = 1", "{…"},
 		{connect.Datum{Schema: tags.Schema, Value: connect.ArrayValue()}, "v = '{}'", "{…"},
-		{tags, "v = '{a}'", "fatal…jsonb_build_array"},
-		{tags, "v::text = '{a}'", "fatal…COLUMN::string"},
+		{tags, "v = '{a}'", "{…"},
+		{tags, "v::text = '{a}'", "{…"},
 		{tags, `v::string = '["a"]'`, "{…"},
-		{count(logical.MicroTimestamp, 1), "v::text like '1970-01-01 %'", "fatal…to_char"},
-		{count(logical.MicroTimestamp, 1), "extract(hour from v at time zone 'Asia/Tokyo') = 15", "fatal…COLUMN::timestamptz"},
+		{count(logical.MicroTimestamp, 1), "v::text like '1970-01-01 %'", "{…"},
+		{count(logical.MicroTimestamp, 1), "extract(hour from v at time zone 'Asia/Tokyo') = 15", "{…"},
 		{connect.Datum{Schema: connect.ArrayOf(raw.Schema), Value: connect.ArrayValue(raw.Value)}, "length(v->0) = 2", "{…"},
 		{label, "v > 'low'", "fatal…cannot be ordered"},
 		{raw, "length(v) = 2", "{…"},
-		{raw, "v || v = 'abab'", "fatal…COLUMN::text"},
+		{raw, "v || v = 'abab'", "{…"},
 		{count(logical.MicroDuration, 3600e6), "v = '1 hour'", "{…"},
 		{count(logical.MicroTimestamp, 1), "v < 'infinity'", "{…"},
 		{count(logical.MicroTimestamp, math.MaxInt64), "v > date '2026-01-01'", "{…"},
@@ -58,8 +61,8 @@ func TestSqlForgetsTheTypesOfEarlierRecords(t *testing.T) {
 	}
 	for i, in := range []connect.Datum{decimalOf("7", 0), connect.Int64(7), decimalOf("7", 0)} {
 		r := rowOf(in)
-		if _, err := f.Apply(&r); (err != nil) != (i == 1) {
-			t.Errorf("record %d: %v", i, err)
+		if _, err := f.Apply(&r); err != nil || r.Value.StructFields()[0].Float() != []float64{3.5, 3, 3.5}[i] {
+			t.Errorf("record %d: %s, %v", i, r.Value.Text(), err)
 		}
 	}
 }

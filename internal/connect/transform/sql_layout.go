@@ -1,7 +1,6 @@
 package transform
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/schema/logical"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
@@ -25,6 +25,7 @@ const (
 type layout struct {
 	kind      valueKind
 	columns   []connect.Field // their schemas are nil in a value without one
+	where     *formula        // nil for none
 	whereFrom []int           // the indexes of the inputs of where
 	outputs   []output
 	schema    *connect.Schema // of the result; nil for a value without one
@@ -35,6 +36,7 @@ type output struct {
 	name     string
 	from     []int    // the indexes of its inputs
 	computed *formula // nil for a copy of its only input
+	refused  error    // why the expression does not fit the types of its inputs; nil if it does
 }
 
 func (t *sqlTransform) layoutOf(d connect.Datum) (*layout, error) {
@@ -81,6 +83,9 @@ func (s *statement) newLayout(columns []connect.Field) (_ *layout, err error) {
 		if l.whereFrom, err = l.find(s.where.Inputs); err != nil {
 			return nil, err
 		}
+		if l.where, err = l.bind(s.where); err != nil {
+			return nil, refusal("where: " + err.Error())
+		}
 	}
 	for _, it := range s.items {
 		if it.star {
@@ -93,6 +98,11 @@ func (s *statement) newLayout(columns []connect.Field) (_ *layout, err error) {
 		if out.from, err = l.find(it.inputs); err != nil {
 			return nil, err
 		}
+		if it.computed != nil {
+			if out.computed, err = l.bind(it.computed); err != nil {
+				out.computed, out.refused = it.computed, refusal(err.Error())
+			}
+		}
 		if out.name == "" { // a later mask knows the column as the record spells it
 			out.name = columns[out.from[0]].Name
 		}
@@ -104,6 +114,17 @@ func (s *statement) newLayout(columns []connect.Field) (_ *layout, err error) {
 		}
 	}
 	return l, l.checkNames()
+}
+
+// bind compiles an expression again for the types of the columns. The layout must have all its inputs.
+func (l *layout) bind(f *formula) (*formula, error) {
+	if len(l.columns) == 0 || l.columns[0].Schema == nil {
+		return f, nil
+	}
+	return f.compiled(func(in plan.Input) plan.Type {
+		at, _ := l.find([]plan.Input{in})
+		return plan.TypeOf(decode.DeclarationOf(l.columns[at[0]].Schema))
+	})
 }
 
 // schemaOf returns the schema of a column or of a nested field, or nil if no schema declares it. A field that its struct lacks is an
@@ -198,7 +219,7 @@ func (l *layout) datumOf(values []connect.Value) connect.Datum {
 }
 
 // fill converts the columns at some indexes to the operands of an expression.
-func (row *sqlRow) fill(operands []plan.Value, indexes []int) (err error) {
+func (row *sqlRow) fill(f *formula, indexes []int) error {
 	for i, at := range indexes {
 		c, v := row.columns[at], row.values[at]
 		if c.Schema != nil {
@@ -207,9 +228,7 @@ func (row *sqlRow) fill(operands []plan.Value, indexes []int) (err error) {
 		if err := row.substitutes.check(c.Name, v); err != nil {
 			return err
 		}
-		if operands[i], err = operandOf(connect.Datum{Schema: c.Schema, Value: v}); err != nil {
-			return fmt.Errorf("the column %s of type %s: %w", c.Name, cmp.Or(logical.Of(c.Schema).Name, v.Type().String()), err)
-		}
+		f.operands[i] = operandOf(connect.Datum{Schema: c.Schema, Value: v}, &f.Types[i])
 	}
 	return nil
 }

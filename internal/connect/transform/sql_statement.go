@@ -15,12 +15,23 @@ type statement struct {
 	members []*syntax.Expr // each use of a nested field, such as address.city
 }
 
-// formula is a compiled expression.
+// formula is a compiled expression. Those of a statement take columns without a schema, and a layout has them for the types of its own.
 type formula struct {
 	plan.Scalar
 	operands []plan.Value // the buffer for its inputs
 	result   resultType   // zero for a condition
+
+	compile func(typeOf func(plan.Input) plan.Type) (plan.Scalar, error)
 }
+
+// compiled returns the formula for columns of some types.
+func (f formula) compiled(typeOf func(plan.Input) plan.Type) (_ *formula, err error) {
+	f.Scalar, err = f.compile(typeOf)
+	f.operands = make([]plan.Value, len(f.Inputs))
+	return &f, err
+}
+
+func withoutSchema(plan.Input) plan.Type { return plan.Type{} }
 
 // item is an entry of select: a star, a plain column or a computed one.
 type item struct {
@@ -38,8 +49,9 @@ func (s *statement) compileWhere(text string) error {
 		return err
 	}
 	s.addMembers(e)
-	scalar, err := s.scalars.Condition(text, e)
-	s.where = &formula{Scalar: scalar, operands: make([]plan.Value, len(scalar.Inputs))}
+	s.where, err = formula{compile: func(typeOf func(plan.Input) plan.Type) (plan.Scalar, error) {
+		return s.scalars.Condition(text, e, typeOf)
+	}}.compiled(withoutSchema)
 	return err
 }
 
@@ -89,7 +101,9 @@ func (s *statement) compileItem(text string, entry syntax.Item) (item, error) {
 	case e.Kind == syntax.Name:
 		return item{alias: entry.Alias, inputs: []plan.Input{plan.InputOf(e)}}, nil
 	}
-	scalar, err := s.scalars.Value(text, e)
+	computed, err := formula{compile: func(typeOf func(plan.Input) plan.Type) (plan.Scalar, error) {
+		return s.scalars.Value(text, e, typeOf)
+	}}.compiled(withoutSchema)
 	switch {
 	case err != nil:
 		return item{}, err
@@ -98,10 +112,8 @@ func (s *statement) compileItem(text string, entry syntax.Item) (item, error) {
 	case entry.Alias == "" && e.Args[0].Kind != syntax.Name:
 		return item{}, syntax.Errorf(text, e.At, "a computed column needs a name, as in (a + b)::numeric(12,2) as total")
 	}
-	result, err := resultTypeOf(e)
-	if err != nil {
+	if computed.result, err = resultTypeOf(e); err != nil {
 		return item{}, syntax.Errorf(text, e.At, "%v", err)
 	}
-	computed := &formula{Scalar: scalar, operands: make([]plan.Value, len(scalar.Inputs)), result: result}
-	return item{alias: entry.Alias, inputs: scalar.Inputs, computed: computed}, nil
+	return item{alias: entry.Alias, inputs: computed.Inputs, computed: computed}, nil
 }

@@ -198,7 +198,10 @@ func sampleOf(row *logical.Type) (d connect.Datum, holds, fails string) {
 	case row.Kind == logical.Time:
 		return datumOf(row, time.Unix(36001, 5e8).UTC()), "v = '10:00:01.5' and v > time '9:00'", "v > '10:00:01.5'"
 	case row.Kind == logical.Timestamp:
-		same := at.In(time.FixedZone("", 7200)).Format(time.RFC3339Nano)
+		same := at.Format(time.RFC3339Nano)
+		if row.Zoned { // a timestamp without a zone ignores the offset of a constant
+			same = at.In(time.FixedZone("", 7200)).Format(time.RFC3339Nano)
+		}
 		return datumOf(row, at), "v = '" + same + "' and v::date = '2026-06-15'", "v >= '" + at.Add(1).Format(time.RFC3339Nano) + "'"
 	case row == logical.Interval:
 		return text("P1Y2M-3DT4H5M6.5S"), "v = interval '14 months -3 days 04:05:06.5'", "v > '14 months'"
@@ -270,7 +273,7 @@ func TestSqlComputesExactlyOrFails(t *testing.T) {
 		{connect.Int64(math.MaxInt64), "(v - 1)::bigint", "9223372036854775806"},
 		{connect.Int64(math.MaxInt64), "(v + 1)::bigint", "error…out of range"},
 		{connect.Int64(1 << 31), "v::int", "error…out of range"},
-		{connect.Datum{Schema: connect.Float32Schema, Value: connect.Float32Value(0.1)}, "(v = 0.1)::boolean", "true"},
+		{connect.Datum{Schema: connect.Float32Schema, Value: connect.Float32Value(0.1)}, "(v > 0.1 and v = 0.1::real)::boolean", "true"},
 		{connect.Float64(math.Inf(1)), "(v > 1e308)::boolean", "true"},
 		{connect.Bool(true), "(not v)::boolean", "false"},
 		{at, "(v + interval '1 day')::timestamp", `"2026-06-16T10:00:00.123456Z"`},
@@ -280,8 +283,8 @@ func TestSqlComputesExactlyOrFails(t *testing.T) {
 		{micros(-1), "v::date", `"1969-12-31"`},
 		{micros(math.MaxInt64), "(v > '9999-12-31')::boolean", "true"},
 		{micros(math.MinInt64), "(v < '0001-01-01')::boolean", "true"},
-		{micros(math.MaxInt64), "v::date", "error…out of range"},
-		{connect.Datum{Schema: connect.DateSchema, Value: connect.Int32Value(3e6)}, "(v > '2026-01-01')::boolean", "error…years 1 to 9999"},
+		{micros(math.MaxInt64), "v::date", "error…infinite time"},
+		{connect.Datum{Schema: connect.DateSchema, Value: connect.Int32Value(3e6)}, "(v > '2026-01-01')::boolean", "true"},
 		{dates, "('2026-06-15' = any(v))::boolean", "true"},
 		{prices, "v::json", `{"a":0.01,"b":1.50}`},
 		{connect.Datum{Schema: connect.StringSchema.Optional()}, "upper(v)::text", "null"},
@@ -379,7 +382,7 @@ func TestSqlComparesStringsByTheirTypes(t *testing.T) {
 		{text, "Ann ", "lower(c) = 'ann'", "fatal…::text"},
 		{text, "Ann ", "lower(c::text) = 'ann'", "dropped"},
 		{text, "Ann ", "c <> trim(c::text)", "{…"},
-		{text, "2026-01-05T12:00:00+02:00", "trim(c::text) < '2026-01-05T11:00:00Z' and trim(c::text) = '2026-01-05T10:00:00Z'", "{…"},
+		{text, "2026-01-05T12:00:00+02:00", "c > '2026-01-05T11:00:00Z' and c::timestamptz = '2026-01-05T10:00:00Z'", "{…"},
 		{declared, " ", "c <> '' and nullif(c, '') is not null", "{…"},
 		{declared, "Ann ", "c >= 'Ann' and c <> trim(c)", "{…"},
 		{varchar, "Ann ", "lower(c) = 'ann'", "dropped"},

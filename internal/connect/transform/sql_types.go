@@ -7,7 +7,6 @@ import (
 	"math/bits"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/schema/logical"
@@ -18,46 +17,24 @@ import (
 
 // This file converts between the values of Connect and those of SQL.
 
-// operandOf returns a column as a value of SQL. Whatever has no case here is read from the JSON that `millrace sql` has for it.
-func operandOf(d connect.Datum) (plan.Value, error) {
+// operandOf returns a column as a value of its type in SQL. Whatever has no case here is read from the JSON that `millrace sql` has for it.
+func operandOf(d connect.Datum, as *plan.Type) plan.Value {
 	switch t, kind := logical.Of(d.Schema), d.Type(); {
 	case kind == connect.TypeNull:
-		return plan.Value{}, nil
-	case t.IsTemporal() && t != logical.ZonedTime:
-		return temporalOperand(d, t)
-	case t == logical.Interval:
-		return intervalOperand(d.Str())
-	case kind == connect.TypeBoolean:
-		return plan.BoolOf(d.Bool()), nil
-	case kind == connect.TypeString && t.Kind != logical.JSON:
-		return textOperand(d, t), nil
-	case connect.TypeInt8 <= kind && kind <= connect.TypeInt64:
-		return plan.DecimalOf(d.Int(), 0), nil
+		return plan.Value{}
 	case t == logical.KafkaDecimal && len(d.Bytes()) <= 8:
 		if scale := d.Schema.Scale(); 0 <= scale && scale < plan.MaxDigits {
-			return plan.DecimalOf(signedOf(d.Bytes()), scale), nil
+			return plan.DecimalOf(signedOf(d.Bytes()), scale)
 		}
-	}
-	return plan.OfJSON(decode.AppendDatum(nil, d)), nil
-}
-
-// textOperand keeps what the schema says about how a string is compared. CDC declares its type only with datatype.propagate.source.type.
-func textOperand(d connect.Datum, t *logical.Type) plan.Value {
-	switch {
-	case t.Kind == logical.UUID:
-		return plan.UUIDOf(d.Str())
-	case t.Kind == logical.Enum:
-		return plan.LabelOf(d.Str())
-	case d.Schema == nil:
+	case t != logical.Plain:
+	case kind == connect.TypeBoolean:
+		return plan.BoolOf(d.Bool())
+	case kind == connect.TypeString:
 		return plan.TextOf(d.Str())
+	case connect.TypeInt8 <= kind && kind <= connect.TypeInt64:
+		return as.Adopt(plan.DecimalOf(d.Int(), 0))
 	}
-	switch d.Schema.Param("__debezium.source.column.type") {
-	case "BPCHAR":
-		return plan.TextOf(strings.TrimRight(d.Str(), " "))
-	case "TEXT", "VARCHAR":
-		return plan.DeclaredTextOf(d.Str())
-	}
-	return plan.TextOf(d.Str())
+	return as.Read(decode.AppendDatum(nil, d))
 }
 
 // signedOf reads at most 8 bytes in two's complement.
@@ -68,42 +45,6 @@ func signedOf(bytes []byte) (n int64) {
 		}
 	}
 	return n
-}
-
-// temporalOperand returns the infinities as PostgreSQL's words for them, which are ordered after and before all times.
-func temporalOperand(d connect.Datum, t *logical.Type) (plan.Value, error) {
-	if t.Kind != logical.Time && t.Unit != 0 {
-		switch negative, positive := t.Infinities(); d.Int() {
-		case negative:
-			return plan.TextOf("-infinity"), nil
-		case positive:
-			return plan.TextOf("infinity"), nil
-		}
-	}
-	at, valid := d.Time()
-	switch year := at.UTC().Year(); {
-	case !valid && strings.TrimPrefix(d.Str(), "-") == "infinity":
-		return plan.TextOf(d.Str()), nil
-	case !valid || year < 1 || year > 9999:
-		return plan.Value{}, errors.New("an expression needs a time within the years 1 to 9999")
-	case t.Kind == logical.Date:
-		return plan.DateOf(at), nil
-	case at.Nanosecond()%1000 != 0 && t.Kind == logical.Time:
-		return plan.Value{}, errors.New("an expression needs a time of day in whole microseconds")
-	case at.Nanosecond()%1000 != 0: // a comparison keeps the nanoseconds of a text
-		return plan.OfJSON(decode.AppendDatum(nil, d)), nil
-	case t.Kind == logical.Time:
-		return plan.ClockOf(at.Sub(time.Unix(0, 0))), nil
-	}
-	return plan.TimestampOf(at), nil
-}
-
-// intervalOperand reads Debezium's form of ISO 8601, such as P1Y2M3DT4H5M6.5S.
-func intervalOperand(iso string) (plan.Value, error) {
-	if v, valid := plan.IntervalOf(iso); valid {
-		return v, nil
-	}
-	return plan.Value{}, errors.New("the interval is out of range")
 }
 
 // resultType is the type of a computed column.
@@ -120,6 +61,14 @@ func resultTypeOf(cast *syntax.Expr) (resultType, error) {
 	named := func(s *connect.Schema, t *logical.Type) *connect.Schema { return s.Named(t.Name).WithVersion(1) }
 	text := func(v plan.Value) connect.Value { return connect.StringValue(strings.Clone(v.String())) }
 	micros := func(v plan.Value) connect.Value { return connect.Int64Value(v.Int64()) }
+	finite := func(s *connect.Schema, f func(plan.Value) connect.Value) (resultType, error) {
+		return resultType{s, func(v plan.Value) (connect.Value, error) {
+			if v.IsInfinite() {
+				return connect.Value{}, errors.New("a computed column cannot hold an infinite time")
+			}
+			return f(v), nil
+		}}, nil
+	}
 	switch cast.Text {
 	case "text", "varchar", "string":
 		return total(connect.StringSchema, text)
@@ -136,13 +85,13 @@ func resultTypeOf(cast *syntax.Expr) (resultType, error) {
 	case "numeric", "decimal":
 		return decimalResult(cast.Args[1:])
 	case "date":
-		return total(connect.DateSchema, func(v plan.Value) connect.Value {
+		return finite(connect.DateSchema, func(v plan.Value) connect.Value {
 			return connect.Int32Value(int32(v.Int64() / logical.Day.Microseconds()))
 		})
 	case "time":
 		return total(named(connect.Int64Schema, logical.MicroTime), micros)
 	case "timestamp":
-		return total(named(connect.Int64Schema, logical.MicroTimestamp), micros)
+		return finite(named(connect.Int64Schema, logical.MicroTimestamp), micros)
 	case "timestamptz":
 		return total(named(connect.StringSchema, logical.ZonedTimestamp), text)
 	case "json", "jsonb":

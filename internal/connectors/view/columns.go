@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
-// Column is a declared column of a view. The types must be declared because a query plan has none: each record decides the types of its values.
+// Column is a declared column of a view. Its type stays the same if the schemas of the query's topics change.
 type Column struct {
 	Name string `json:"name"`
 	Type string `json:"type"`
@@ -97,6 +97,9 @@ func typeOf(name string) (columnType, error) {
 		schema: connect.Decimal(scale).WithParam("connect.decimal.precision", strconv.Itoa(precision)),
 		text: func(v plan.Value) (string, bool) {
 			digits, exact := unscaled(v, scale)
+			if !exact && v.Kind == plan.Float {
+				digits, exact = roundedFloat(v.Float64(), scale)
+			}
 			return digits, exact && len(strings.TrimPrefix(digits, "-")) <= precision
 		},
 		value: func(text string) connect.Value {
@@ -130,6 +133,15 @@ func unscaled(v plan.Value, scale int) (digits string, exact bool) {
 		return "-" + digits, true
 	}
 	return digits, true
+}
+
+// roundedFloat is unscaled for a float whose further digits are only the error of its arithmetic, as in 0.1 + 0.2.
+func roundedFloat(f float64, scale int) (digits string, isClose bool) {
+	const tolerance = 1e-12
+	text := strconv.FormatFloat(f, 'f', scale, 64)
+	rounded, _ := strconv.ParseFloat(text, 64)
+	n, isFinite := new(big.Int).SetString(strings.Replace(text, ".", "", 1), 10)
+	return n.String(), isFinite && math.Abs(rounded-f) <= tolerance*math.Abs(f)
 }
 
 func integerText(bits int) func(plan.Value) (string, bool) {
@@ -237,6 +249,9 @@ func newLayout(columns []Column, key []string, isKey bool) (*layout, error) {
 func (l *layout) pack(dst []byte, row []plan.Value, indexes []int) ([]byte, error) {
 	for i, c := range l.columns {
 		v := row[indexes[i]]
+		if v.IsJSONNull() && l.types[i].name != "jsonb" {
+			v = plan.Value{}
+		}
 		if v.Kind == plan.Null && l.isKey {
 			return dst, fmt.Errorf("the key column %s is null in a row; filter such rows out, or replace the null with coalesce", c.Name)
 		}

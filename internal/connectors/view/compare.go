@@ -87,14 +87,14 @@ func (c *comparison) keep(bytes int) error {
 	return c.reserve(c.own + c.ofScan)
 }
 
-// run hands out the rows of a statement. It returns an error unless these were all.
-func (c *comparison) run(ctx context.Context, statement string, strict bool, each func(query.Row) error) (*query.Result, error) {
+func (c *comparison) prepare(ctx context.Context, statement string, strict bool) (*query.Query, error) {
 	cfg := c.cfg
-	cfg.Strict = strict
-	q, err := query.Prepare(ctx, cfg, statement)
-	if err != nil {
-		return nil, err
-	}
+	cfg.Strict, cfg.Untyped = strict, !strict // the view's own topic may have rows with the types of an earlier definition
+	return query.Prepare(ctx, cfg, statement)
+}
+
+// run hands out the rows of a query. It returns an error unless these were all.
+func (c *comparison) run(ctx context.Context, q *query.Query, each func(query.Row) error) (*query.Result, error) {
 	// A partial answer may have rows that each refuses, and its cause is the better explanation.
 	var refused error
 	a, err := q.Stream(ctx, func(row query.Row) error {
@@ -125,7 +125,11 @@ func (c *comparison) readTopic(ctx context.Context) error {
 	keyIndexes, valueIndexes := add("key", c.key), add("value", c.value)
 	statement := fmt.Sprintf("select %s from table(%q) with (history = 'partial')", strings.Join(items, ", "), c.Name)
 	keyMark, mark := c.keyMark(), c.mark()
-	_, err := c.run(ctx, statement, false, func(row query.Row) (err error) {
+	q, err := c.prepare(ctx, statement, false)
+	if err != nil {
+		return fmt.Errorf("reading the view's topic %s: %w", c.Name, err)
+	}
+	_, err = c.run(ctx, q, func(row query.Row) (err error) {
 		marked := row[0].String() // a header converter may have put it into JSON
 		switch {
 		case row[0].Kind == plan.Null:
@@ -156,14 +160,24 @@ func digestOf(packed []byte) [16]byte {
 }
 
 func (c *comparison) runQuery(ctx context.Context) error {
+	q, err := c.prepare(ctx, c.Query, true)
+	if err != nil {
+		return err
+	}
+	// As in PostgreSQL, a column that a table gains later does not become one of a view that selects *.
+	for _, column := range c.Columns {
+		if !slices.Contains(q.Columns(), column.Name) {
+			return fmt.Errorf("the query has no column %s; it has %.200s", column.Name, strings.Join(q.Columns(), ", "))
+		}
+	}
 	indexesOf := func(l *layout) (indexes []int) {
 		for _, column := range l.columns {
-			indexes = append(indexes, slices.Index(c.outline.Columns, column.Name))
+			indexes = append(indexes, slices.Index(q.Columns(), column.Name))
 		}
 		return indexes
 	}
 	keyIndexes, valueIndexes := indexesOf(c.key), indexesOf(c.value)
-	a, err := c.run(ctx, c.Query, true, func(row query.Row) (err error) {
+	a, err := c.run(ctx, q, func(row query.Row) (err error) {
 		if c.packedKey, err = c.key.pack(c.packedKey[:0], row, keyIndexes); err != nil {
 			return err
 		}

@@ -203,15 +203,18 @@ func (v *View) checkQuery() (err error) {
 }
 
 func (v *View) checkColumns() (err error) {
-	for _, name := range v.outline.Columns {
+	names, selected := namesOf(v.Columns), v.outline.Columns
+	if selected == nil { // each refresh checks that the query has them
+		selected = slices.Compact(slices.Sorted(slices.Values(names)))
+	}
+	for _, name := range selected {
 		if !columnName.MatchString(name) {
 			return fmt.Errorf("the column %.60q of the query needs a name of letters, digits and underscores; give it one with as", name)
 		}
 	}
-	names := namesOf(v.Columns)
-	if !slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(v.outline.Columns))) {
+	if !slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(selected))) {
 		return fmt.Errorf("the declared columns are %s, but those of the query are %s", strings.Join(names, ", "),
-			strings.Join(v.outline.Columns, ", "))
+			strings.Join(selected, ", "))
 	}
 	v.value, err = newLayout(v.Columns, v.Key, false)
 	return err
@@ -222,7 +225,7 @@ func (v *View) checkKey() (err error) {
 	for i, name := range v.Key {
 		at := slices.Index(namesOf(v.Columns), name)
 		if at < 0 || slices.Contains(v.Key[:i], name) {
-			return fmt.Errorf("the key names %q, but it takes each of the columns %s at most once", name, strings.Join(v.outline.Columns, ", "))
+			return fmt.Errorf("the key names %q, but it takes each of the columns %s at most once", name, strings.Join(namesOf(v.Columns), ", "))
 		}
 		columns = append(columns, v.Columns[at])
 	}

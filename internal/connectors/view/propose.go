@@ -8,14 +8,19 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
-// Proposal finds a type for a column from its values. The zero value has seen none.
+// Proposal finds a type for a column. Its values decide where its type in the query does not, as for plain JSON.
 type Proposal struct {
+	Of plan.TypeID // the type in the query
+
 	name  string // "" until a value is not null
 	scale int
 }
 
 // Observe looks at one more value.
 func (p *Proposal) Observe(v plan.Value) {
+	if v.IsJSONNull() {
+		return
+	}
 	name := "text"
 	switch v.Kind {
 	case plan.Null:
@@ -61,8 +66,22 @@ func wider(a, b string) string {
 	return b
 }
 
-// Type returns the proposed type, or "" if all values were null. A decimal gets room for at least 18 digits before its point.
+// Type returns the proposed type, or "" if it depends on the values and all were null. A decimal gets room for at least 18 digits before its point.
 func (p *Proposal) Type() string {
+	switch p.Of {
+	case plan.TypeBool, plan.TypeBytea, plan.TypeDate, plan.TypeTimestamp, plan.TypeTimestampTZ, plan.TypeDouble:
+		return p.Of.String()
+	case plan.TypeInt, plan.TypeBigint:
+		if p.name != "numeric" { // the integers of a query do not overflow
+			return "bigint"
+		}
+	case plan.TypeReal:
+		return "double precision"
+	case plan.TypeText, plan.TypeChar, plan.TypeCitext, plan.TypeUUID, plan.TypeEnum, plan.TypeString, plan.TypeTime, plan.TypeInterval:
+		return "text"
+	case plan.TypeArray, plan.TypeRecord, plan.TypeMap:
+		return "jsonb"
+	}
 	if p.name == "numeric" {
 		return fmt.Sprintf("numeric(%d,%d)", max(38, 18+p.scale), p.scale)
 	}

@@ -170,8 +170,12 @@ func TestALeaderThatStopsDuringTheScanLeavesNoDifference(t *testing.T) {
 	}
 	s.cluster.CreateTopic("v", 1)
 	s.cfg.Admit = func(string) (func(*record.Record), error) {
-		stop := sync.OnceFunc(func() { s.cluster.StopNode(2) })
-		return func(*record.Record) { stop() }, nil
+		stop, seen := sync.OnceFunc(func() { s.cluster.StopNode(2) }), 0
+		return func(*record.Record) {
+			if seen++; seen > 1 { // the plan has read the record once, for its schema
+				stop()
+			}
+		}, nil
 	}
 	statement := fmt.Sprintf("select id from captured(%s) union all select id + 1 from captured(%s)", leaders[1], leaders[2])
 	v := must(view.Parse(s.spec("v", statement, "id int").Props()))

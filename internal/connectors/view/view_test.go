@@ -112,8 +112,6 @@ func TestInvalidViewsAreRefused(t *testing.T) {
 	for _, c := range []struct{ setting, value, says string }{
 		{"query", "select id from t", "write stream(t) for all"},
 		{"query", "select id from table(t) where id in (select x.id from (select u.id from u) x)", "write stream(u) for all"},
-		{"query", "select * from table(t)", "depends on the newest records of t"},
-		{"query", "select id from table(t) join table(u) on t.a = u.a", "depends on the newest records"},
 		{"query", "explain select id from table(t)", "must be a select"},
 		{"query", "select id from table(v)", "the view's own topic"},
 		{"query", "select id from table(a)", "v reads a, which reads b, which reads v"},

@@ -60,6 +60,14 @@ type Meaning struct {
 	Duration bool
 }
 
+// Parameter returns a parameter of the Connect schema from which a converter has made the type, or "".
+func (t Type) Parameter(key string) string {
+	if value := t.n.props.get("connect.parameters").Get(key); value != nil {
+		return value.Text
+	}
+	return ""
+}
+
 // Meaning returns what the properties logicalType and connect.name say of a type.
 func (t Type) Meaning() Meaning { return t.n.meaning() }
 

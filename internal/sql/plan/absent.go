@@ -9,7 +9,7 @@ import (
 
 // namedField is a node in the tree of the fields that the statement names: in a.b, b is a member of a. The root is the record's value.
 type namedField struct {
-	declaration
+	typ     Type
 	name    name
 	prefix  string // the Field.Parent of its members
 	members []*namedField
@@ -29,6 +29,36 @@ func (f *namedField) member(n name) *namedField {
 	m := &namedField{name: n, prefix: f.prefix + n.text + "."}
 	f.members = append(f.members, m)
 	return m
+}
+
+// setType gives a field and all within it their types.
+func (f *namedField) setType(t Type) {
+	f.typ = t
+	if f.element != nil {
+		f.element.setType(t.elementType())
+	}
+	for _, m := range f.members {
+		member, declared := t.member(m.name)
+		if !declared && f.prefix == "" && m.name.isPayload() {
+			member = t
+		}
+		m.setType(member)
+	}
+}
+
+// typeFields gives the fields that a statement names their types, once it has named them all.
+func (p *Plan) typeFields() {
+	for _, s := range p.Sources {
+		if s.shape != nil {
+			s.named.setType(s.shape.value.typeOf(s.Captured))
+		}
+		for _, inner := range s.Selects() {
+			inner.typeFields()
+		}
+	}
+	for _, s := range p.Subqueries {
+		s.Plan.typeFields()
+	}
 }
 
 // namedFields are the fields from which the values of an expression come. A column of a union has several.
@@ -59,7 +89,7 @@ func (r *resolver) nameFields(e *syntax.Expr) (all namedFields) {
 	case r.isOuter(e):
 		return r.outer.nameFields(e)
 	case is && r.columns[ref] == nil:
-	case is && (ref.part == partField || r.isScalar):
+	case is && ref.part == partField:
 		return namedFields{ref.source.named.member(ref.name)}
 	case is && ref.part == partValue:
 		return namedFields{&ref.source.named}
@@ -118,7 +148,7 @@ func (f *namedField) walk(text string, payload bool, depth int, visit func(Field
 		m.found = false
 	}
 	report := func(field Field) {
-		if !f.isMap { // its keys are data, but its values may have fields
+		if f.typ.ID != TypeMap { // its keys are data, but its values may have fields
 			visit(field)
 		}
 	}
@@ -150,10 +180,10 @@ func (f *namedField) walk(text string, payload bool, depth int, visit func(Field
 
 // enter walks the value of a field. A null neither has nor lacks fields, and a json may leave out any.
 func (f *namedField) enter(text string, depth int, visit func(Field)) {
-	if depth > 0 && len(f.members) > 0 && f.origin != fromJSONColumn && strings.HasPrefix(text, "{") {
+	if depth > 0 && len(f.members) > 0 && f.typ.ID != TypeJSONB && strings.HasPrefix(text, "{") {
 		f.walk(text, false, depth, visit)
 	}
-	if f.element != nil && f.origin == fromArrayColumn && strings.HasPrefix(text, "[") {
+	if f.element != nil && f.typ.ID == TypeArray && strings.HasPrefix(text, "[") {
 		entered := false // the elements have one type, so the first stands for all
 		skipArray(text, 0, 0, func(element string) {
 			if !entered && structured(element) {

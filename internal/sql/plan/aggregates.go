@@ -30,7 +30,7 @@ type Aggregate struct {
 	Distinct         bool
 
 	*aggregate
-	number    numberType // of the argument
+	result    Type
 	parameter Value
 	comparer  *comparer
 	placed    func(error) error // adds the text of the expression to an error
@@ -42,6 +42,7 @@ type Aggregate struct {
 
 // aggregate defines an aggregate function. It sets one of fold, keeps and collect, or none of them if it only counts.
 type aggregate struct {
+	signature
 	takes     func(Value) (Value, error)                        // checks and converts an input value
 	fold      func(so, next Value) (Value, error)               // combines the result so far with the next value
 	collect   func(all []Value, parameter Value) (Value, error) // computes the result from all values
@@ -50,28 +51,30 @@ type aggregate struct {
 	mean      bool                                              // the result is divided by the count
 	pairs     bool                                              // it takes two numbers of each row
 	sorts     bool                                              // collect needs the values in ascending order
+	nulls     bool                                              // it takes nulls, too
 	ordered   bool                                              // the result depends on the order of the rows
 }
 
 var aggregates = sync.OnceValue(func() map[string]*aggregate {
 	joined := func(all []Value, between Value) (Value, error) { return join(between.s, all) }
 	sum := func(so, next Value) (Value, error) { return arithmetic('+', so, next) }
+	ofScalars, statistic := takes(aScalar).derives(firstType), takes(aNumber).gives(TypeDouble)
 	return map[string]*aggregate{
-		"count":           {takes: asAny},
-		"sum":             {takes: summable, fold: sum},
-		"avg":             {takes: summable, fold: sum, mean: true},
-		"min":             {takes: asAny, keeps: -1},
-		"max":             {takes: asAny, keeps: 1},
-		"bool_and":        {takes: asBool, keeps: -1},
-		"bool_or":         {takes: asBool, keeps: 1},
-		"array_agg":       {takes: asAny, collect: arrayOf, ordered: true},
-		"string_agg":      {takes: asAny, parameter: asText, collect: joined, ordered: true},
-		"percentile_cont": {takes: asNumber, parameter: asFraction, collect: percentileBetween},
-		"percentile_disc": {takes: asNumber, parameter: asFraction, collect: percentileAt},
-		"variance":        {takes: asNumber, collect: spread(1)},
-		"stddev":          {takes: asNumber, collect: spread(0.5)},
-		"mode":            {takes: asAny, collect: mode, sorts: true},
-		"corr":            {takes: asNumber, collect: correlation, pairs: true},
+		"count":           {signature: takes(aValue).gives(TypeBigint), takes: asAny},
+		"sum":             {signature: takes(aSummand).derives(sumType), takes: summable, fold: sum},
+		"avg":             {signature: takes(aSummand).derives(meanType), takes: summable, fold: sum, mean: true},
+		"min":             {signature: ofScalars, takes: asAny, keeps: -1},
+		"max":             {signature: ofScalars, takes: asAny, keeps: 1},
+		"bool_and":        {signature: takes(aBool).gives(TypeBool), takes: asBool, keeps: -1},
+		"bool_or":         {signature: takes(aBool).gives(TypeBool), takes: asBool, keeps: 1},
+		"array_agg":       {signature: takes(aValue).derives(collectedType), takes: asAny, collect: arrayOf, ordered: true, nulls: true},
+		"string_agg":      {signature: takes(aText).derives(textType), takes: asAny, parameter: asText, collect: joined, ordered: true},
+		"percentile_cont": {signature: statistic, takes: asNumber, parameter: asFraction, collect: percentileBetween},
+		"percentile_disc": {signature: takes(aNumber).derives(firstType), takes: asNumber, parameter: asFraction, collect: percentileAt},
+		"variance":        {signature: statistic, takes: asNumber, collect: spread(1)},
+		"stddev":          {signature: statistic, takes: asNumber, collect: spread(0.5)},
+		"mode":            {signature: ofScalars, takes: asAny, collect: mode, sorts: true},
+		"corr":            {signature: statistic, takes: asNumber, collect: correlation, pairs: true},
 	}
 })
 
@@ -89,7 +92,7 @@ func hasAggregate(e *syntax.Expr) bool {
 
 // ofGroup returns the node of an expression that is a key of the groups or an aggregate. Any other column is an error.
 func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
-	if item := aliased(s.aliases, e); item != nil && !s.isField(e) {
+	if item := aliased(s.aliases, e); item != nil && !s.hidesAlias(e, item) {
 		s.aliases = nil
 		return s.compile(item), true
 	}
@@ -97,7 +100,7 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 	n, known := s.groupSlots[text]
 	if kind := aggregateOf(e); kind != nil && !known {
 		a := scope{resolver: s.resolver, clause: "another aggregate"}.aggregate(e, kind)
-		n, known = typeAs(e, slot(len(s.Keys)+len(s.Aggregates), usesRecords, a.number)), true
+		n, known = slot(len(s.Keys)+len(s.Aggregates), usesRecords, a.result), true
 		s.groupSlots[text], s.Aggregates = n, append(s.Aggregates, a)
 	}
 	if _, column := s.reference(e); column && !known {
@@ -109,7 +112,6 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 // aggregate compiles a call whose arguments have the scope s.
 func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 	a := &Aggregate{aggregate: kind, Distinct: e.Distinct, placed: func(err error) error { return s.placed(e, err) }}
-	a.comparer = s.comparer(e, forSorting)
 	if kind.parameter != nil || kind.pairs {
 		s.count(e, 2, 2)
 	} else {
@@ -122,9 +124,15 @@ func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 		}
 	}
 	n := s.argument(e, a)
-	a.Argument, a.number = n.eval, n.number
-	if e.Distinct {
-		a.Argument = s.resolver.grouped(e, a.Argument)
+	a.Argument = n.eval
+	if e.Distinct || kind.sorts {
+		a.Argument = s.resolver.grouped(e, n)
+	}
+	if a.comparer = s.comparer(e, forEquality, Type{}); kind.keeps != 0 || kind.sorts {
+		a.comparer = s.comparer(e, forSorting, n.typ)
+	}
+	if kind.fold != nil && n.typ.ID.isFloat() {
+		a.aggregate = kind.ofFloats(a.result.ID)
 	}
 	if e.Filter != nil {
 		filter := s.condition(e.Filter)
@@ -137,33 +145,53 @@ func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 	return a
 }
 
-// argument compiles what a row gives to an aggregate.
+// argument compiles what a row gives to an aggregate, and sets the type of the result.
 func (s scope) argument(e *syntax.Expr, a *Aggregate) node {
+	var args []node
 	switch first := e.Args[0]; {
 	case e.Text == "count" && first.Kind == syntax.Star && !e.Distinct:
-		return constant(boolean(true))
+		args = []node{constant(boolean(true))}
 	case e.Text == "count" && first.Kind == syntax.List:
-		return s.key(first, first.Args)
-	case e.Text == "string_agg":
-		return s.strict(e, s.all(e.Args[:1]), s.checking(e, ambiguityOfTexts, func(v []Value) (Value, error) { return v[0], nil }))
+		args = []node{s.key(first, first.Args)}
 	case !a.pairs:
-		return s.compile(first)
+		args = []node{s.compile(first)}
 	case e.Distinct:
 		s.fail(e, "%s takes no distinct", e.Text)
+	default:
+		args = s.all(e.Args)
+	}
+	if a.result = a.bind(s, e, args); !a.pairs {
+		return args[0]
 	}
 	a.others = make([]Value, 1)
-	args := append(s.all(e.Args), varying)
-	return s.strict(e, args, typed(func(v []Value) (Value, error) {
+	return s.strict(e, append(args, varying), typed(func(v []Value) (Value, error) {
 		a.others[0] = v[1]
 		return v[0], nil
 	}, asNumber))
+}
+
+// ofFloats returns sum or avg for floats. A sum of reals is rounded at each step, as in PostgreSQL. Any other is that of the digits with
+// which the values are printed, and is rounded once, so that it does not depend on the order in which the partitions are read.
+func (a aggregate) ofFloats(result TypeID) *aggregate {
+	if result == TypeReal {
+		a.fold = func(so, next Value) (Value, error) {
+			sum, err := calculate('+', so, next)
+			if err != nil {
+				return Value{}, err
+			}
+			return conform(sum, result)
+		}
+	} else {
+		a.takes = castDecimal
+	}
+	return &a
 }
 
 // key compiles some expressions into bytes that are equal for the rows of one group.
 func (s scope) key(e *syntax.Expr, parts []*syntax.Expr) node {
 	args := s.all(parts)
 	for i, part := range parts {
-		args[i].eval = s.resolver.grouped(part, args[i].eval)
+		args[i].eval = s.resolver.grouped(part, args[i])
 	}
 	return s.apply(e, args, false, func(v []Value) (Value, error) {
 		var key []byte
@@ -185,7 +213,7 @@ func (s scope) orderAggregate(e *syntax.Expr, a *Aggregate) {
 			s.fail(o.Expr, "with distinct, an aggregate is ordered only by its argument")
 		}
 		if key := s.compile(o.Expr); a.ordered {
-			keys, a.order = append(keys, key.eval), append(a.order, s.order(o, 1+i))
+			keys, a.order = append(keys, key.eval), append(a.order, s.order(o, key, 1+i))
 		}
 	}
 	if keys == nil {
@@ -203,7 +231,10 @@ func (s scope) orderAggregate(e *syntax.Expr, a *Aggregate) {
 	}
 }
 
-// Add takes in the value that Argument has returned last, which is not null.
+// Counts reports whether the aggregate takes a value of Argument. Only array_agg takes a null.
+func (a *Aggregate) Counts(v Value) bool { return v.Kind != Null || a.nulls }
+
+// Add takes in the value that Argument has returned last, for which Counts holds.
 // It returns by how many bytes the state has grown.
 func (a *Aggregate) Add(s *State, v Value) (grown int, err error) {
 	if v, err = a.takes(v); err != nil {
@@ -291,12 +322,16 @@ func (a *Aggregate) Result(s *State) (v Value, err error) {
 	default:
 		v = s.value
 	}
+	if err == nil {
+		v, err = conform(v, a.result.ID)
+	}
 	return v, a.placed(err)
 }
 
 func summable(v Value) (Value, error) {
-	if v.Kind == Interval || v.Kind == Text && v.holdsDuration() {
-		return castInterval(v)
+	if v.Kind.duration() {
+		v.s = ""
+		return asInterval(v)
 	}
 	return asNumber(v)
 }
@@ -307,17 +342,6 @@ func asFraction(v Value) (Value, error) {
 		err = errors.New("a percentile is a number from 0 to 1")
 	}
 	return float(v.float()), err
-}
-
-func arrayOf(all []Value, _ Value) (Value, error) {
-	b := []byte{'['}
-	for _, v := range all {
-		if b = append(v.appendElement(b), ','); len(b) > maxText {
-			return Value{}, errTextLength
-		}
-	}
-	b[len(b)-1] = ']'
-	return Value{Kind: JSON, s: view(b)}, nil
 }
 
 func percentileAt(all []Value, fraction Value) (Value, error) {

@@ -67,7 +67,7 @@ func canonicalNumber(number string) string {
 	switch {
 	case strings.ContainsAny(number, "eE"):
 		if n, _ := numberOf(number); n.Kind == Float && !n.nonFinite() {
-			number = floatText(n.float())
+			number = n.floatText()
 		}
 	case strings.Contains(number, "."):
 		number = strings.TrimSuffix(strings.TrimRight(number, "0"), ".")

@@ -33,6 +33,18 @@ func (d Datum) After() Datum {
 	return Datum{Bytes: d.Bytes, Form: Binary, Err: errNoChange}
 }
 
+// RowOf returns what the declaration of a change event says about its row. Both may be nil.
+func RowOf(event Declaration) Declaration {
+	if event != nil {
+		for name, field := range event.Members() {
+			if name == "after" {
+				return field
+			}
+		}
+	}
+	return nil
+}
+
 // Reading says how a column of a statement gets at a field of a captured row.
 type Reading uint8
 

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -18,13 +17,17 @@ const (
 	forSorting                 // order by, min, greatest: the order must be total
 )
 
-// comparer compares the values of one expression in a statement. JSON has no type for times, and plain text has none for numbers. So two
-// strings that are times are compared as times, and two plain texts that are numbers are ordered as numbers. The comparer records where it
-// fell back to the order of bytes, and reports that in a note.
+// comparer compares the values of one expression in a statement, which have one type.
+//
+// Dynamic values are compared as what they look like. JSON has no type for times, and plain text has none for numbers. So two strings
+// that are times are compared as times, and two plain texts that are numbers are ordered as numbers. The comparer records where it fell
+// back to the order of bytes, and reports that in a note.
 type comparer struct {
-	expr    string
-	purpose purpose
-	account *work.Account
+	expr     string
+	purpose  purpose
+	typ      Type
+	elements *comparer // of an array
+	account  *work.Account
 	// constant is set if the second operand is a string in the statement. If that string is a time in whole microseconds, at has it.
 	constant bool
 	at       Value
@@ -52,17 +55,31 @@ const (
 	sawNanoseconds // a string that has lost digits by becoming a time
 )
 
-// comparer returns the comparer of an expression.
-func (r *resolver) comparer(e *syntax.Expr, p purpose) *comparer {
-	c := &comparer{expr: r.text(e), purpose: p, account: r.Account, refuses: r.isStrict}
+// comparer returns the comparer of an expression whose values have a type.
+func (r *resolver) comparer(e *syntax.Expr, p purpose, t Type) *comparer {
+	c := &comparer{expr: r.textOf(e), purpose: p, typ: t, account: r.Account, refuses: r.isStrict}
+	r.charge(e, 0)
+	switch {
+	case t.ID == TypeArray && t.elementType().ID == TypeArray: // a schema may nest arrays without end
+		c.typ = Type{}
+	case t.ID == TypeArray:
+		c.elements = r.comparer(e, p, t.elementType())
+	case p == forEquality:
+	case t.ID == TypeEnum:
+		r.ambiguous(e, ambiguousOrder)
+	case t.ID == TypeTimeTZ:
+		r.ambiguous(e, ambiguousTimeOffset)
+	case t.ID == TypeBits:
+		r.ambiguous(e, ambiguousBits)
+	}
 	r.watchers = append(r.watchers, c)
 	return c
 }
 
 // against tells the comparer its second operand, so that a constant is read only once.
 func (c *comparer) against(b node) *comparer {
-	c.constant = b.uses == 0 && b.constant.untyped
-	if at, isTime := TimeOf(b.constant.s); isTime && c.constant && !b.constant.hasNanoseconds() {
+	c.constant = b.uses == 0 && b.constant.Kind == Text
+	if at, isTime := TimeOf(b.constant.s); isTime && c.constant && c.typ.ID == TypeDynamic && !b.constant.hasNanoseconds() {
 		c.at = instant(at.UnixMicro())
 	}
 	return c
@@ -76,24 +93,41 @@ func (c *comparer) affords(a, b *Value) bool {
 
 // compare orders two values that are not null.
 func (c *comparer) compare(a, b *Value) (int, error) {
-	if a.origin >= fromTimeColumn || b.origin >= fromTimeColumn || a.Kind.instant() != b.Kind.instant() {
-		if order, decided, err := c.compareDeclared(a, b); decided || err != nil {
-			return order, err
-		}
-	}
-	switch {
+	switch id := c.typ.ID; {
+	case id == TypeJSONB:
+		return compareJSONB(*a, *b), nil
 	case a.Kind.Numeric() && b.Kind.Numeric():
 		return compareNumbers(*a, *b), nil
-	case a.Kind == Text && b.Kind == Text:
+	case id == TypeDynamic, id == TypeRecord, id == TypeMap:
+		return c.compareDynamic(a, b)
+	case id == TypeArray:
+		return c.typ.compareArrays(c.elements, *a, *b)
+	case a.Kind != Text || b.Kind != Text:
+		return Compare(*a, *b)
+	case id == TypeChar:
+		return strings.Compare(strings.TrimRight(a.s, " "), strings.TrimRight(b.s, " ")), nil
+	case id == TypeCitext:
+		return strings.Compare(strings.ToLower(a.s), strings.ToLower(b.s)), nil
+	case id == TypeString && a.s != b.s:
+		if d := c.ambiguityOfStrings(a.s, b.s); d != "" && c.ambiguous(d) != nil {
+			return 0, d
+		}
+	}
+	return strings.Compare(a.s, b.s), nil
+}
+
+// check returns an error if no comparison can take two values that are not null. Only dynamic values can be such.
+func (c *comparer) check(a, b Value) error {
+	if c.typ.ID == TypeJSONB {
+		return nil
+	}
+	_, err := Compare(a, b)
+	return err
+}
+
+func (c *comparer) compareDynamic(a, b *Value) (int, error) {
+	if a.Kind == Text && b.Kind == Text {
 		return c.compareTexts(a, b)
-	case onOtherClocks(a, b), onOtherClocks(b, a):
-		if err := c.ambiguous(ambiguousLocalTime); err != nil {
-			return 0, err
-		}
-	case c.ambiguity == "" && (dateAndClock(a, b) || dateAndClock(b, a)):
-		if err := c.ambiguous(ambiguousClock); err != nil {
-			return 0, err
-		}
 	}
 	if c.at.Kind != Null {
 		b = &c.at
@@ -116,54 +150,31 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 	return Compare(*a, *b)
 }
 
-// onOtherClocks reports whether a local time meets an instant. The local time of UTC is that instant, but beside it PostgreSQL ignores
-// the offset of a constant.
-func onOtherClocks(local, other *Value) bool {
-	return local.origin == fromZone && zoned(other) || local.origin == fromZoneUTC && quotedWithOffset(other)
-}
-
-// zoned reports whether a value names an instant, as now() and a string with an offset do. A date or a time without a zone may be
-// meant on any clock.
-func zoned(v *Value) bool {
-	if v.Kind == Text {
-		return timeShaped(v.s) && strings.ContainsAny(v.s[len("2006-01-02"):], "ZU+-") // U as in UTC
+// compareStructures compares an array or an object in a strict plan.
+func compareStructures(p purpose, a, b *Value) (int, error) {
+	if a.Kind != JSON {
+		a, b = b, a
 	}
-	return v.Kind == Time && v.origin == 0 || v.Kind.Numeric()
-}
-
-// dateAndClock reports whether a date meets a constant in quotes that is not midnight in UTC. PostgreSQL reads only its date.
-func dateAndClock(date, quoted *Value) bool {
-	if date.Kind != Date || quoted.origin != fromQuotes || len(quoted.s) <= len("2006-01-02") {
-		return false
+	switch {
+	case p != forEquality:
+		return 0, ambiguousStructureOrder
+	case b.Kind == Text && (!structured(b.s) || a.s[0] == '[' && b.s[0] == '{'):
+		return 0, ambiguousArray
 	}
-	t, isTime := TimeOf(quoted.s)
-	return isTime && (t.UnixMicro()%day != 0 || quotedWithOffset(quoted))
-}
-
-// quotedWithOffset reports whether a constant in quotes is a time with another offset than that of UTC.
-func quotedWithOffset(v *Value) bool {
-	if v.origin != fromQuotes {
-		return false
-	}
-	t, _ := TimeOf(v.s)
-	_, offset := t.Zone()
-	return offset != 0
+	return Compare(*a, *b)
 }
 
 func structured(s string) bool { return s != "" && (s[0] == '{' || s[0] == '[') }
 
 func (c *comparer) compareTexts(a, b *Value) (int, error) {
-	bytewise := strings.Compare(normalizeUUID(a, b), normalizeUUID(b, a))
-	switch {
-	case c.at.Kind == Null && (a.origin == fromCast || b.origin == fromCast):
-		return bytewise, nil
-	case timeShaped(a.s) || timeShaped(b.s):
+	bytewise := strings.Compare(a.s, b.s)
+	if timeShaped(a.s) || timeShaped(b.s) {
 		if order, decided, err := c.compareTimes(a, b, bytewise); decided {
 			return order, err
 		}
 	}
 	if bytewise != 0 {
-		if d := cmp.Or(c.ambiguityBetween(a, b), c.ambiguityOfDurations(a, b, bytewise)); d != "" {
+		if d := c.ambiguityOfStrings(a.s, b.s); d != "" {
 			if err := c.ambiguous(d); err != nil {
 				return 0, err
 			}
@@ -228,13 +239,21 @@ func (c *comparer) compareTimes(a, b *Value, bytewise int) (order int, decided b
 		return 0, true, errNoTime(*b)
 	case a.s == "" || b.s == "": // the usual way to leave a time out
 		return bytewise, true, nil
-	case c.refuses && (timeA && mayBeTime(b, a) || timeB && mayBeTime(a, b)):
+	case c.refuses && (timeA && mayBeTime(b.s, c.constant) || timeB && mayBeTime(a.s, false)):
 		return 0, true, ambiguousTime
 	}
 	if c.seen |= sawTimeAndText; c.purpose == forSorting {
 		return firstIf(timeA), true, nil
 	}
 	return bytewise, true, nil
+}
+
+// mayBeTime reports whether PostgreSQL may read a string as a time, although TimeOf does not.
+func mayBeTime(s string, isConstant bool) bool {
+	if !isConstant {
+		return otherDate(strings.TrimPrefix(s, "-")) || skipDigits(s, 0) > len("2026") && strings.Count(s, "-") == 2
+	}
+	return mistypedTime(s) || s[0]-'0' > 9 && strings.ContainsAny(s, "0123456789")
 }
 
 func firstIf(first bool) int {

@@ -2,6 +2,8 @@ package plan
 
 import (
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
@@ -34,19 +36,25 @@ const (
 type node struct {
 	eval     Eval
 	uses     uses
-	number   numberType
+	typ      Type
 	constant Value // if uses is 0
+
+	at        *syntax.Expr // of the type unknown: where the constant stands, for the error of its conversion
+	unchecked Eval         // see scope.checked; nil for a value that is computed
 }
 
+// constant has the type that follows from the Kind of its value, for the kinds that a statement can write without a cast.
 func constant(v Value) node {
-	return node{eval: func([]Value) (Value, error) { return v, nil }, constant: v}
+	id := map[Kind]TypeID{Null: TypeUnknown, Bool: TypeBool, Int: TypeInt, Decimal: TypeNumeric, Float: TypeDouble, Text: TypeText,
+		Time: TypeTimestampTZ}[v.Kind]
+	return node{eval: func([]Value) (Value, error) { return v, nil }, typ: Type{ID: id}, constant: v}
 }
 
 // varying is an operand that keeps an expression from being computed as a constant.
 var varying = node{eval: constant(integer(0)).eval, uses: usesRecords}
 
-func slot(i int, u uses, number numberType) node {
-	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u, number: number}
+func slot(i int, u uses, t Type) node {
+	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u, typ: t}
 }
 
 // scope compiles the expressions of one clause.
@@ -70,7 +78,7 @@ func (s scope) compile(e *syntax.Expr) node {
 		}
 	} else if ref, is := s.reference(e); is {
 		c, u := s.column(ref), ref.source.uses
-		if !strings.HasSuffix(s.text(e), "*") {
+		if !strings.HasSuffix(s.textOf(e), "*") {
 			c.markWritten(e != s.opened || ref.part != partValue) // value->>'value' means the whole value
 			if s.use(c.field); c.field != nil && e != s.parent {
 				c.field.isWhole = true
@@ -79,10 +87,7 @@ func (s scope) compile(e *syntax.Expr) node {
 		if ref.part != partPartition {
 			u |= usesRecords
 		}
-		if s.isScalar {
-			return slot(c.slot, u, typeOfFields(s.nameFields(e)...))
-		}
-		return slot(c.slot, u, c.numberType())
+		return s.checked(e, slot(c.slot, u, c.typ))
 	}
 	if s.isOuter(e) {
 		return s.parameter(e)
@@ -90,23 +95,18 @@ func (s scope) compile(e *syntax.Expr) node {
 	if e.Kind == syntax.Name { // of using, in a full join
 		e = s.merged(e, len(s.Sources))
 	}
-	return typeAs(e, s.computed(e))
+	return s.computed(e)
 }
 
 // computed compiles an expression that is not a column.
 func (s scope) computed(e *syntax.Expr) node {
 	switch e.Kind {
 	case syntax.Number:
-		v, _ := numberOf(e.Text)
-		if v.Kind == Decimal && !strings.Contains(e.Text, ".") {
-			v.Kind = Int
-			return constant(v)
-		}
-		n := constant(v)
-		n.number = typeNumeric
-		return n
+		return number(e.Text)
 	case syntax.String:
-		return constant(Value{Kind: Text, untyped: true, origin: fromQuotes, s: e.Text})
+		n := constant(untyped(e.Text)).asID(TypeUnknown)
+		n.at = e
+		return n
 	case syntax.Constant:
 		if e.Text == "null" {
 			return constant(Value{})
@@ -131,6 +131,26 @@ func (s scope) computed(e *syntax.Expr) node {
 	return node{}
 }
 
+// number compiles a constant. It is an integer if it has only digits and fits one, and else a numeric.
+func number(text string) node {
+	v, _ := numberOf(text)
+	if mantissa, digits, has := strings.Cut(strings.ToLower(text), "e"); has {
+		exact, _ := numberOf(mantissa)
+		if exponent, err := strconv.Atoi(digits); err == nil && exact.Kind == Decimal && max(exponent, -exponent) <= MaxDigits/2 {
+			exact.scale -= int32(exponent)
+			v = Value{Kind: Decimal, scale: max(0, exact.scale)}.withDigits(exact.digits(max(0, exact.scale)))
+		}
+		return constant(v)
+	}
+	if v.Kind != Decimal || v.big != nil || strings.Contains(text, ".") {
+		return constant(v)
+	}
+	if v.Kind = Int; v.n > math.MaxInt32 {
+		return constant(v).asID(TypeBigint)
+	}
+	return constant(v)
+}
+
 func (s scope) all(list []*syntax.Expr) []node {
 	nodes := make([]node, len(list))
 	for i, e := range list {
@@ -142,10 +162,16 @@ func (s scope) all(list []*syntax.Expr) []node {
 // condition compiles an expression that must be true, false or null.
 func (s scope) condition(e *syntax.Expr) node {
 	n := s.compile(e)
-	if Condition(e) {
+	switch n.typ.ID {
+	case TypeBool:
 		return n
+	case TypeJSONB:
+		n = s.coerceTo(e, n, TypeDynamic)
+	case TypeDynamic, TypeUnknown:
+	default:
+		s.fail(e, "%.80s is %s, and a condition must be true or false", s.textOf(e), n.typ.ID)
 	}
-	return s.strict(e, []node{n}, func(v []Value) (Value, error) { return asBool(v[0]) })
+	return s.strict(e, []node{n}, func(v []Value) (Value, error) { return asBool(v[0]) }).asID(TypeBool)
 }
 
 // Condition reports whether an expression is an operator that gives true, false or null.
@@ -157,11 +183,11 @@ func Condition(e *syntax.Expr) bool {
 	return e.Kind == syntax.Operator || e.Kind == syntax.Subquery && e.Text != ""
 }
 
-// combine makes the node of an expression that is computed from others. Of constants it makes a constant.
+// combine makes the node of an expression that is computed from others. Of constants it makes a constant. The caller gives it its type.
 func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
 	n := node{eval: eval}
 	for _, a := range args {
-		n.uses, n.number = n.uses|a.uses, n.number.with(a.number)
+		n.uses |= a.uses
 	}
 	if n.uses != 0 {
 		return n
@@ -198,7 +224,7 @@ func (r *resolver) placed(e *syntax.Expr, err error) error {
 	if err == nil || err == r.Account.Err() {
 		return err
 	}
-	return &evalError{r.text(e), err}
+	return &evalError{r.textOf(e), err}
 }
 
 // strict makes the node of a function that is null if one of its arguments is.
@@ -246,35 +272,6 @@ func callLarge(account *work.Account, f body, values []Value, size int) (Value, 
 	return v, err
 }
 
-func (s scope) cast(e *syntax.Expr) node {
-	to := caster(e.Text)
-	switch {
-	case to == nil:
-		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, double precision, boolean, "+
-			"timestamp, date, time, interval and json", e.Text)
-	case len(e.Args) == 1 && (e.Text == "date" || strings.HasPrefix(e.Text, "time")):
-		f := func(v []Value) (Value, error) { return to(v[0]) }
-		if e.Text != "date" {
-			f = s.watching(e, sawNanoseconds, haveNanoseconds, f)
-		}
-		if e.Text != "timestamptz" {
-			f = s.checking(e, ambiguityOfOffset, f)
-		}
-		return s.strict(e, s.all(e.Args), f)
-	case len(e.Args) == 1 && (e.Text == "text" || e.Text == "varchar"):
-		return s.strict(e, s.all(e.Args), s.checking(e, ambiguityOfTexts, func(v []Value) (Value, error) { return to(v[0]) }))
-	case len(e.Args) == 1:
-		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return to(v[0]) })
-	case e.Text != "numeric" && e.Text != "decimal" || len(e.Args) > 3:
-		s.fail(e, "only numeric takes a precision and a scale")
-	}
-	args := append(s.all(e.Args), constant(integer(0)))
-	if args[1].constant.Kind != Int || args[2].constant.Kind != Int {
-		s.fail(e, "the precision and the scale are whole numbers")
-	}
-	return s.strict(e, args, func(v []Value) (Value, error) { return castFixed(v[0], v[1].n, v[2].n) })
-}
-
 func (s scope) cases(e *syntax.Expr) node {
 	var args []node // when, then, when, then, …, else
 	list, subject := e.Args, node{}
@@ -290,9 +287,13 @@ func (s scope) cases(e *syntax.Expr) node {
 		} else {
 			args = append(args, s.condition(list[0]), s.compile(list[1]))
 		}
-		args[len(args)-2].number = typeInt // only the results decide the type
 	}
 	args = append(args, s.compile(list[0]))
+	results := []*node{&args[len(args)-1]} // PostgreSQL looks at the else first
+	for i := 1; i < len(args); i += 2 {
+		results = append(results, &args[i])
+	}
+	t := s.unify(e, results...)
 	return s.combine(e, args, func(row []Value) (_ Value, err error) {
 		if subject.uses != 0 {
 			if value, err = subject.eval(row); err != nil {
@@ -309,5 +310,5 @@ func (s scope) cases(e *syntax.Expr) node {
 			}
 		}
 		return rest[0].eval(row)
-	})
+	}).as(t)
 }

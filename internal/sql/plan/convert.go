@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -62,12 +61,15 @@ func asText(v Value) (Value, error) {
 	case Bytes:
 		return Value{}, fmt.Errorf("%s are not valid UTF-8", v.describe())
 	}
-	return TextOf(v.String()), nil
+	return TextOf(v.postgresText(!v.isLocalTime())), nil
 }
 
 // asTime takes texts, and numbers as milliseconds since 1970: JSON has no times.
 func asTime(v Value) (Value, error) {
 	if v.Kind.instant() {
+		if v.s = ""; v.IsInfinite() {
+			return Value{}, errTimeRange
+		}
 		return v, nil
 	}
 	if v.Kind == Text {
@@ -121,11 +123,16 @@ func timeSince1970(count Value, unit int64) (Value, error) {
 }
 
 func asInterval(v Value) (Value, error) {
-	if v = v.duration(); v.Kind == Interval {
+	switch v.Kind {
+	case Interval:
 		return v, nil
-	}
-	if v.Kind == Text {
+	case Clock:
+		return newInterval(0, 0, v.n)
+	case Text:
 		if d, ok := intervalOf(v.s); ok {
+			if v.hasNanoseconds() {
+				d.s = v.s
+			}
 			return d, nil
 		}
 	}
@@ -140,102 +147,6 @@ func asArray(v Value) (Value, error) {
 }
 
 func asAny(v Value) (Value, error) { return v, nil }
-
-// caster returns the cast to a type, nil for an unknown one.
-func caster(name string) func(Value) (Value, error) {
-	switch name {
-	case "text", "varchar", "string":
-		return func(v Value) (Value, error) { return Value{Kind: Text, origin: fromCast, s: v.String()}, nil }
-	case "int", "integer", "bigint", "smallint", "int2", "int4", "int8":
-		return castInt
-	case "numeric", "decimal":
-		return castDecimal
-	case "float", "double", "float8":
-		return func(v Value) (Value, error) {
-			v, err := castNumber(v)
-			return float(v.float()), err
-		}
-	case "bool", "boolean":
-		return castBool
-	case "timestamp", "timestamptz":
-		return func(v Value) (Value, error) {
-			v, err := asTime(loosened(v))
-			if name == "timestamp" && v.isLocalTime() { // a local time stays one
-				return v, err
-			}
-			if v = instant(v.n); name == "timestamp" {
-				v.origin = fromTimestamp
-			}
-			return v, err
-		}
-	case "date":
-		return func(v Value) (Value, error) {
-			v, err := asTime(loosened(v))
-			return Value{Kind: Date, n: floorTo(v.n, day)}, err
-		}
-	case "time":
-		return castClock
-	case "interval":
-		return castInterval
-	case "json", "jsonb":
-		return castJSON
-	}
-	return nil
-}
-
-// castClock returns the time of day, as the interval since midnight.
-func castClock(v Value) (Value, error) {
-	if d, err := asInterval(v); err == nil && d.scale == 0 && 0 <= d.n && d.n <= day {
-		d.origin = fromClock
-		return d, nil
-	}
-	v, err := asTime(loosened(v))
-	return timeOfDay(v.n), err
-}
-
-// castInterval makes a time of day a length of time.
-func castInterval(v Value) (Value, error) {
-	if v = v.duration(); v.origin == fromClock {
-		v.origin = 0
-	}
-	return asInterval(v)
-}
-
-func loosened(v Value) Value {
-	v.untyped = v.Kind == Text
-	return v
-}
-
-// castNumber makes a time its milliseconds since 1970.
-func castNumber(v Value) (Value, error) {
-	switch {
-	case v.Kind == Bool:
-		return integer(v.n), nil
-	case v.Kind.instant():
-		return Value{Kind: Decimal, n: v.n, scale: 3}.trimmed(), nil
-	}
-	return asNumber(loosened(v))
-}
-
-func castInt(v Value) (Value, error) {
-	if v.Kind == Float {
-		v = float(math.RoundToEven(v.float()))
-	}
-	v, err := castNumber(v)
-	if err != nil {
-		return Value{}, err
-	}
-	return asInt(v)
-}
-
-func castDecimal(v Value) (Value, error) {
-	v, err := castNumber(v)
-	if err == nil && !v.nonFinite() {
-		v, err = v.exact()
-	}
-	v.Kind, v.origin = max(v.Kind, Decimal), 0
-	return v, err
-}
 
 // castFixed is the cast to numeric(precision, scale).
 func castFixed(v Value, precision, scale int64) (Value, error) {
@@ -276,26 +187,4 @@ func castFixedLarge(v Value, precision, scale int64) (Value, error) {
 		err = fmt.Errorf("%s has more than %d digits", v.describe(), precision)
 	}
 	return v, err
-}
-
-func castBool(v Value) (Value, error) {
-	if v.Kind.Numeric() {
-		return boolean(compareNumbers(v, integer(0)) != 0), nil
-	}
-	return asBool(loosened(v))
-}
-
-// castJSON reads JSON that stands in a text.
-func castJSON(v Value) (Value, error) {
-	if v.Kind == Text {
-		text, valid := document(v.s)
-		if !valid {
-			return Value{}, errors.New(v.describe() + " is not valid JSON")
-		}
-		v = fromJSON(text)
-	}
-	if v.Kind == JSON {
-		v.origin = fromJSONColumn
-	}
-	return v, nil
 }

@@ -171,7 +171,7 @@ func (c *cursor) add(state *State, at int) error {
 		return err
 	}
 	v, err := c.aggregate.Argument(c.rows[at])
-	if err != nil || v.Kind == Null {
+	if err != nil || !c.aggregate.Counts(v) {
 		return err
 	}
 	grown, err := c.aggregate.Add(state, v)

@@ -23,12 +23,12 @@ func (r *resolver) from(s *syntax.Select) {
 }
 
 func (r *resolver) addSource(side int, t syntax.Table) {
-	s := &Source{Topic: t.Topic, Latest: t.Latest, Captured: t.Captured, Bounds: unbounded(), side: side, uses: usesSource << side}
+	s := &Source{Topic: t.Topic, Latest: t.Latest, Captured: t.Captured, Bounds: unbounded(), table: t, side: side, uses: usesSource << side}
 	s.alias = cmp.Or(t.Alias, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:])
 	if t.Select != nil {
 		s.alias = cmp.Or(t.Alias, "subquery")
 		s.Topic, s.Inner = s.alias, r.resolve(t.Select)
-		s.numbers = s.Inner.numbers
+		s.types = s.Inner.Types()
 	}
 	if partOf(name{text: s.alias}) != partField { // a topic called key or value
 		if s.alias += "_"; t.Alias != "" {
@@ -47,7 +47,7 @@ func (r *resolver) addUnion(tree *syntax.Select) {
 	for _, part := range tree.Union {
 		p, at := r.resolve(part), part.Items[0].Expr
 		if s.Inner == nil {
-			s.Inner, s.numbers = p, slices.Clone(p.numbers)
+			s.Inner = p
 		}
 		first := s.Inner.Columns
 		if (p.sampled || s.Inner.sampled) && !slices.EqualFunc(p.Columns, first, strings.EqualFold) {
@@ -57,10 +57,17 @@ func (r *resolver) addUnion(tree *syntax.Select) {
 		if len(p.Columns) != len(first) {
 			r.fail(at, "the first select of the union has %d columns, and this one has %d", len(first), len(p.Columns))
 		}
-		for i, number := range p.numbers {
-			s.numbers[i] = s.numbers[i].with(number)
-		}
 		s.Union = append(s.Union, p)
+	}
+	for i := range s.Inner.Columns {
+		column := make([]node, len(s.Union))
+		for k, p := range s.Union {
+			column[k] = p.results[i].inSlot(i)
+		}
+		s.types = append(s.types, scope{resolver: r}.unify(tree.Items[0].Expr, pointers(column)...))
+		for k, p := range s.Union {
+			p.asUnited = append(p.asUnited, column[k].eval)
+		}
 	}
 	r.Sources = append(r.Sources, s)
 }
@@ -81,14 +88,16 @@ func (s *Source) innerColumn(n name) int {
 	return slices.IndexFunc(s.Inner.Columns, func(column string) bool { return n.fits(column) != fitsNot })
 }
 
-// Take is Fill for a source that is a select. It copies the columns of a row of that select.
-func (s *Source) Take(row, inner []Value) {
+// Take is Fill for a source that is a select. It copies the columns of a row of one of Selects, which is from.
+func (s *Source) Take(row, inner []Value, from *Plan) (err error) {
 	for _, c := range s.columns {
-		row[c.slot] = inner[c.index]
-		if s.Union != nil && s.numbers[c.index].width == widthNumeric {
-			row[c.slot] = row[c.slot].widened()
+		if row[c.slot] = inner[c.index]; s.Union != nil {
+			if row[c.slot], err = from.asUnited[c.index](inner); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // qualified returns the expression source.name…, at the place of another.
@@ -107,6 +116,7 @@ type Unnest struct {
 	syntax syntax.Unnest
 	source *Source // has the one column of the elements
 	slot   int
+	read   func(json string) Value // of an element
 }
 
 // addUnnest compiles an array, and then makes the name of its elements known. So unnest(tags) as tags is possible.
@@ -115,12 +125,16 @@ func (r *resolver) addUnnest(tree syntax.Unnest) {
 		r.fail(tree.Array, "from has the name %s twice; give the elements another name", cmp.Or(tree.Table, tree.Name))
 	}
 	in := scope{resolver: r, clause: "unnest"}
-	array := in.strict(tree.Array, []node{in.compile(tree.Array)}, func(v []Value) (Value, error) { return asArray(v[0]) })
+	of := anArray(in, tree.Array, in.compile(tree.Array))
+	array := in.strict(tree.Array, []node{of}, func(v []Value) (Value, error) { return asArray(v[0]) })
 	if array.uses&usesOuter != 0 && len(r.Sources) > 0 {
 		r.fail(tree.Array, "an array of the outer select cannot be joined with a table; unnest it in a subquery of its own")
 	}
 	u := &Unnest{Array: array.eval, syntax: tree, source: &Source{side: len(r.Sources) + len(r.Unnests), uses: usesElements}}
-	u.source.elements = r.nameFields(tree.Array).elements()
+	u.source.elements, u.source.types = r.nameFields(tree.Array).elements(), []Type{of.typ.elementType()}
+	if u.read = of.typ.partReader(u.source.types[0]); tree.AsText {
+		u.source.types[0], u.read = Type{}, of.typ.textReader()
+	}
 	u.slot, r.Unnests = r.column(u.reference()).slot, append(r.Unnests, u)
 }
 
@@ -140,9 +154,7 @@ func (r *resolver) element(table string, n name) *Unnest {
 func (u *Unnest) Each(array Value, row []Value, next func([]Value) error) (err error) {
 	n := array.elements(func(_ int64, element string) {
 		if err == nil {
-			if row[u.slot] = array.part(u.source.elements.valueOf(element)); u.syntax.AsText {
-				row[u.slot] = textFromJSON(element)
-			}
+			row[u.slot] = u.read(element)
 			err = next(row)
 		}
 	})

@@ -21,14 +21,7 @@ type function struct {
 	minArgs, greatest int // the minimum and maximum number of arguments
 	body              body
 	nulls             bool // it accepts null arguments; otherwise a null argument makes the result null
-}
-
-// comparing has the functions that compare their arguments. Each call has a comparer of its own.
-var comparing = map[string]struct {
-	purpose purpose
-	body    func(*comparer) body
-}{
-	"nullif": {forEquality, nullIf}, "greatest": {forSorting, extreme(1)}, "least": {forSorting, extreme(-1)},
+	signature
 }
 
 // hints has what to write in place of a function of another database.
@@ -53,43 +46,43 @@ func typed(f body, types ...func(Value) (Value, error)) body {
 	}
 }
 
+var functionAliases = map[string]string{"ifnull": "coalesce", "ceiling": "ceil", "pow": "power", "date_part": "extract", "btrim": "trim",
+	"substring": "substr", "char_length": "length", "len": "length", "ucase": "upper", "lcase": "lower", "json_typeof": "jsonb_typeof",
+	"json_array_length": "jsonb_array_length", "cardinality": "jsonb_array_length"}
+
 var functions = sync.OnceValue(func() map[string]function {
+	ofNumbers, asInstant := takes(aNumber).derives(fractionType), takes(aNumber).gives(TypeTimestampTZ)
 	all := map[string]function{
-		"now": {}, "coalesce": {minArgs: 1, greatest: many}, "regexp_replace": {minArgs: 3, greatest: 4}, // call makes these
-		"nullif":   {minArgs: 2, greatest: 2, nulls: true},
-		"greatest": {minArgs: 1, greatest: many, nulls: true},
-		"least":    {minArgs: 1, greatest: many, nulls: true},
+		// scope.function makes the bodies that are missing here.
+		"now": {}, "coalesce": {minArgs: 1, greatest: many}, "nullif": {minArgs: 2, greatest: 2},
+		"greatest": {minArgs: 1, greatest: many}, "least": {minArgs: 1, greatest: many},
+		"mod": {minArgs: 2, greatest: 2}, "date": {minArgs: 1, greatest: 1}, "array_contains": {minArgs: 2, greatest: 2},
 
-		"abs":   {1, 1, typed(abs, asNumber), false},
-		"sign":  {1, 1, typed(func(v []Value) (Value, error) { return integer(int64(compareNumbers(v[0], integer(0)))), nil }, asNumber), false},
-		"round": {1, 2, rounder(nearest), false},
-		"trunc": {1, 2, rounder(toZero), false},
-		"floor": {1, 1, rounder(down), false},
-		"ceil":  {1, 1, rounder(up), false},
-		"mod":   {2, 2, func(v []Value) (Value, error) { return arithmetic('%', v[0], v[1]) }, false},
-		"power": {2, 2, typed(power, asNumber), false},
+		"abs":   {1, 1, typed(abs, asNumber), false, takes(aNumber).derives(firstType)},
+		"sign":  {1, 1, typed(sign, asNumber), false, ofNumbers},
+		"round": {1, 2, rounder(nearest), false, ofNumbers},
+		"trunc": {1, 2, rounder(toZero), false, ofNumbers},
+		"floor": {1, 1, rounder(down), false, ofNumbers},
+		"ceil":  {1, 1, rounder(up), false, ofNumbers},
+		"power": {2, 2, typed(power, asNumber), false, takes(aNumber).derives(powerType)},
 		"sqrt":  ofFloat(math.Sqrt), "exp": ofFloat(math.Exp), "ln": ofFloat(math.Log), "log": ofFloat(math.Log10),
-		"width_bucket": {4, 4, typed(widthBucket, asNumber, asNumber, asNumber, asInt), false},
+		"width_bucket": {4, 4, typed(widthBucket, asNumber, asNumber, asNumber, asInt), false, takes(aNumber).gives(TypeInt)},
 
-		"date_trunc":    {2, 3, typed(dateTrunc, asText, asTime, asText), false},
-		"date_bin":      {2, 3, typed(dateBin, asInterval, asTime), false},
-		"extract":       {2, 2, typed(datePart, asText, asAny), false},
-		"age":           {1, 2, typed(age, asTime), false},
-		"date":          {1, 1, func(v []Value) (Value, error) { return caster("date")(v[0]) }, false},
-		"timezone":      {2, 2, typed(atTimeZone, asText, asTime), false},
-		"to_char":       {2, 2, typed(toChar, asAny, asText), false},
-		"to_timestamp":  {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], second) }, asNumber), false},
-		"from_unixtime": {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], 1000) }, asNumber), false},
+		"date_trunc":    {2, 3, dateTrunc, false, takes(aText, aTime, aText).derives(truncatedType)},
+		"date_bin":      {2, 3, typed(dateBin, asInterval, asTime), false, takes(anInterval, aTime).derives(truncatedType)},
+		"extract":       {2, 2, typed(datePart, asText, asAny), false, takes(aText, aTimeOrInterval).gives(TypeNumeric)},
+		"age":           {1, 2, typed(age, asTime), false, takes(aTime).gives(TypeInterval)},
+		"timezone":      {2, 2, nil, false, takes(aText, aTime).derives(zonedType)},
+		"to_char":       {2, 2, typed(toChar, asAny, asText), false, takes(aScalar, aText).gives(TypeText)},
+		"to_timestamp":  {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], second) }, asNumber), false, asInstant},
+		"from_unixtime": {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], 1000) }, asNumber), false, asInstant},
 
-		"jsonb_typeof":       {1, 1, typeOf, true},
-		"jsonb_array_length": {1, 1, arrayLength, false},
-		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true},
-		"array_contains":     {minArgs: 2, greatest: 2},
+		"jsonb_typeof":       {1, 1, typeOf, true, takes(aValue).gives(TypeText)},
+		"jsonb_array_length": {1, 1, arrayLength, false, takes(anArray).gives(TypeInt)},
+		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true, takes(aValue).gives(TypeJSONB)},
 	}
 	maps.Copy(all, textFunctions())
-	for alias, name := range map[string]string{"ifnull": "coalesce", "ceiling": "ceil", "pow": "power", "date_part": "extract", "btrim": "trim",
-		"substring": "substr", "char_length": "length", "len": "length", "ucase": "upper", "lcase": "lower", "json_typeof": "jsonb_typeof",
-		"json_array_length": "jsonb_array_length", "cardinality": "jsonb_array_length"} {
+	for alias, name := range functionAliases {
 		all[alias] = all[name]
 	}
 	return all
@@ -115,54 +108,140 @@ func (s scope) call(e *syntax.Expr) node {
 	}
 	s.refuseAggregateWords(e)
 	s.count(e, f.minArgs, f.greatest)
-	args := s.arguments(e)
-	switch e.Text {
-	case "regexp_replace":
-		f.body = s.checking(e, ambiguityOfTexts, s.replacer(e, args))
+	if e.Text == "substring" && e.Args[1].Kind == syntax.String { // PostgreSQL takes '404' as a pattern
+		s.fail(e.Args[1], "substring takes a position without quotes; regexp_replace takes a pattern")
+	}
+	return s.function(e, cmp.Or(functionAliases[e.Text], e.Text), s.arguments(e))
+}
+
+// function compiles a call whose number of arguments is right.
+func (s scope) function(e *syntax.Expr, name string, args []node) node {
+	f := functions()[name]
+	switch name {
+	case "now":
+		return constant(instant(s.now.UnixMilli() * 1000))
+	case "coalesce":
+		return s.coalesce(e, args)
+	case "nullif":
+		return s.nullIf(e, args)
+	case "greatest", "least":
+		return s.extreme(e, args, -firstIf(name == "greatest"))
+	case "mod":
+		return s.arithmetic(e, '%', args[0], args[1])
+	case "date":
+		return s.castTo(e, args[0], TypeDate)
 	case "array_contains":
-		f.body = arrayContains(s.comparer(e, forEquality), s.nameFields(e.Args[0]).elements())
-	case "concat", "concat_ws":
-		f.body = s.checking(e, ambiguityOfConcat, f.body)
-	case "lower", "lcase", "upper", "ucase", "initcap", "char_length", "len", "starts_with", "left", "right", "lpad", "rpad", "replace",
-		"split_part":
-		f.body = s.checking(e, ambiguityOfTexts, f.body)
-	case "timezone":
-		args[1] = s.zoneOperand(e.Args[1], args[1])
-		f.body = s.checking(e, ambiguityOfConversion(args[1].number.fields), f.body)
-	case "date_trunc":
-		f.body = s.checking(e, ambiguityOfTruncation, f.body)
+		return s.arrayContains(e, args[0], args[1])
 	case "age":
 		if len(args) == 1 {
 			args = []node{constant(instant(floorTo(s.now.UnixMicro(), day))), args[0]}
 		}
-	case "from_unixtime":
-		f.body = s.watching(e, sawSmallEpoch, func(v []Value) bool { return smallEpoch(&v[0]) }, f.body)
-	case "extract", "date_part":
-		f.body = s.checking(e, ambiguityOfExtract, f.body)
-	case "substring":
-		if e.Args[1].Kind == syntax.String { // PostgreSQL takes '404' as a pattern
-			s.fail(e.Args[1], "substring takes a position without quotes; regexp_replace takes a pattern")
+	case "extract":
+		if args[1].typ.ID == TypeMicroseconds {
+			f.body = s.checking(e, ambiguityOfMicroseconds, f.body)
 		}
 	}
-	switch e.Text {
-	case "length", "octet_length", "substr", "substring", "strpos", "trim", "btrim", "ltrim", "rtrim": // PostgreSQL has these for bytea
-		f.body = s.checking(e, ambiguityOfTexts, s.ofBytes(e, f.body))
-	}
-	if c, compares := comparing[e.Text]; compares {
-		f.body = c.body(s.comparer(e, c.purpose))
-	}
+	t := f.bind(s, e, args)
 	switch {
-	case e.Text == "now":
-		return constant(instant(s.now.UnixMilli() * 1000))
-	case f.body != nil:
-		return s.apply(e, args, !f.nulls, keepingTextType(args, f.body))
+	case name == "regexp_replace":
+		f.body = s.replacer(e, args)
+	case name == "power" && t.ID == TypeNumeric:
+		f.body = numericPower
+	case name == "timezone":
+		convert := typed(func(v []Value) (Value, error) { return atTimeZone(v, t.ID) }, asText, asTime)
+		f.body = s.checking(e, func(v []Value) ambiguity { return ambiguityOfZone(v[0].s) }, convert)
+	case name == "date_trunc" && len(args) == 3:
+		f.body = s.checking(e, func(v []Value) ambiguity { return ambiguityOfZone(v[2].s) }, f.body)
+	case name == "from_unixtime":
+		f.body = s.watching(e, sawSmallEpoch, func(v []Value) bool { return smallEpoch(&v[0]) }, f.body)
 	}
-	return s.combine(e, args, func(row []Value) (v Value, err error) { // coalesce
+	return s.apply(e, args, !f.nulls, conformed(f.body, t.ID)).as(t)
+}
+
+func (s scope) coalesce(e *syntax.Expr, args []node) node {
+	t := s.unify(e, pointers(args)...)
+	return s.combine(e, args, func(row []Value) (v Value, err error) {
 		for i := 0; i < len(args) && v.Kind == Null && err == nil; i++ {
 			v, err = args[i].eval(row)
 		}
 		return v, err
-	})
+	}).as(t)
+}
+
+// nullIf has the type of its first argument, after the cast that its comparison needs in PostgreSQL.
+func (s scope) nullIf(e *syntax.Expr, args []node) node {
+	switch a, b := args[0].typ.ID, args[1].typ.ID; {
+	case a == TypeUnknown:
+		s.unify(e, pointers(args)...)
+	case a.isExact() && (b == TypeNumeric || b == TypeDynamic):
+		args[0] = s.coerceTo(e, args[0], TypeNumeric)
+	case a.isExact() && b.isFloat():
+		args[0] = s.coerceTo(e, args[0], TypeDouble)
+	case a == TypeChar && b == TypeText:
+		args[0] = s.coerceTo(e, args[0], b)
+	}
+	differ := s.distinct(e, args[0], args[1])
+	return s.apply(e, args, false, func(v []Value) (Value, error) {
+		differs, err := differ(v)
+		if differs.n == 0 {
+			return Value{}, err
+		}
+		return v[0], err
+	}).as(args[0].typ)
+}
+
+// extreme compiles greatest with the sign 1, and least with -1.
+func (s scope) extreme(e *syntax.Expr, args []node, sign int) node {
+	t := s.unify(e, pointers(args)...)
+	c := s.comparer(e, forSorting, t)
+	return s.apply(e, args, false, func(all []Value) (best Value, err error) {
+		for _, v := range all {
+			order := sign
+			if v.Kind != Null && best.Kind != Null {
+				if !c.affords(&v, &best) {
+					return Value{}, c.account.Err()
+				}
+				if order, err = c.compare(&v, &best); err != nil {
+					return Value{}, err
+				}
+			}
+			if v.Kind != Null && order == sign {
+				best = v
+			}
+		}
+		return best, nil
+	}).as(t)
+}
+
+// arrayContains is = any, except that it passes over the nulls and the elements of other types.
+func (s scope) arrayContains(e *syntax.Expr, array, wanted node) node {
+	array = anArray(s, e, array)
+	element := array.typ.elementType()
+	if element.ID == TypeJSONB {
+		element = Type{}
+	}
+	test := s.pairTest(e, "=", wanted, s.checked(e, slot(1, usesRecords, element)))
+	return s.strict(e, []node{array, wanted}, func(v []Value) (Value, error) {
+		found, structure := false, ""
+		if v[1].Kind == JSON { // Compare would make its text again for each element
+			structure = v[1].canonicalJSON()
+		}
+		n := v[0].elements(func(_ int64, json string) {
+			if found || s.Account.Err() != nil {
+				return
+			}
+			if candidate := element.read(json); structure != "" {
+				found = candidate.Kind == JSON && candidate.canonicalJSON() == structure
+			} else {
+				equal, _ := test(v[1], candidate)
+				found = equal.n != 0
+			}
+		})
+		if n < 0 {
+			return arrayLength(v) // the error
+		}
+		return boolean(found), s.Account.Err()
+	}).asID(TypeBool)
 }
 
 // failUnknown refuses a function that does not exist.
@@ -204,41 +283,15 @@ func (r *resolver) count(e *syntax.Expr, minArgs, greatest int) {
 	}
 }
 
-func nullIf(c *comparer) body {
-	differ := distinct(c)
-	return func(v []Value) (Value, error) {
-		differs, err := differ(v)
-		if differs.n == 0 {
-			return Value{}, err
-		}
-		return v[0], err
-	}
-}
-
-func extreme(sign int) func(*comparer) body {
-	return func(c *comparer) body {
-		return func(all []Value) (best Value, err error) {
-			for _, v := range all {
-				order := sign
-				if v.Kind != Null && best.Kind != Null {
-					if !c.affords(&v, &best) {
-						return Value{}, c.account.Err()
-					}
-					if order, err = c.compare(&v, &best); err != nil {
-						return Value{}, err
-					}
-				}
-				if v.Kind != Null && order == sign {
-					best = v
-				}
-			}
-			return best, nil
-		}
-	}
-}
-
 func abs(v []Value) (Value, error) {
+	if v[0].Kind == Float {
+		return float(math.Abs(v[0].float())), nil
+	}
 	return calculate('*', v[0], integer(int64(compareNumbers(v[0], integer(0)))))
+}
+
+func sign(v []Value) (Value, error) {
+	return Value{Kind: Decimal, n: int64(compareNumbers(v[0], integer(0)))}, nil
 }
 
 func rounder(how rounding) body {
@@ -249,8 +302,8 @@ func rounder(how rounding) body {
 		if len(v) > 1 {
 			return round(v[0], v[1].n, how)
 		}
-		if v[0].Kind == Float && how == nearest {
-			return float(math.RoundToEven(v[0].float())), nil
+		if v[0].Kind == Float {
+			return float([...]func(float64) float64{math.RoundToEven, math.Trunc, math.Floor, math.Ceil}[how](v[0].float())), nil
 		}
 		n, err := round(v[0], 0, how)
 		n.Kind = Decimal
@@ -264,7 +317,7 @@ func ofFloat(f func(float64) float64) function {
 			return floatResult(f(x))
 		}
 		return floatResult(f(v[0].float()), v[0])
-	}, asNumber), false}
+	}, asNumber), false, takes(aNumber).gives(TypeDouble)}
 }
 
 // widthBucket returns in which of some equal parts of a range a number lies. They count from 1, and 0 is before the range.
@@ -292,6 +345,13 @@ func widthBucket(v []Value) (Value, error) {
 }
 
 func dateTrunc(v []Value) (Value, error) {
+	if v[1].IsInfinite() {
+		return instant(v[1].n), nil
+	}
+	return truncateFinite(v)
+}
+
+var truncateFinite = typed(func(v []Value) (Value, error) {
 	if len(v) == 2 {
 		t, err := truncate(v[0].s, v[1].time())
 		t.origin = v[1].origin
@@ -302,7 +362,7 @@ func dateTrunc(v []Value) (Value, error) {
 		return Value{}, err
 	}
 	return truncate(v[0].s, v[1].time().In(zone))
-}
+}, asText, asTime, asText)
 
 func dateBin(v []Value) (Value, error) {
 	if v[0].scale != 0 || v[0].n <= 0 {
@@ -316,7 +376,7 @@ func dateBin(v []Value) (Value, error) {
 }
 
 func datePart(v []Value) (_ Value, err error) {
-	if v[1] = v[1].duration(); v[1].Kind != Interval {
+	if !v[1].Kind.duration() {
 		if v[1], err = asTime(v[1]); err != nil {
 			return Value{}, err
 		}
@@ -328,6 +388,8 @@ func typeOf(v []Value) (Value, error) {
 	switch kind := v[0].Kind; {
 	case kind == Null && v[0].origin != fromJSONNull:
 		return Value{}, nil
+	case v[0].IsJSONNull():
+		return TextOf(Null.String()), nil
 	case kind == Text:
 		return TextOf("string"), nil
 	case kind != JSON:
@@ -341,25 +403,4 @@ func typeOf(v []Value) (Value, error) {
 func arrayLength(v []Value) (Value, error) {
 	array, err := asArray(v[0])
 	return integer(array.elements(nil)), err
-}
-
-func arrayContains(c *comparer, elements namedFields) body {
-	return func(v []Value) (Value, error) {
-		found, wanted := false, v[1]
-		if wanted.Kind == JSON { // Compare would make its text again for each element
-			wanted = untyped(wanted.canonicalJSON())
-		}
-		n := v[0].elements(func(_ int64, element string) {
-			if e := elements.valueOf(element); !found && e.Kind != Null && v[1].Kind == JSON {
-				found = e.Kind == JSON && e.canonicalJSON() == wanted.s
-			} else if !found && e.Kind != Null && c.affords(&e, &wanted) {
-				order, err := c.compare(&e, &wanted)
-				found = order == 0 && err == nil
-			}
-		})
-		if n < 0 {
-			return arrayLength(v) // the error
-		}
-		return boolean(found), c.account.Err()
-	}
 }

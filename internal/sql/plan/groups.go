@@ -54,15 +54,15 @@ func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
 func (r *resolver) addKey(e *syntax.Expr, items []syntax.Item) string {
 	if i := r.position(e, items); i >= 0 {
 		e = items[i].Expr
-	} else if item := aliased(items, e); item != nil && !r.isField(e) {
+	} else if item := aliased(items, e); item != nil && !r.hidesAlias(e, item) {
 		e = item
 	}
-	text, n := r.canonical(e), scope{resolver: r, clause: "group by"}.compile(e)
+	text, n := r.canonical(e), scope{resolver: r, clause: "group by"}.compile(e).resolved()
 	if _, known := r.groupSlots[text]; known {
 		return ""
 	}
-	r.groupSlots[text] = slot(len(r.Keys), usesRecords, n.number)
-	r.Keys = append(r.Keys, r.grouped(e, n.eval))
+	r.groupSlots[text] = slot(len(r.Keys), usesRecords, n.typ)
+	r.Keys = append(r.Keys, r.grouped(e, n))
 	return text
 }
 
@@ -104,11 +104,11 @@ func (s scope) grouping(e *syntax.Expr) node {
 			s.fail(key, "grouping takes only the keys of a group by with rollup")
 		}
 	}
-	return s.strict(e, []node{slot(len(s.Keys)-1, usesRecords, typeInt)}, func(level []Value) (Value, error) {
+	return s.strict(e, []node{slot(len(s.Keys)-1, usesRecords, Type{ID: TypeInt})}, func(level []Value) (Value, error) {
 		var omitted int64
 		for _, minimum := range needs {
 			omitted = 2*omitted + boolean(level[0].n < int64(minimum)).n
 		}
 		return integer(omitted), nil
-	})
+	}).asID(TypeInt)
 }

@@ -14,7 +14,12 @@ type Join struct {
 	Keys      [2][]Eval // of each side; they are equal in a pair. Without keys, each row meets all rows of the other side.
 	Condition Eval      // the whole ON condition
 	Outer     [2]bool   // unmatched rows of this side are returned too
+
+	comparers []*comparer // of the keys
 }
+
+// CheckKey returns an error if two values of the key at an index cannot be compared because of their kinds.
+func (j *Join) CheckKey(i int, a, b Value) error { return j.comparers[i].check(a, b) }
 
 // Joins returns the join of each source but the first.
 func (p *Plan) Joins() []*Join {
@@ -156,6 +161,8 @@ func (s scope) toJoin(j *joining, e *syntax.Expr, n node) {
 		a, b = b, a
 	}
 	if of(a, 0) && of(b, 1) {
+		a, b, t := s.operands(e, a, b)
+		j.comparers = append(j.comparers, s.comparer(e, forEquality, t))
 		j.Keys[0], j.Keys[1] = append(j.Keys[0], a.eval), append(j.Keys[1], b.eval)
 	}
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -18,16 +19,21 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 		matches func(string) bool
 		err     error
 	)
+	op := e.Text
+	if args[0].typ.ID == TypeCitext {
+		op = cmp.Or(map[string]string{"like": "ilike", "~": "~*", "!~": "!~*"}[op], op)
+	}
+	args[0], args[1] = s.paddedText(e, args[0]), s.text(e, args[1])
 	if args[1].constant.Kind == Text {
 		pattern = args[1].constant.s
-		if matches, err = matcher(s.Account, e.Text, pattern); err != nil {
+		if matches, err = matcher(s.Account, op, pattern); err != nil {
 			s.fail(e.Args[1], "%v", err)
 		}
 	}
-	return s.strict(e, args, s.checking(e, ambiguityOfTexts, s.ofBytes(e, typed(func(v []Value) (Value, error) {
+	return s.strict(e, args, typed(func(v []Value) (Value, error) {
 		if matches == nil || v[1].s != pattern {
 			pattern = strings.Clone(v[1].s)
-			if matches, err = matcher(s.Account, e.Text, pattern); err != nil {
+			if matches, err = matcher(s.Account, op, pattern); err != nil {
 				return Value{}, err
 			}
 		}
@@ -36,7 +42,7 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 			matches = nil
 		}
 		return boolean(found != (e.Text[0] == '!')), s.Account.Err()
-	}, asText))))
+	}, asText))
 }
 
 // maxPattern is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.

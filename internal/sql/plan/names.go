@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,13 +13,32 @@ func nameOf(e *syntax.Expr) name { return name{e.Text, e.Quoted} }
 
 // shape returns what the newest records of a source look like. It asks once.
 func (r *resolver) shape(s *Source) *Shape {
+	if s.shape == nil && r.sample == nil {
+		s.shape = new(Shape)
+	}
 	if s.shape == nil {
 		var err error
-		if s.shape, err = r.sample(s.Topic, s.Captured); err != nil {
+		if s.shape, err = r.sample(s.table); err != nil {
 			panic(failure{err})
 		}
 	}
 	return s.shape
+}
+
+// ErrNeedsSchemas is the error of a strict plan without a Sample whose names depend on the columns of a topic.
+var ErrNeedsSchemas = errors.New("the names of the statement depend on the schemas of its topics")
+
+// knownShape is shape for the meaning of a name. In a strict plan that must not depend on which fields the newest records happen to have.
+func (r *resolver) knownShape(s *Source, at *syntax.Expr) *Shape {
+	switch shape := r.shape(s); {
+	case !r.isStrict, shape.isDeclared(s):
+		return shape
+	case r.sample == nil:
+		panic(failure{ErrNeedsSchemas})
+	}
+	r.fail(at, "the meaning of %.40s depends on the newest records of %s, which have no schema. Name the columns in place of *, "+
+		`qualify each column in a join or a subquery, and write ts as "ts"`, r.textOf(at), s.Topic)
+	return nil
 }
 
 // source returns the source of a name, nil for none.
@@ -39,11 +59,12 @@ type reference struct {
 }
 
 // has reports whether a source is known to have a column.
-func (r *resolver) has(s *Source, n name) bool {
+func (r *resolver) has(s *Source, e *syntax.Expr) bool {
+	n := nameOf(e)
 	if s.Inner != nil {
 		return s.innerColumn(n) >= 0
 	}
-	return partOf(n) != partField || r.shape(s).has(n)
+	return partOf(n) != partField || r.knownShape(s, e).has(s, n)
 }
 
 // reference returns the column that an expression is, if it is one.
@@ -88,7 +109,7 @@ func (r *resolver) named(s *Source, e *syntax.Expr) reference {
 		if i < 0 {
 			r.fail(e, "%s has no column %s; it has %.200s", s.alias, e.Text, strings.Join(s.Inner.Columns, ", "))
 		}
-		if column := s.Inner.Columns[i]; s.Union == nil && !strings.HasSuffix(r.text(e), "*") &&
+		if column := s.Inner.Columns[i]; s.Union == nil && !strings.HasSuffix(r.textOf(e), "*") &&
 			slices.Contains(s.Inner.headings[i+1:], column) {
 			r.note(fmt.Sprintf("%s has several columns called %.40q. The name stands for the first; as gives the others names.",
 				s.alias, column))
@@ -98,7 +119,7 @@ func (r *resolver) named(s *Source, e *syntax.Expr) reference {
 	if p := partOf(n); p != partField {
 		return reference{source: s, part: p}
 	}
-	if strings.EqualFold(n.text, "ts") && !n.quoted && !r.shape(s).has(n) {
+	if strings.EqualFold(n.text, "ts") && !n.quoted && !r.knownShape(s, e).has(s, n) {
 		r.note(fmt.Sprintf("ts stands for rowtime: the newest records of %s have no field ts.", s.Topic))
 		return reference{source: s, part: partTime}
 	}
@@ -130,10 +151,10 @@ func (r *resolver) owners(e *syntax.Expr, count int) []*Source {
 		}
 		return r.owners(e, count-1)
 	}
-	earlier := slices.IndexFunc(r.Sources[:count-1], func(s *Source) bool { return r.has(s, n) })
+	earlier := slices.IndexFunc(r.Sources[:count-1], func(s *Source) bool { return r.has(s, e) })
 	inEarlier := earlier >= 0 || slices.ContainsFunc(r.joins[:count-2], func(j *joining) bool { return j.shares(n) })
 	first := r.Sources[max(0, earlier)]
-	switch inLast := r.has(last, n); {
+	switch inLast := r.has(last, e); {
 	case inEarlier && inLast:
 		r.fail(e, "both topics have %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, first.alias, last.alias)
 	case inLast:
@@ -168,8 +189,34 @@ func (r *resolver) column(ref reference) *column {
 	} else if s.Inner != nil {
 		c.index = s.innerColumn(c.name)
 	}
+	c.typ = r.typeOf(c)
 	s.Key, s.Value = s.Key || c.part == partKey, s.Value || c.part == partValue || c.part == partField
 	return c
+}
+
+// typeOf returns the type of a column.
+func (r *resolver) typeOf(c *column) Type {
+	switch c.part {
+	case partColumn:
+		return c.source.types[c.index]
+	case partTime:
+		return Type{ID: TypeTimestampTZ}
+	case partPartition:
+		return Type{ID: TypeInt}
+	case partOffset:
+		return Type{ID: TypeBigint}
+	case partKey:
+		return r.shape(c.source).key.typeOf(c.source.Captured)
+	case partValue, partField:
+		shape := r.shape(c.source)
+		value := shape.value.typeOf(c.source.Captured)
+		field, declared := value.member(c.name)
+		if c.part == partValue || !declared && shape.payload && c.name.isPayload() {
+			return value
+		}
+		return field
+	}
+	return Type{}
 }
 
 // markWritten records that the statement names a column. The names key, value and headers hide a field that is called so.
@@ -220,7 +267,7 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 			sources = []*Source{r.source(name{text: star.Text})}
 		}
 		if len(sources)+len(r.statement.Unnests) == 0 || slices.Contains(sources, nil) {
-			r.fail(star, "%s names no topic of from", r.text(star))
+			r.fail(star, "%s names no topic of from", r.textOf(star))
 		}
 		if star.Text == "" {
 			all = append(all, r.starOfAll(star)...)
@@ -272,7 +319,7 @@ func (r *resolver) starOf(s *Source, star *syntax.Expr) (all []syntax.Item) {
 		}
 		return all
 	}
-	shape := r.shape(s)
+	shape := r.knownShape(s, star)
 	if len(shape.fields) > maxFields {
 		r.fail(star, "the newest records of %s have more than %d fields; select value, or name the fields", s.Topic, maxFields)
 	}
@@ -302,7 +349,7 @@ func (r *resolver) heading(e *syntax.Expr) string {
 	case e.Kind == syntax.Subquery && e.Text == "exists":
 		return e.Text
 	}
-	return r.text(e)
+	return r.textOf(e)
 }
 
 // unique numbers the names that repeat: count, count_2.

@@ -85,7 +85,7 @@ func (s *Source) lacks(c *column) bool {
 		return false
 	}
 	if c.part == partField {
-		return s.records > s.texts && !(s.star && s.shape.has(c.name))
+		return s.records > s.texts && !(s.star && s.shape.has(s, c.name))
 	}
 	return s.records > 0 && (c.part == partHeader || c.part == partKey)
 }
@@ -107,7 +107,7 @@ func (r *resolver) path(e *syntax.Expr) *path {
 	if p := r.paths[text]; p != nil {
 		return p
 	}
-	p := &path{expr: r.text(e), explained: func() bool { return false }}
+	p := &path{expr: r.textOf(e), explained: func() bool { return false }}
 	if outer := r.paths[r.canonical(e.Args[0])]; outer != nil {
 		p.explained = func() bool { return !outer.found }
 	} else if ref, is := r.reference(e.Args[0]); is && r.columns[ref] != nil {
@@ -140,20 +140,30 @@ func (p *path) note() string {
 	return ""
 }
 
-// grouping watches the values of which equal ones form a group. The number 7 and the string "7" form two.
+// grouping watches the dynamic values of which equal ones form a group. The number 7 and the string "7" form two.
 type grouping struct {
 	expr                                     string
 	numbers, digitStrings, times, otherDates bool
-	// The first string that looks like a time decides whether all are grouped by their bytes. Otherwise coalesce(a, b::text) would put
-	// equal strings into two groups.
-	decided, byBytes bool
 }
 
-// grouped returns an eval whose values are watched as the keys of groups.
-func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
-	g := &grouping{expr: r.text(e)}
+// grouped returns an eval whose values are the keys of groups. It marks the texts that equal others; see Value.AppendKey.
+func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
+	eval, mark := n.eval, map[TypeID]origin{TypeChar: keyAsChar, TypeCitext: keyAsCitext}[n.typ.ID]
+	switch {
+	case n.typ.ID == TypeTimeTZ:
+		r.ambiguous(e, ambiguousTimeOffset)
+		return eval
+	case mark != 0:
+		return func(row []Value) (Value, error) {
+			v, err := eval(row)
+			v.origin = mark
+			return v, err
+		}
+	case n.typ.ID != TypeDynamic:
+		return eval
+	}
+	g := &grouping{expr: r.textOf(e)}
 	r.watchers = append(r.watchers, g)
-	c := r.comparer(e, forEquality)
 	return func(row []Value) (Value, error) {
 		v, err := eval(row)
 		switch {
@@ -162,10 +172,8 @@ func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
 		case v.Kind.instant():
 			g.times = true
 		case v.Kind != Text:
-		case v.lacksOffset():
-			err = r.placed(e, c.ambiguous(ambiguousTimeOffset))
 		case timeShaped(v.s):
-			g.times, v.origin = true, g.originOfTime(v.origin)
+			g.times, v.origin = true, keyAsTime
 		case otherDate(v.s):
 			g.otherDates = true
 		case !g.digitStrings:
@@ -173,19 +181,6 @@ func (r *resolver) grouped(e *syntax.Expr, eval Eval) Eval {
 		}
 		return v, err
 	}
-}
-
-func (g *grouping) originOfTime(o origin) origin {
-	if !g.decided {
-		g.decided, g.byBytes = true, o == fromCast
-	}
-	switch {
-	case g.byBytes:
-		return fromCast
-	case o == fromCast:
-		return 0
-	}
-	return o
 }
 
 func (g *grouping) note() string {
@@ -203,7 +198,7 @@ var spellingSeed = maphash.MakeSeed()
 // Spelling returns a hash of the strings among some values that look like times.
 func Spelling(values ...Value) (hash uint64) {
 	for i := range values {
-		if hash *= 31; timeShaped(values[i].s) {
+		if hash *= 31; values[i].origin == keyAsTime {
 			hash += maphash.String(spellingSeed, values[i].s)
 		}
 	}
@@ -217,7 +212,7 @@ const smallEpochNote = "the number counts as milliseconds since 1970, and here i
 
 // watching returns f with a watcher that records a sighting if the arguments pass a test.
 func (r *resolver) watching(e *syntax.Expr, s observations, test func([]Value) bool, f body) body {
-	c := r.comparer(e, forRange)
+	c := r.comparer(e, forRange, Type{})
 	return func(v []Value) (Value, error) {
 		if test(v) {
 			c.seen |= s

@@ -1,9 +1,9 @@
 package plan
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 	"unsafe"
@@ -12,6 +12,25 @@ import (
 )
 
 func (s scope) operator(e *syntax.Expr) node {
+	switch e.Text {
+	case "[]", "->>":
+		return s.subscript(e)
+	case "||":
+		return s.concatenation(e, s.all(e.Args))
+	case "^":
+		return s.function(e, "power", s.all(e.Args))
+	case "+", "-", "*", "/", "%":
+		args := s.all(e.Args)
+		if len(args) == 1 {
+			return s.negative(e, args[0])
+		}
+		return s.arithmetic(e, e.Text[0], args[0], args[1])
+	}
+	return s.predicate(e).asID(TypeBool)
+}
+
+// predicate compiles an operator that gives true, false or null.
+func (s scope) predicate(e *syntax.Expr) node {
 	switch e.Text {
 	case "and", "or":
 		args := make([]node, len(e.Args))
@@ -24,48 +43,70 @@ func (s scope) operator(e *syntax.Expr) node {
 	case "is true", "is false":
 		want := boolean(e.Text == "is true")
 		return s.apply(e, []node{s.condition(e.Args[0])}, false, func(v []Value) (Value, error) { return boolean(v[0] == want), nil })
-	case "[]", "->>":
-		return s.subscript(e)
 	case "is null":
 		s.parent = e.Args[0]
+		return s.apply(e, []node{s.compile(e.Args[0]).asStored()}, false, func(v []Value) (Value, error) {
+			return boolean(v[0].Kind == Null), nil
+		})
+	}
+	if op, quantifier, _ := strings.Cut(e.Text, " "); quantifier == "any" || quantifier == "all" {
+		if list := e.Args[1]; list.Kind == syntax.Call && list.Text == "jsonb_build_array" { // array[…]
+			return s.membership(e, op, quantifier == "any", s.all(append(e.Args[:1:1], list.Args...)))
+		}
+		return s.quantified(e, op, quantifier == "any", s.all(e.Args))
 	}
 	args := s.all(e.Args)
-	if op, quantifier, _ := strings.Cut(e.Text, " "); quantifier == "any" || quantifier == "all" {
-		return s.quantified(e, op, quantifier == "any", args)
-	}
 	switch e.Text {
-	case "=", "<>", "<", "<=", ">", ">=":
-		s.noteTimeWithoutZone(e)
-		return s.comparison(e, e.Text, args[0], args[1])
-	case "between", "in":
-		s.noteTimeWithoutZone(e)
-		return s.membership(e, args)
-	case "is null":
-		return s.apply(e, args, false, func(v []Value) (Value, error) { return boolean(v[0].Kind == Null), nil })
-	case "is distinct from":
-		s.noteTimeWithoutZone(e)
-		return s.apply(e, args, false, distinct(s.comparer(e, forEquality).against(args[1])))
 	case "like", "ilike", "~", "~*", "!~", "!~*":
 		return s.match(e, args)
 	case "@>":
-		return s.strict(e, args, func(v []Value) (Value, error) { return contains(s.Account, v[0], v[1]) })
+		return s.containment(e, args[0], args[1])
 	case "<@":
-		return s.strict(e, args, func(v []Value) (Value, error) { return contains(s.Account, v[1], v[0]) })
-	case "||":
-		return s.strict(e, args, s.checking(e, ambiguityOfTexts, s.ofBytes(e, keepingTextType(args, concatenate))))
-	case "^":
-		return s.strict(e, args, typed(power, asNumber))
+		return s.containment(e, args[1], args[0])
 	}
-	if len(args) == 1 {
-		return s.strict(e, args, func(v []Value) (Value, error) { return arithmetic('*', v[0], integer(-1)) })
+	s.noteTimeWithoutZone(e, args)
+	switch e.Text {
+	case "between", "in":
+		return s.membership(e, "=", e.Text == "in", args)
+	case "is distinct from":
+		return s.apply(e, args, false, s.distinct(e, args[0], args[1]))
 	}
-	if e.Text == "+" || e.Text == "-" {
-		return s.sum(e, args)
+	return s.comparison(e, e.Text, args[0], args[1])
+}
+
+func (s scope) concatenation(e *syntax.Expr, args []node) node {
+	a, b := args[0].typ.ID, args[1].typ.ID
+	switch {
+	case a == TypeBytea && (b == a || b == TypeUnknown), a == TypeUnknown && b == TypeBytea:
+		args = []node{s.coerceTo(e, args[0], TypeBytea), s.coerceTo(e, args[1], TypeBytea)}
+		return s.strict(e, args, func(v []Value) (Value, error) {
+			joined, err := join("", []Value{TextOf(v[0].s), TextOf(v[1].s)})
+			joined.Kind = Bytes
+			return joined, err
+		}).asID(TypeBytea)
+	case a.isStructure() && (b.isStructure() || b == TypeUnknown && structured(args[1].constant.s)),
+		b.isStructure() && a == TypeUnknown && json.Valid([]byte(args[0].constant.s)) && structured(args[0].constant.s):
+		s.fail(e, "%v", errMerge)
 	}
-	if e.Text == "/" {
-		return s.division(e, args)
+	for i, n := range args {
+		if n.typ.ID != TypeDynamic && n.typ.ID != TypeUnknown { // concatenate must see which of these are JSON
+			args[i] = s.text(e, n)
+		}
 	}
-	return s.strict(e, args, func(v []Value) (Value, error) { return arithmetic(e.Text[0], v[0], v[1]) })
+	return s.strict(e, args, concatenate).as(textType(args))
+}
+
+var errMerge = errors.New("|| does not merge arrays or objects; ::string joins their texts")
+
+// containment compiles whole @> part.
+func (s scope) containment(e *syntax.Expr, whole, part node) node {
+	if t := commonType(whole.typ, part.typ); t.ID == TypeArray && (part.typ.ID == TypeArray || structured(part.constant.s)) {
+		c := s.comparer(e, forEquality, t.elementType())
+		return s.strict(e, []node{s.coerce(e, whole, t), s.coerce(e, part, t)}, func(v []Value) (Value, error) {
+			return t.containsElements(s.Account, c, v[0], v[1])
+		})
+	}
+	return s.strict(e, []node{whole, part}, func(v []Value) (Value, error) { return contains(s.Account, v[0], v[1]) })
 }
 
 // concatenate refuses two arrays or objects: PostgreSQL merges them, and their joined texts would only look like that.
@@ -78,7 +119,7 @@ func concatenate(v []Value) (Value, error) {
 		return v.Kind == JSON
 	}
 	if (v[0].Kind == JSON || v[1].Kind == JSON) && mergeable(v[0]) && mergeable(v[1]) {
-		return Value{}, errors.New("|| does not merge arrays or objects; ::string joins their texts")
+		return Value{}, errMerge
 	}
 	return join("", v)
 }
@@ -110,7 +151,12 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 	if holds[0] == holds[2] {
 		p = forEquality
 	}
-	c := s.comparer(e, p).against(b)
+	if p == forRange && a.typ.ID == TypeString && b.typ.ID == TypeUnknown && len(b.constant.s) > len(time.DateOnly) && timeShaped(b.constant.s) {
+		s.note(fmt.Sprintf("%.80s: the schema declares a string, which is compared by its bytes. "+
+			"::timestamptz compares it as a time.", s.textOf(e)))
+	}
+	a, b, t := s.operands(e, a, b)
+	c := s.comparer(e, p, t).against(b)
 	return s.combine(e, []node{a, b}, func(row []Value) (Value, error) {
 		x, err := a.eval(row)
 		if err != nil || x.Kind == Null {
@@ -128,22 +174,26 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 			return Value{}, s.placed(e, err)
 		}
 		return boolean(holds[order+1]), nil
-	})
+	}).asID(TypeBool)
 }
 
-// membership is in, or between. It computes the first operand once.
-func (s scope) membership(e *syntax.Expr, args []node) node {
+// membership compares the first operand with any or all of the others, and computes it once. It is also between.
+func (s scope) membership(e *syntax.Expr, op string, isAny bool, args []node) node {
 	var subject Value
-	held := node{eval: func([]Value) (Value, error) { return subject, nil }, uses: usesRecords}
+	held := args[0]
+	if held.uses != 0 {
+		held.eval = func([]Value) (Value, error) { return subject, nil }
+	}
 	var tests []node
 	for i, a := range args[1:] {
-		op := "="
 		if e.Text == "between" {
 			op = [...]string{">=", "<="}[i]
+		} else if held.typ.ID == TypeReal && len(args) > 2 && a.uses == 0 && a.typ.ID.isExact() { // PostgreSQL gives a list one type
+			a = s.coerceTo(e, a, TypeReal)
 		}
 		tests = append(tests, s.comparison(e, op, held, a))
 	}
-	test, set := s.logic(e, tests, e.Text == "in").eval, constantSet(e, args[1:])
+	test, set := s.logic(e, tests, isAny).eval, constantSet(e, args[0].typ.ID, args[1:])
 	return s.combine(e, args, func(row []Value) (_ Value, err error) {
 		if subject, err = args[0].eval(row); err != nil {
 			return Value{}, err
@@ -157,7 +207,12 @@ func (s scope) membership(e *syntax.Expr, args []node) node {
 
 // quantified compares a value with any or all elements of an array. The result of one comparison is decisive: true for any, false for all.
 func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node) node {
-	test, elements := s.pairTest(e, op, args[0]), s.nameFields(e.Args[1]).elements()
+	if args[1].typ.ID == TypeUnknown {
+		args[1] = s.coerce(e, args[1], arrayType(args[0].resolved().typ))
+	}
+	of := anArray(s, e, args[1]).typ
+	element := of.elementType()
+	test, read := s.pairTest(e, op, args[0], s.checked(e, slot(1, usesRecords, element))), of.partReader(element)
 	return s.apply(e, args, false, func(v []Value) (Value, error) {
 		if v[1].Kind == Null {
 			return Value{}, nil
@@ -168,12 +223,8 @@ func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node)
 			if err != nil || result == boolean(decisive) {
 				return
 			}
-			element := elements.valueOf(json)
-			if element.Kind == Text && args[1].uses == 0 {
-				element.origin = fromQuotes
-			}
 			var holds Value
-			if holds, err = test(v[0], element); holds != boolean(!decisive) {
+			if holds, err = test(v[0], read(json)); holds != boolean(!decisive) {
 				result = holds
 			}
 		})
@@ -184,18 +235,24 @@ func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node)
 	})
 }
 
-// pairTest compiles a comparison of two values that the caller has. The first is that of the node left.
-func (s scope) pairTest(e *syntax.Expr, op string, left node) func(a, b Value) (Value, error) {
+// pairTest compiles a comparison of two values that the caller has. The first is that of the node left. The node right reads the second
+// from slot 1, or is a constant.
+func (s scope) pairTest(e *syntax.Expr, op string, left, right node) func(a, b Value) (Value, error) {
 	pair := make([]Value, 2)
-	if left.uses != 0 {
-		left = slot(0, usesRecords, left.number)
-	}
-	test := s.comparison(e, op, left, slot(1, usesRecords, typeInt)).eval
+	test := s.comparison(e, op, left.inSlot(0), right).eval
 	return func(a, b Value) (Value, error) {
 		defer clear(pair)
 		pair[0], pair[1] = a, b
 		return test(pair)
 	}
+}
+
+// inSlot returns a node that reads the value of n from a slot, unless n is a constant.
+func (n node) inSlot(i int) node {
+	if n.uses == 0 {
+		return n
+	}
+	return slot(i, usesRecords, n.typ)
 }
 
 // valueSet has the constants of an in: texts, or exact numbers.
@@ -207,8 +264,9 @@ type valueSet struct {
 }
 
 // constantSet returns nil for a list whose comparisons may convert a value.
-func constantSet(e *syntax.Expr, list []node) *valueSet {
-	if e.Text != "in" || len(list) < 4 {
+func constantSet(e *syntax.Expr, subject TypeID, list []node) *valueSet {
+	asWritten := subject == TypeDynamic || subject.isExact() || subject == TypeText || subject == TypeString || subject == TypeEnum
+	if e.Text != "in" || len(list) < 4 || !asWritten {
 		return nil
 	}
 	set := &valueSet{texts: list[0].constant.Kind == Text, keys: make(map[string]struct{}, len(list)), uuids: map[string]bool{}}
@@ -241,9 +299,6 @@ func (s *valueSet) has(v Value) (found, decided bool) {
 	if s == nil || timeShaped(v.s) || otherDate(v.s) { // the comparisons note a date that no constant can equal
 		return false, false
 	}
-	if s.texts && (v.origin >= fromTimeColumn || durationShaped(v.s)) || v.origin == fromTimestampColumn { // equal values have several texts
-		return false, false
-	}
 	if v.untyped && !s.texts { // such as a key
 		v, _ = fit(v, Decimal)
 	}
@@ -254,186 +309,26 @@ func (s *valueSet) has(v Value) (found, decided bool) {
 	return found, found || !s.texts || !s.nearlyHas(v.s)
 }
 
-func distinct(c *comparer) body {
+// nearlyHas reports whether a text that the set lacks would be in it as a char(n) or a uuid.
+func (s *valueSet) nearlyHas(text string) bool {
+	if strings.HasSuffix(text, " ") {
+		_, found := s.keys[strings.TrimRight(text, " ")]
+		return found
+	}
+	return s.uuids[text]
+}
+
+// distinct returns the body of IS DISTINCT FROM.
+func (s scope) distinct(e *syntax.Expr, a, b node) body {
+	differ := s.pairTest(e, "<>", a, b.inSlot(1))
 	return func(v []Value) (Value, error) {
 		if v[0].Kind == Null || v[1].Kind == Null {
 			return boolean(v[0].Kind != v[1].Kind), nil
 		}
-		order, err := c.compare(&v[0], &v[1])
-		return boolean(order != 0), err
-	}
-}
-
-func (s scope) member(e *syntax.Expr) node {
-	s.parent = e.Args[0]
-	args := s.all(e.Args)
-	n, p := nameOf(e), s.path(e)
-	fields := s.nameFields(e)
-	for _, f := range fields {
-		s.use(f)
-	}
-	member := s.apply(e, args, false, func(v []Value) (Value, error) {
-		json := v[0].member(n)
-		p.step(&v[0], true, json)
-		return v[0].part(fields.valueOf(json)), nil
-	})
-	member.number = typeOfFields(fields...)
-	return member
-}
-
-func (s scope) subscript(e *syntax.Expr) node {
-	s.opened = e.Args[0]
-	byName := e.Args[1].Kind == syntax.String // with ->>; the other operators make a Member of that
-	if byName {
-		s.parent = e.Args[0]
-	}
-	args, elements := s.all(e.Args), s.nameFields(e)
-	if byName {
-		for _, f := range s.nameFields(e.Args[0]) {
-			f.asText = append(f.asText, name{e.Args[1].Text, true})
+		result, err := differ(v[0], v[1])
+		if result.Kind == Null { // the null of a jsonb has met another type
+			result = boolean(true)
 		}
-	}
-	p, refuses := s.path(e), s.isStrict && e.Brackets
-	if of := e.Args[0]; of.Kind == syntax.Call && of.Text == "array_agg" && args[1].constant.n > 0 {
-		s.note(fmt.Sprintf("%.80s: the first element is [0], while PostgreSQL's array_agg counts from 1.", s.text(e)))
-	}
-	n := s.apply(e, args, false, func(v []Value) (Value, error) {
-		if v[1].Kind == Null {
-			return Value{}, nil
-		}
-		if refuses && v[0].mayBeSQLArray() && v[1].Kind != Text {
-			return Value{}, ambiguousSubscript
-		}
-		json, err := v[0].subscript(v[1])
-		if p.step(&v[0], v[1].Kind == Text, json); e.Text == "[]" {
-			return v[0].part(elements.valueOf(json)), err
-		}
-		return textFromJSON(json), err
-	})
-	n.number = typeOfFields(elements...)
-	return n
-}
-
-// textFromJSON converts a valid JSON value as ->> does.
-func textFromJSON(json string) Value {
-	switch v := fromJSON(json); v.Kind {
-	case Null:
-		return Value{}
-	case Text:
-		return untyped(v.s)
-	case Float:
-		if v.nonFinite() {
-			return untyped(v.String())
-		}
-	}
-	return untyped(printable(json))
-}
-
-// sum is + or - of two operands.
-func (s scope) sum(e *syntax.Expr, args []node) node {
-	add := s.watching(e, sawNanoseconds, haveNanoseconds, func(v []Value) (Value, error) {
-		return arithmetic(e.Text[0], v[0], v[1])
-	})
-	return s.strict(e, args, s.checking(e, ambiguityOfSum, add))
-}
-
-func power(v []Value) (Value, error) { return floatResult(math.Pow(v[0].float(), v[1].float()), v...) }
-
-// arithmetic applies one of + - * / % to values that are not null.
-func arithmetic(op byte, a, b Value) (_ Value, err error) {
-	if a.holdsDuration() || b.holdsDuration() {
-		a, b = durationOperands(a, b)
-	}
-	if op == '-' && a.Kind == Text && timeShaped(a.s) && timeShaped(b.s) {
-		return addTimes(a, b, -1)
-	}
-	switch timed := func(v Value) bool { return v.Kind.instant() || v.Kind == Interval }; {
-	case !timed(a) && !timed(b):
-		if a, err = asOperand(a); err != nil {
-			return Value{}, err
-		}
-		if b, err = asOperand(b); err != nil {
-			return Value{}, err
-		}
-		return calculate(op, a, b)
-	case op == '+' && (a.Kind == Interval || b.Kind.instant()), op == '*' && b.Kind == Interval:
-		if b.Kind != a.Kind {
-			a, b = b, a
-		}
-	}
-	switch {
-	case op == '+':
-		return addTimes(a, b, 1)
-	case op == '-':
-		return addTimes(a, b, -1)
-	case a.Kind == Interval && op != '%':
-		return scaleInterval(op, a, b)
-	}
-	return Value{}, fmt.Errorf("%c does not apply to %s and %s", op, a.describe(), b.describe())
-}
-
-// addTimes adds or subtracts where one operand is a time or an interval.
-func addTimes(a, b Value, sign int64) (Value, error) {
-	if by, ok := intervalOf(b.s); ok && b.Kind == Text {
-		if a.origin == fromClock && sign < 0 && strings.Contains(b.s, ":") { // the difference of two times of day
-			by.origin = fromClock
-		}
-		b = by
-	} else if a.Kind == Date {
-		b = coerceToDate(b)
-	} else if b.Kind == Date {
-		a = coerceToDate(a)
-	}
-	switch {
-	case a.Kind == Interval && b.Kind == Interval:
-		if a.origin == fromClock && b.origin != fromClock || sign > 0 && b.origin == fromClock && a.origin != fromClock {
-			return timeOfDay(a.n + sign*b.n), nil
-		}
-		return interval(float64(int64(a.scale)+sign*int64(b.scale)), a.days()+float64(sign)*b.days(), float64(a.n+sign*b.n))
-	case a.Kind == Date && b.Kind == Date && sign < 0:
-		return integer((a.n - b.n) / day), nil
-	case a.Kind == Date && b.Kind.Numeric():
-		days, err := whole(b, nearest)
-		if err != nil {
-			return Value{}, err
-		}
-		v, err := checkedTime(float64(a.n)+float64(sign*days)*day, a.n+sign*days*day)
-		v.Kind = Date
-		return v, err
-	}
-	from, err := asTime(a)
-	switch {
-	case err != nil:
-		return Value{}, err
-	case b.Kind == Interval:
-		return shift(from, b, sign)
-	case sign > 0 || b.Kind == Int:
-		return asInterval(b) // the error
-	}
-	to, err := asTime(b)
-	return Value{Kind: Interval, n: from.n - to.n}, err
-}
-
-// coerceToDate makes a date of a text that has no type and is a date.
-func coerceToDate(v Value) Value {
-	if v.untyped && len(v.s) == len(time.DateOnly) {
-		if t, ok := TimeOf(v.s); ok {
-			return Value{Kind: Date, n: t.UnixMicro()}
-		}
-	}
-	return v
-}
-
-func scaleInterval(op byte, a, b Value) (Value, error) {
-	b, err := asNumber(b)
-	switch factor := b.float(); {
-	case err != nil:
-		return Value{}, err
-	case op == '*':
-		return interval(float64(a.scale)*factor, a.days()*factor, float64(a.n)*factor)
-	case factor == 0:
-		return Value{}, errDivision
-	default:
-		return interval(float64(a.scale)/factor, a.days()/factor, float64(a.n)/factor)
+		return result, cause(err)
 	}
 }

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -16,24 +15,17 @@ type Order struct {
 	Descending, NullsFirst bool
 
 	comparer *comparer
-	castable bool // the statement stays valid with ::text after the key
 }
 
 // order returns a key whose values have an index in the rows.
-func (r *resolver) order(o syntax.Order, index int) Order {
-	c := r.comparer(o.Expr, forSorting)
+func (r *resolver) order(o syntax.Order, key node, index int) Order {
+	c := r.comparer(o.Expr, forSorting, key.typ)
 	c.expr = "order by " + c.expr
-	return Order{index, o.Descending, o.NullsFirst, c, !r.Distinct && (o.Expr.Kind == syntax.Name || o.Expr.Kind == syntax.Member)}
+	return Order{index, o.Descending, o.NullsFirst, c}
 }
 
-// Compare orders two values of the key that are not null, ascending.
-func (o Order) Compare(a, b *Value) (int, error) {
-	order, err := o.comparer.compare(a, b)
-	if err != nil && o.castable && errors.Is(err, ambiguousOrder) {
-		err = fmt.Errorf("%w, as in %s::text", err, o.comparer.expr)
-	}
-	return order, err
-}
+// Check returns an error if two values of the key that are not null cannot be compared because of their kinds.
+func (o Order) Check(a, b Value) error { return o.comparer.check(a, b) }
 
 // directed orders any two values of the key, as the statement asks.
 func (o Order) directed(a, b *Value) (int, error) {
@@ -43,7 +35,7 @@ func (o Order) directed(a, b *Value) (int, error) {
 	case nullA || nullB:
 		return firstIf(nullA == o.NullsFirst), nil
 	}
-	order, err := o.Compare(a, b)
+	order, err := o.comparer.compare(a, b)
 	if o.Descending {
 		return -order, err
 	}

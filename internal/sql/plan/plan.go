@@ -1,6 +1,9 @@
 // Package plan resolves the names, types and functions of a SQL statement, and compiles its expressions.
 //
-// Resolve turns a tree into closures over rows. A row has one slot for each column that the statement reads, and Source.Fill takes only
+// Resolve gives each expression one type by PostgreSQL's rules (types.go), inserts the casts that this takes (coerce.go), and refuses what
+// does not fit, with its position. The types of columns come from the schema of the newest records.
+//
+// It turns the tree into closures over rows. A row has one slot for each column that the statement reads, and Source.Fill takes only
 // these out of a record. The package reads no topic; package query does, in the order of the fields of Plan.
 package plan
 
@@ -49,9 +52,10 @@ type Plan struct {
 	// The plans of inner selects charge the account of the outermost plan.
 	Account work.Account
 
-	headings    []string     // Columns before duplicate names were numbered
-	numbers     []numberType // of Columns
-	sampled     bool         // the order of Columns comes from a * over a topic's sampled records
+	headings    []string // Columns before duplicate names were numbered
+	results     []node   // of Outputs
+	asUnited    []Eval   // of a select in a union: each converts a column of its rows to the type of the union's
+	sampled     bool     // the order of Columns comes from a * over a topic's sampled records
 	notes       []string
 	watchers    []watcher
 	mergedTimes bool
@@ -59,8 +63,9 @@ type Plan struct {
 	nameFieldsOf func(column int) namedFields // for the select that has this one in FROM
 }
 
-// Sample returns the shape of the newest records of a topic. Resolve calls it only for a star, for ts, and for names that may mean two things.
-type Sample func(topic string, captured bool) (*Shape, error)
+// Sample returns the shape of the newest records of a topic. Resolve calls it for the types of keys, values and fields, and for the names
+// that may mean two things.
+type Sample func(syntax.Table) (*Shape, error)
 
 // resolver makes a plan. Its methods panic with a failure, which Resolve returns.
 type resolver struct {
@@ -84,7 +89,7 @@ type resolver struct {
 	constants int // bytes of the texts that were computed
 
 	isStrict bool // an ambiguity is an error, not a note
-	isScalar bool // the columns of the only source are the fields of a record, so a schema may declare their types
+	isAnswer bool // its rows are shown to the user
 }
 
 const (
@@ -109,14 +114,15 @@ func (r *resolver) fail(e *syntax.Expr, format string, args ...any) {
 	panic(failure{syntax.Errorf(r.statement.Source, e.At, format, args...)})
 }
 
-func (r *resolver) text(e *syntax.Expr) string { return r.statement.Source[e.At:e.End] }
+func (r *resolver) textOf(e *syntax.Expr) string { return r.statement.Source[e.At:e.End] }
 
 // Resolve makes the plan of a statement. The error is a *syntax.Error, or that of sample.
 func Resolve(s *syntax.Select, sample Sample, now time.Time) (*Plan, error) {
-	return newPlan(&resolver{statement: s, sample: sample, now: now})
+	return newPlan(&resolver{statement: s, sample: sample, now: now, isAnswer: true})
 }
 
 // ResolveStrict is Resolve for a plan that fails at an expression whose result may be another in PostgreSQL.
+// With a nil sample it only checks the statement, as if no topic had a schema.
 func ResolveStrict(s *syntax.Select, sample Sample, now time.Time) (*Plan, error) {
 	return newPlan(&resolver{statement: s, sample: sample, now: now, isStrict: true})
 }
@@ -135,6 +141,7 @@ func newPlan(r *resolver) (p *Plan, err error) {
 	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
 	r.Plan, r.Account = p, &p.Account
 	r.build()
+	p.typeFields()
 	p.Account = work.Account{}
 	return p, nil
 }
@@ -175,9 +182,32 @@ func aliased(items []syntax.Item, e *syntax.Expr) *syntax.Expr {
 	return nil
 }
 
-// isField reports whether a name is a column of a source. Such a name goes before an alias, except in order by.
+// isField reports whether a name is a column of a source.
 func (r *resolver) isField(e *syntax.Expr) bool {
-	return r.element("", nameOf(e)) != nil || slices.ContainsFunc(r.Sources, func(s *Source) bool { return r.has(s, nameOf(e)) })
+	return r.element("", nameOf(e)) != nil || slices.ContainsFunc(r.Sources, func(s *Source) bool { return r.has(s, e) })
+}
+
+// hidesAlias reports whether a name is a column of a source, which goes before the alias of an item, except in order by. Without a
+// schema, a strict plan takes it for one only if the item reads it, as in lower(region) as region.
+func (r *resolver) hidesAlias(e, item *syntax.Expr) bool {
+	n := nameOf(e)
+	isOpen := func(s *Source) bool { return s.Inner == nil && !r.shape(s).isDeclared(s) }
+	if !r.isStrict || partOf(n) != partField || r.element("", n) != nil || !slices.ContainsFunc(r.Sources, isOpen) {
+		return r.isField(e)
+	}
+	if !item.Walk(func(part *syntax.Expr) bool { return part.Kind != syntax.Name || n.fits(part.Text) == fitsNot }) {
+		return true
+	}
+	for _, s := range r.Sources {
+		if !isOpen(s) && r.has(s, e) {
+			return true
+		}
+		isItem := item.Kind == syntax.Member && n.fits(item.Text) != fitsNot // as in o.region as region
+		if isOpen(s) && r.shape(s).has(s, n) && !isItem {
+			r.fail(e, "%s is an alias, and also a field of %s; write the number of the column, or %[3]s.%[1]s", e.Text, s.Topic, s.alias)
+		}
+	}
+	return false
 }
 
 // position returns the index of the item that a number stands for, -1 if the expression is no number.
@@ -200,9 +230,10 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 	for i, item := range items {
 		n := in.compile(item.Expr)
 		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
-		r.Outputs, r.numbers = append(r.Outputs, n.eval), append(r.numbers, n.number)
-		if s.Distinct {
-			r.Outputs[i] = r.grouped(item.Expr, r.Outputs[i])
+		if r.addOutput(n); s.Distinct {
+			r.Outputs[i] = r.grouped(item.Expr, n)
+		} else if r.isAnswer {
+			r.Outputs[i] = n.asStored().eval
 		}
 	}
 	r.Columns, r.headings, in.aliases = unique(names), names, items
@@ -213,17 +244,34 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 			if s.Distinct {
 				r.fail(o.Expr, "with distinct, order by takes only columns of the answer")
 			}
-			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(o.Expr).eval)
+			at = r.addOutput(in.compile(o.Expr))
 		}
-		r.Order = append(r.Order, r.order(o, at))
+		if r.Order = append(r.Order, r.order(o, r.results[at], at)); !s.Distinct {
+			r.Outputs[at] = r.results[at].eval
+		}
 	}
 	for _, e := range s.DistinctOn {
 		at := r.output(e, items, names)
 		if at < 0 {
-			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(e).eval)
+			at = r.addOutput(in.compile(e))
 		}
-		r.Outputs[at], r.DistinctOn = r.grouped(e, r.Outputs[at]), append(r.DistinctOn, at)
+		r.Outputs[at], r.DistinctOn = r.grouped(e, r.results[at]), append(r.DistinctOn, at)
 	}
+}
+
+// addOutput returns the index of the new output.
+func (r *resolver) addOutput(n node) int {
+	r.Outputs, r.results = append(r.Outputs, n.eval), append(r.results, n)
+	return len(r.Outputs) - 1
+}
+
+// Types returns the types of Columns.
+func (p *Plan) Types() []Type {
+	types := make([]Type, len(p.Columns))
+	for i := range types {
+		types[i] = p.results[i].resolved().typ
+	}
+	return types
 }
 
 // output returns the index of the column that a key of the order is, -1 for none.

@@ -28,7 +28,7 @@ func resolve(text string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Resolve(s, func(string, bool) (*Shape, error) {
+	return Resolve(s, func(syntax.Table) (*Shape, error) {
 		shape := new(Shape)
 		shape.Add(&example)
 		return shape, nil
@@ -101,14 +101,13 @@ func TestErrorsNameTheirCause(t *testing.T) {
 	for expr, want := range map[string]string{
 		"digits = 7":                           `digits = 7: the string "7" cannot be compared with the number 7`,
 		"digits + 1":                           "::numeric makes it one",
-		"name < now()":                         "cannot be compared with the time",
-		"rowtime - 1000":                       "the number 1000 is not an interval",
+		"name < now()":                         `the string "Ada" is not a timestamp`,
+		"rowtime - 1000":                       "column 8: there is no operator timestamptz - integer",
 		"lowr(name)":                           "column 8: there is no function lowr; did you mean lower?",
 		"name::varchar(3)":                     "only numeric takes a precision",
 		"to_char(price, '999PR')":              "cannot write a number as",
 		"lpad(name, 1e9)":                      "longer than 16 MiB",
 		"to_char(at, 'DDTH')":                  `no field at "TH"`,
-		"at::timestamp at time zone 'UTC'":     "the type timestamp is ambiguous",
 		"regexp_replace(name, 'a', '', 'x')":   "there are g for all matches",
 		"1 = any(name)":                        `1 = any(name): the string "Ada" is not an array`,
 		"array_length(tags, 1)":                "jsonb_array_length counts",

@@ -11,21 +11,8 @@ import (
 // Each of its names is a column: key, value and rowtime have no other meaning.
 type Scalar struct {
 	Inputs []Input // the row of Eval has these columns, in this order
+	Types  []Type  // of Inputs
 	Eval   Eval
-
-	source *Source
-}
-
-// Declare takes the type of a record's value, or nil, and gives the row of Eval the types of its fields. Earlier records do not count.
-func (s *Scalar) Declare(t Type, row []Value) {
-	if t != s.source.declared {
-		s.source.named.forget()
-		s.source.declared = nil
-		s.source.Declare(t)
-	}
-	for i, c := range s.source.columns {
-		c.field.mark(&row[i])
-	}
 }
 
 // Input is a column as an expression names it.
@@ -42,22 +29,26 @@ func (in Input) Fits(field string) bool { return name{in.Name, in.Quoted}.fits(f
 
 // Scalars compiles expressions that share an account. One goroutine uses them at a time.
 type Scalars struct {
-	// Account is that of Plan. It has no limits until the caller sets them, after the last expression is compiled.
+	// Account is that of Plan. It has no limits until the caller sets them.
 	Account work.Account
 }
 
-// Value compiles an expression that was parsed from source. The error is a *syntax.Error.
-func (s *Scalars) Value(source string, e *syntax.Expr) (Scalar, error) {
-	return s.resolve(source, e, scope.compile)
+// Value compiles an expression that was parsed from source. typeOf returns the type of a column. The error is a *syntax.Error.
+func (s *Scalars) Value(source string, e *syntax.Expr, typeOf func(Input) Type) (Scalar, error) {
+	return s.resolve(source, e, typeOf, scope.compile)
 }
 
 // Condition is Value for an expression that must be true, false or null.
-func (s *Scalars) Condition(source string, e *syntax.Expr) (Scalar, error) {
-	return s.resolve(source, e, scope.condition)
+func (s *Scalars) Condition(source string, e *syntax.Expr, typeOf func(Input) Type) (Scalar, error) {
+	return s.resolve(source, e, typeOf, scope.condition)
 }
 
-func (s *Scalars) resolve(source string, e *syntax.Expr, compile func(scope, *syntax.Expr) node) (scalar Scalar, err error) {
+func (s *Scalars) resolve(source string, e *syntax.Expr, typeOf func(Input) Type,
+	compile func(scope, *syntax.Expr) node) (scalar Scalar, err error) {
+	bytes, steps := s.Account.Bytes, s.Account.Steps
 	defer func() {
+		s.Account.Bytes, s.Account.Steps = bytes, steps
+		s.Account.Reset()
 		switch f := recover().(type) {
 		case nil:
 		case failure:
@@ -67,20 +58,19 @@ func (s *Scalars) resolve(source string, e *syntax.Expr, compile func(scope, *sy
 		}
 	}()
 	s.Account.Bytes, s.Account.Steps = maxCompiled, compiledSteps
-	row := &Source{Inner: new(Plan), uses: usesSource}
+	s.Account.Reset()
+	row := &Source{Inner: &Plan{nameFieldsOf: func(int) namedFields { return nil }}, uses: usesSource}
 	r := &resolver{Plan: &Plan{Sources: []*Source{row}}, Account: &s.Account, statement: &syntax.Select{Source: source},
-		columns: map[reference]*column{}, paths: map[string]*path{}, isStrict: true, isScalar: true}
+		columns: map[reference]*column{}, paths: map[string]*path{}, isStrict: true}
 	inputs := r.inputsOf(e)
 	for _, in := range inputs {
-		row.Inner.Columns, row.numbers = append(row.Inner.Columns, in.Name), append(row.numbers, typeOfFields())
+		row.Inner.Columns, row.types = append(row.Inner.Columns, in.Name), append(row.types, typeOf(in))
 	}
 	row.Inner.headings = row.Inner.Columns
 	scalar.Eval = compile(scope{resolver: r, clause: "an expression of one record"}, e).eval
 	for _, c := range row.columns {
-		scalar.Inputs = append(scalar.Inputs, inputs[c.index])
-		c.field = row.named.member(c.name)
+		scalar.Inputs, scalar.Types = append(scalar.Inputs, inputs[c.index]), append(scalar.Types, c.typ)
 	}
-	scalar.source = row
 	return scalar, nil
 }
 
@@ -91,7 +81,7 @@ func (r *resolver) inputsOf(e *syntax.Expr) (inputs []Input) {
 		case e.Kind == syntax.Subquery:
 			r.fail(e, "a subquery is not allowed in an expression of one record")
 		case e.Kind == syntax.Call && (e.Text == "now" || e.Text == "age" && len(e.Args) == 1):
-			r.fail(e, "%s reads the clock, so a replay would give another result", r.text(e))
+			r.fail(e, "%s reads the clock, so a replay would give another result", r.textOf(e))
 		case e.Kind == syntax.Name:
 			if at := slices.IndexFunc(inputs, func(in Input) bool { return in.Name == e.Text }); at >= 0 {
 				inputs[at].Quoted = inputs[at].Quoted || e.Quoted

@@ -1,9 +1,6 @@
 package plan
 
-import (
-	"math/big"
-	"time"
-)
+import "math/big"
 
 // This file makes the inputs of a Scalar, and reads its results, for a caller whose records have types.
 
@@ -14,23 +11,6 @@ func BoolOf(b bool) Value { return boolean(b) }
 func DecimalOf(unscaled int64, scale int) Value {
 	return Value{Kind: Decimal, n: unscaled, scale: int32(scale)}
 }
-
-// TimestampOf returns a time without its digits below a microsecond.
-func TimestampOf(at time.Time) Value { return instant(at.UnixMicro()) }
-
-// DateOf returns the day of a time in UTC.
-func DateOf(at time.Time) Value { return Value{Kind: Date, n: floorTo(at.UnixMicro(), day)} }
-
-// ClockOf returns a time of day.
-func ClockOf(sinceMidnight time.Duration) Value {
-	return Value{Kind: Interval, origin: fromClock, n: sinceMidnight.Microseconds()}
-}
-
-// IntervalOf reads an interval as a constant has it.
-func IntervalOf(text string) (Value, bool) { return intervalOf(text) }
-
-// OfJSON returns the value of valid JSON, as a field of a record has it. The value points into the text.
-func OfJSON(text []byte) Value { return fromJSON(view(text)) }
 
 // Int64 returns 1 or 0 for a Bool, the number of an Int, and the microseconds of a Time, a Date or a time of day.
 func (v Value) Int64() int64 { return v.n }

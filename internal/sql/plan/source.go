@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 // Form says what the bytes of a key or a value are.
@@ -26,6 +27,8 @@ type Datum struct {
 	Err   error // why bytes that have a schema were not decoded
 	// Payload marks the payload of Connect's JSON with a schema. The name payload finds all of it, unless it has such a field.
 	Payload bool
+	// Declared is what the schema of the bytes says about their JSON, or nil.
+	Declared Declaration
 }
 
 // Record is a decoded record.
@@ -67,6 +70,7 @@ type column struct {
 	part    part
 	name    name // of a field or a header
 	slot    int
+	typ     Type
 	index   int         // in the rows of an inner select
 	written bool        // the statement names it; a star does not
 	field   *namedField // nil unless it is a field that the statement names
@@ -88,11 +92,12 @@ type Source struct {
 	// Key and Value say what Fill needs decoded.
 	Key, Value bool
 
+	table    syntax.Table
 	alias    string
 	side     int
 	uses     uses
-	numbers  []numberType // of the columns of a select
-	filters  []node       // the parts of Filter
+	types    []Type // of the columns of a select, or of the elements of an unnest
+	filters  []node // the parts of Filter
 	shape    *Shape
 	columns  []*column
 	fields   []*column // those of the columns that are fields
@@ -101,8 +106,6 @@ type Source struct {
 	named    namedField
 	key      namedField  // the root of the fields of the key
 	elements namedFields // of an unnest
-	// The last types that Declare and DeclareKey have taken.
-	declared, declaredKey Type
 	// What the records have shown so far.
 	records, texts int64
 	extra          string // a field that the star lacks
@@ -153,15 +156,13 @@ func (s *Source) Fill(row []Value, r *Record) error {
 	for _, c := range s.columns {
 		switch v := &row[c.slot]; c.part {
 		case partField:
-			*v = c.field.valueOf(c.json)
+			*v = c.typ.read(c.json)
 		case partHeader:
 			*v = c.header(r.Headers)
 		case partKey:
-			*v, c.seen = r.Key.value(), c.seen || r.Key.Bytes != nil
-			s.key.mark(v)
+			*v, c.seen = c.typ.Adopt(r.Key.value()), c.seen || r.Key.Bytes != nil
 		case partValue:
-			*v = r.Value.value()
-			s.named.mark(v)
+			*v = c.typ.Adopt(r.Value.value())
 		case partHeaders:
 			*v = headers(r.Headers)
 		case partTime:
@@ -269,35 +270,4 @@ func (s *Source) Slots() []int {
 		slots[i] = c.slot
 	}
 	return slots
-}
-
-// maxFields is the number of fields that a star can stand for.
-const maxFields = 1000
-
-// Shape is what some records of a topic look like.
-type Shape struct {
-	fields  []string // in the order in which they came first
-	keys    bool     // some records have a key
-	others  bool     // some values are no objects
-	payload bool     // some values have the name payload; see Datum.Payload
-}
-
-// Add looks at one more record.
-func (s *Shape) Add(r *Record) {
-	s.keys = s.keys || r.Key.Bytes != nil
-	s.payload = s.payload || r.Value.Payload
-	v := r.Value.value()
-	if v.Kind != JSON || v.s[0] != '{' {
-		s.others = s.others || v.Kind != Null
-		return
-	}
-	skipObject(v.s, 0, 0, func(member string, _, _ int) {
-		if len(s.fields) <= maxFields && !slices.Contains(s.fields, member) {
-			s.fields = append(s.fields, strings.Clone(member))
-		}
-	})
-}
-
-func (s *Shape) has(n name) bool {
-	return s.payload && n.isPayload() || slices.ContainsFunc(s.fields, func(field string) bool { return n.fits(field) != fitsNot })
 }

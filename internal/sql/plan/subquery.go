@@ -27,6 +27,7 @@ type Subquery struct {
 
 	use        subqueryUse
 	comparer   *comparer
+	convert    Eval // makes of a row of Plan the value that the expression compares
 	parameters []*parameter
 	key        []byte
 }
@@ -43,10 +44,10 @@ const (
 
 // parameter is a column of the outer select in a subquery.
 type parameter struct {
-	expr   *syntax.Expr
-	text   string
-	number numberType
-	value  Value // in the present outer row
+	expr  *syntax.Expr
+	text  string
+	typ   Type
+	value Value // in the present outer row
 }
 
 // Result is what an expression needs of the rows of a subquery. The zero value is that of no rows.
@@ -68,7 +69,7 @@ func (s *Subquery) AppendOuter(b []byte) []byte {
 	for _, p := range s.parameters {
 		v := p.value
 		if v.big != nil {
-			v.s = v.big.String()
+			v.s += v.big.String()
 		}
 		for _, n := range [...]int64{int64(v.Kind), boolean(v.untyped).n, int64(v.origin), int64(v.scale), v.n, int64(len(v.s))} {
 			b = binary.AppendVarint(b, n)
@@ -81,7 +82,13 @@ func (s *Subquery) AppendOuter(b []byte) []byte {
 // Add takes in a row of Plan. It returns by how many bytes the result has grown, and whether further rows can change it.
 func (s *Subquery) Add(r *Result, row []Value) (grown int, more bool, err error) {
 	r.rows++
-	switch v := row[0]; {
+	v := row[0]
+	if s.convert != nil {
+		if v, err = s.convert(row); err != nil {
+			return 0, false, err
+		}
+	}
+	switch {
 	case s.use == useExists, s.use == useValue && r.rows > 1:
 		return 0, false, nil
 	case v.Kind == Null:
@@ -130,7 +137,11 @@ func (r *resolver) subqueryOf(e *syntax.Expr) *Subquery {
 		r.selectTexts[e.Select] = e.Select.String()
 		r.charge(e, 2*len(r.selectTexts[e.Select]))
 	}
-	key := subqueryKey{e.Text, r.selectTexts[e.Select]}
+	key := subqueryKey{use: e.Text, text: r.selectTexts[e.Select]}
+	if len(e.Args) > 0 {
+		key.subject = e.Args[0].String()
+		r.charge(e, len(key.subject))
+	}
 	if s := r.subqueries[key]; s != nil {
 		return s
 	}
@@ -147,8 +158,6 @@ func (r *resolver) subqueryOf(e *syntax.Expr) *Subquery {
 		}
 	case "= any", "<> all":
 		s.use = useSet
-	default:
-		s.comparer = r.comparer(e, forSorting)
 	}
 	s.Plan = r.resolveBelow(&tree, r, s)
 	if n := len(s.Plan.Columns); n != 1 && s.use != useExists {
@@ -159,7 +168,8 @@ func (r *resolver) subqueryOf(e *syntax.Expr) *Subquery {
 }
 
 // subqueryKey is equal for subqueries that mean the same.
-type subqueryKey struct{ use, text string }
+// The subject of a comparison counts, because its type decides how the rows are kept.
+type subqueryKey struct{ use, text, subject string }
 
 var errManyRows = errors.New("the subquery has more than one row; add an aggregate, or order by and limit 1")
 
@@ -167,10 +177,10 @@ var errManyRows = errors.New("the subquery has more than one row; add an aggrega
 func (s scope) nested(e *syntax.Expr) node {
 	args := s.all(e.Args)
 	sub, result := s.subqueryOf(e), func(r *Result, _ []Value) (Value, error) { return boolean(r.rows > 0), nil }
-	number := typeInt
+	t := Type{ID: TypeBool}
 	switch sub.use {
 	case useValue:
-		number = sub.Plan.numbers[0]
+		t = sub.Plan.results[0].resolved().typ
 		result = func(r *Result, _ []Value) (Value, error) {
 			switch {
 			case r.rows > 1:
@@ -181,7 +191,7 @@ func (s scope) nested(e *syntax.Expr) node {
 			return r.examples[0], nil
 		}
 	case useSet, useExtremes:
-		result = s.compareWithRows(e, args[0])
+		result = s.compareWithRows(e, sub, args[0])
 	}
 	outer := make([]node, len(sub.parameters))
 	for i, p := range sub.parameters {
@@ -202,14 +212,21 @@ func (s scope) nested(e *syntax.Expr) node {
 		}
 		return result(r, row)
 	})
-	n.number = number
-	return n
+	return n.as(t)
 }
 
 // compareWithRows compiles a comparison with any or all rows. The result of one comparison is decisive: true for any, false for all.
-func (s scope) compareWithRows(e *syntax.Expr, left node) func(*Result, []Value) (Value, error) {
+func (s scope) compareWithRows(e *syntax.Expr, sub *Subquery, left node) func(*Result, []Value) (Value, error) {
 	op, quantifier, _ := strings.Cut(e.Text, " ")
-	test, decisive := s.pairTest(e, op, left), boolean(quantifier == "any")
+	left, right, t := s.operands(e, left, slot(0, usesRecords, sub.Plan.results[0].resolved().typ))
+	test, decisive := s.pairTest(e, op, left, right.inSlot(1)), boolean(quantifier == "any")
+	if sub.convert = right.eval; sub.use == useExtremes {
+		use := forSorting
+		if op == "=" || op == "<>" { // any order will do to find two different values
+			use = forEquality
+		}
+		sub.comparer = s.comparer(e, use, t)
+	}
 	var key []byte
 	return func(r *Result, row []Value) (Value, error) {
 		if r.rows == 0 {
@@ -282,7 +299,7 @@ func (r *resolver) firstTopic() *Source {
 func (s scope) parameter(e *syntax.Expr) node {
 	sub, text := s.subquery, e.String()
 	if sub == nil {
-		s.fail(e, "a select in from or in a union cannot name %.40s of the outer select; compare it in the where of the subquery", s.text(e))
+		s.fail(e, "a select in from or in a union cannot name %.40s of the outer select; compare it in the where of the subquery", s.textOf(e))
 	}
 	if _, column := s.selectOf(e); column != nil && s.firstTopic() != nil {
 		s.note(fmt.Sprintf("%.40s in the subquery is the column of the outer select: the newest records of %s have no such field.",
@@ -291,8 +308,8 @@ func (s scope) parameter(e *syntax.Expr) node {
 	at := slices.IndexFunc(sub.parameters, func(p *parameter) bool { return p.text == text })
 	if at < 0 {
 		at = len(sub.parameters)
-		sub.parameters = append(sub.parameters, &parameter{expr: e, text: text, number: scope{resolver: s.outer}.compile(e).number})
+		sub.parameters = append(sub.parameters, &parameter{expr: e, text: text, typ: scope{resolver: s.outer}.compile(e).typ})
 	}
 	p := sub.parameters[at]
-	return node{eval: func([]Value) (Value, error) { return p.value, nil }, uses: usesOuter | usesRecords, number: p.number}
+	return node{eval: func([]Value) (Value, error) { return p.value, nil }, uses: usesOuter | usesRecords, typ: p.typ}
 }

@@ -14,8 +14,10 @@ const maxText = 16 << 20
 var errTextLength = errors.New("the text would be longer than 16 MiB")
 
 func textFunctions() map[string]function {
+	ofTexts, ofPart := takes(aText).derives(textType), takes(aText, aNumber).derives(textType)
+	ofPadding := takes(aText, aNumber, aText).derives(textType)
 	mapped := func(f func(string) string) function {
-		return function{1, 1, typed(func(v []Value) (Value, error) { return TextOf(f(v[0].s)), nil }, asText), false}
+		return function{1, 1, typed(func(v []Value) (Value, error) { return TextOf(f(v[0].s)), nil }, asText), false, ofTexts}
 	}
 	trimmer := func(f func(s, set string) string, byTest func(string, func(rune) bool) string) function {
 		return function{1, 2, typed(func(v []Value) (Value, error) {
@@ -30,30 +32,42 @@ func textFunctions() map[string]function {
 				set[c] = true
 			}
 			return TextOf(byTest(v[0].s, func(c rune) bool { return set[c] })), nil
-		}, asText), false}
+		}, asText), false, ofTexts}
 	}
 	return map[string]function{
 		"lower": mapped(strings.ToLower), "upper": mapped(strings.ToUpper), "initcap": mapped(initcap),
 		"trim":         trimmer(strings.Trim, strings.TrimFunc),
 		"ltrim":        trimmer(strings.TrimLeft, strings.TrimLeftFunc),
 		"rtrim":        trimmer(strings.TrimRight, strings.TrimRightFunc),
-		"length":       {1, 1, typed(func(v []Value) (Value, error) { return integer(length(v[0].s)), nil }, asText), false},
-		"octet_length": {1, 1, octetLength, false},
-		"starts_with":  {2, 2, typed(func(v []Value) (Value, error) { return boolean(strings.HasPrefix(v[0].s, v[1].s)), nil }, asText), false},
-		"strpos":       {2, 2, typed(strpos, asText), false},
-		"substr":       {2, 3, typed(substr, asText, asInt), false},
-		"left":         {2, 2, typed(left, asText, asInt), false},
-		"right":        {2, 2, typed(right, asText, asInt), false},
-		"lpad":         {2, 3, padder(func(s, fill string) string { return fill + s }), false},
-		"rpad":         {2, 3, padder(func(s, fill string) string { return s + fill }), false},
-		"replace":      {3, 3, typed(replace, asText), false},
-		"split_part":   {3, 3, typed(splitPart, asText, asText, asInt), false},
-		"concat":       {1, many, func(v []Value) (Value, error) { return join("", v) }, true},
-		"concat_ws":    {2, many, concatWith, true},
+		"length":       {1, 1, charLength, false, takes(aMeasured(aText)).gives(TypeInt)},
+		"octet_length": {1, 1, octetLength, false, takes(aMeasured(aPaddedText)).gives(TypeInt)},
+		"starts_with":  {2, 2, typed(startsWith, asText), false, takes(aText).gives(TypeBool)},
+		"strpos":       {2, 2, typed(strpos, asText), false, takes(aText).gives(TypeInt)},
+		"substr":       {2, 3, typed(substr, asText, asInt), false, ofPart},
+		"left":         {2, 2, typed(left, asText, asInt), false, ofPart},
+		"right":        {2, 2, typed(right, asText, asInt), false, ofPart},
+		"lpad":         {2, 3, padder(func(s, fill string) string { return fill + s }), false, ofPadding},
+		"rpad":         {2, 3, padder(func(s, fill string) string { return s + fill }), false, ofPadding},
+		"replace":      {3, 3, typed(replace, asText), false, ofTexts},
+		"split_part":   {3, 3, typed(splitPart, asText, asText, asInt), false, takes(aText, aText, aNumber).derives(textType)},
+		"concat":       {1, many, func(v []Value) (Value, error) { return join("", v) }, true, takes(aConcatenated).derives(textType)},
+		"concat_ws":    {2, many, concatWith, true, takes(aText, aConcatenated).derives(textType)},
+
+		"regexp_replace": {minArgs: 3, greatest: 4, signature: ofTexts},
 	}
 }
 
 func length(s string) int64 { return int64(utf8.RuneCountInString(s)) }
+
+func charLength(v []Value) (Value, error) {
+	if v[0].Kind == Bytes {
+		return octetLength(v)
+	}
+	text, err := asText(v[0])
+	return integer(length(text.s)), err
+}
+
+func startsWith(v []Value) (Value, error) { return boolean(strings.HasPrefix(v[0].s, v[1].s)), nil }
 
 func octetLength(v []Value) (Value, error) {
 	if v[0].Kind == Bytes || v[0].Kind == JSON {
@@ -187,7 +201,7 @@ func join(between string, all []Value) (Value, error) {
 		if v.Kind == Null {
 			continue
 		}
-		text := v.String()
+		text := v.postgresText(!v.isLocalTime())
 		if b.Len()+len(separator)+len(text) > maxText {
 			return Value{}, errTextLength
 		}

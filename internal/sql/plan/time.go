@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 )
 
 // Lengths of time in microseconds. In UTC each day has 24 hours.
@@ -23,6 +21,7 @@ const (
 	minTime     = -62135596800 * second // the year 1
 	maxTime     = 253402300800 * second // the year 10000
 	maxInterval = maxTime - minTime
+	maxYear     = 290_000 // whose microseconds an int64 still holds
 )
 
 var errTimeRange = errors.New("the time is out of range")
@@ -32,6 +31,23 @@ func checkedTime(us float64, exact int64) (Value, error) {
 		return Value{}, errTimeRange
 	}
 	return instant(exact), nil
+}
+
+// infinite returns PostgreSQL's infinity or -infinity as a Time or a Date.
+func infinite(kind Kind, sign int) Value { return Value{Kind: kind, n: int64(sign) * math.MaxInt64} }
+
+// IsInfinite reports whether a value is the infinity or the -infinity of dates and timestamps.
+func (v Value) IsInfinite() bool { return v.Kind.instant() && max(v.n, -v.n) == math.MaxInt64 }
+
+// infinityIn returns -1 or 1 for the words -infinity and infinity, and otherwise 0.
+func infinityIn(s string) int {
+	switch {
+	case strings.EqualFold(strings.TrimPrefix(s, "+"), "infinity"):
+		return 1
+	case strings.EqualFold(s, "-infinity"):
+		return -1
+	}
+	return 0
 }
 
 // timeShaped reports whether a text may be a time. It is a cheap test that most other texts fail.
@@ -78,13 +94,16 @@ func TimeOf(s string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// hasNanoseconds reports whether a value is a string with a time that is finer than microseconds.
+// hasNanoseconds reports whether the text of a value has a time that is finer than microseconds.
 func (v Value) hasNanoseconds() bool { return v.finerDigits() != "" }
 
 // finerDigits returns the digits of such a time after its microseconds, without zeros at the end.
 func (v Value) finerDigits() string {
 	point := strings.IndexByte(v.s, '.')
-	if v.Kind != Text || point < len(":00") || v.s[point-len(":00")] != ':' {
+	if point < 0 || v.Kind == JSON || v.Kind == Bytes {
+		return ""
+	}
+	if isClock := point >= len(":00") && v.s[point-len(":00")] == ':'; !isClock && !strings.HasSuffix(v.s, "s") { // as in Protobuf's 1.5s
 		return ""
 	}
 	beyond, end := point+len(".000000"), skipDigits(v.s, point+1)
@@ -143,114 +162,6 @@ func unitOf(word string) (us, months int64) {
 	return 0, 0
 }
 
-var (
-	isoDateUnits  = strings.NewReplacer("Y", " years ", "M", " months ", "W", " weeks ", "D", " days ")
-	isoClockUnits = strings.NewReplacer("H", " hours ", "M", " minutes ", "S", " seconds ")
-)
-
-// intervalOf reads numbers with units, such as "1 day 2.5 hours" or "90m", times such as "01:30:00", and ISO 8601: "P1Y2M3DT4H5M6.5S".
-func intervalOf(s string) (Value, bool) {
-	var us, days, months float64
-	rest := strings.TrimSpace(s)
-	if iso, is := strings.CutPrefix(rest, "P"); is && len(iso) <= smallText {
-		date, clock, _ := strings.Cut(iso, "T")
-		rest = strings.TrimSpace(isoDateUnits.Replace(date) + isoClockUnits.Replace(clock))
-	}
-	if rest == "" {
-		return Value{}, false
-	}
-	take := func(in func(rune) bool) string {
-		after := strings.TrimLeftFunc(rest, in)
-		part := rest[:len(rest)-len(after)]
-		rest = strings.TrimSpace(after)
-		return part
-	}
-	for rest != "" {
-		amount := take(func(c rune) bool { return strings.ContainsRune("+-.:0123456789", c) })
-		if strings.Contains(amount, ":") {
-			d, err := time.ParseDuration(clockDuration(amount))
-			if err != nil {
-				return Value{}, false
-			}
-			us += float64(d.Microseconds())
-			continue
-		}
-		n, err := strconv.ParseFloat(amount, 64)
-		unitUs, unitMonths := unitOf(take(unicode.IsLetter))
-		if err != nil || unitUs+unitMonths == 0 {
-			return Value{}, false
-		}
-		if unitMonths > 1 { // a fraction of a year gives whole months
-			n, unitMonths = math.RoundToEven(n*float64(unitMonths)), 1
-		}
-		if unitUs >= day {
-			days += math.Trunc(n * float64(unitUs/day))
-		}
-		us, months = us+n*float64(unitUs), months+n*float64(unitMonths)
-	}
-	v, err := interval(months, days, us)
-	return v, err == nil
-}
-
-// clockDuration turns 01:30 into 01h30m, and 01:30:05 into 01h30m05s.
-func clockDuration(clock string) string {
-	hours, rest, _ := strings.Cut(clock, ":")
-	if minutes, seconds, has := strings.Cut(rest, ":"); has {
-		return hours + "h" + minutes + "m" + seconds + "s"
-	}
-	return hours + "h" + rest + "m"
-}
-
-// interval makes an interval. A fraction of a month becomes days. PostgreSQL keeps days apart from hours: days says how
-// many of the microseconds it has as days.
-func interval(months, days, us float64) (Value, error) {
-	months, fraction := math.Modf(months)
-	if us += fraction * month; !(math.Abs(us) <= maxInterval && math.Abs(months) <= 120_000) {
-		return Value{}, errTimeRange
-	}
-	v := Value{Kind: Interval, scale: int32(months), n: int64(math.Round(us))}
-	if v.days() != math.Trunc(days)+math.Trunc(fraction*(month/day)) {
-		v.origin = fromCarry
-	}
-	return v, nil
-}
-
-// days returns the whole days of an interval. It is NaN, and so equal to no count, if PostgreSQL has other days.
-func (v Value) days() float64 {
-	if v.origin == fromCarry {
-		return math.NaN()
-	}
-	return float64(v.n / day)
-}
-
-// timeOfDay returns the time since the last midnight.
-func timeOfDay(us int64) Value {
-	return Value{Kind: Interval, origin: fromClock, n: us - floorTo(us, day)}
-}
-
-// length returns the microseconds of an interval.
-func (v Value) length() int64 { return v.n + int64(v.scale)*month }
-
-// intervalText writes an interval as PostgreSQL does: 1 year 2 mons 3 days 04:05:06.7.
-func (v Value) intervalText() string {
-	var parts []string
-	for i, n := range []int64{int64(v.scale / 12), int64(v.scale % 12), v.n / day} {
-		if unit := [...]string{"year", "mon", "day"}[i]; n == 1 {
-			parts = append(parts, "1 "+unit)
-		} else if n != 0 {
-			parts = append(parts, fmt.Sprintf("%d %ss", n, unit))
-		}
-	}
-	if us := v.n % day; us != 0 || parts == nil {
-		clock := time.UnixMicro(max(us, -us)).UTC().Format("15:04:05.999999")
-		if us < 0 {
-			clock = "-" + clock
-		}
-		parts = append(parts, clock)
-	}
-	return strings.Join(parts, " ")
-}
-
 // shift adds an interval to a time, or with a sign of -1 takes it off. 31 January and a month is the last of February.
 func shift(t, by Value, sign int64) (Value, error) {
 	if by.scale != 0 {
@@ -259,9 +170,7 @@ func shift(t, by Value, sign int64) (Value, error) {
 		t.n = last.UnixMicro() + int64(min(0, at.Day()-last.Day()))*day + t.n - floorTo(t.n, day)
 	}
 	v, err := checkedTime(float64(t.n+sign*by.n), t.n+sign*by.n)
-	if v.origin = t.origin; t.Kind == Date {
-		v.origin = fromDate
-	}
+	v.origin = t.origin
 	return v, err
 }
 
@@ -307,9 +216,9 @@ func seconds(us int64) Value { return Value{Kind: Decimal, n: us, scale: 6}.trim
 func extract(part string, v Value) (Value, error) {
 	part = strings.ToLower(part)
 	us, months := unitOf(part)
-	clock := v.n
-	if v.Kind != Interval {
-		clock -= floorTo(v.n, day)
+	clock := v.n - floorTo(v.n, day)
+	if v.Kind.duration() {
+		clock, v.Kind = v.clock(), Interval
 	}
 	var n int64
 	switch t := v.time(); {
@@ -320,9 +229,9 @@ func extract(part string, v Value) (Value, error) {
 	case us == minute:
 		n = clock % hour / minute
 	case us == hour:
-		n = clock % day / hour
+		n = clock / hour
 	case v.Kind == Interval && us == day:
-		n = v.n / day
+		n = v.days()
 	case v.Kind == Interval && months == 12:
 		n = int64(v.scale / 12)
 	case v.Kind == Interval && months == 1:

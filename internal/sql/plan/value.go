@@ -13,7 +13,7 @@ import (
 	"unsafe"
 )
 
-// Kind is the type of a value. A field has no type of its own: each record decides.
+// Kind is how a value is represented. The type of its expression decides that, unless it is dynamic; see TypeID.
 type Kind uint8
 
 // The kinds of values.
@@ -27,19 +27,21 @@ const (
 	Time // in UTC
 	Date
 	Interval
-	JSON // an object or an array
+	JSON // an object, an array, or the null of a jsonb
 	Bytes
+	Clock // a time of day
 )
 
 // String returns the name of the kind for people.
 func (k Kind) String() string {
-	return [...]string{"null", "boolean", "number", "number", "number", "text", "time", "time", "interval", "json", "bytes"}[k]
+	return [...]string{"null", "boolean", "number", "number", "number", "text", "time", "time", "interval", "json", "bytes", "time"}[k]
 }
 
 // Numeric reports whether the kind is a number.
 func (k Kind) Numeric() bool { return Int <= k && k <= Float }
 
-func (k Kind) instant() bool { return k == Time || k == Date }
+func (k Kind) instant() bool  { return k == Time || k == Date }
+func (k Kind) duration() bool { return k == Interval || k == Clock }
 
 // Value is one cell. The zero value is null. A value that comes from a record points into that record; Clone makes one that lasts.
 type Value struct {
@@ -48,41 +50,26 @@ type Value struct {
 	untyped bool
 	origin  origin
 	payload bool     // see Datum.Payload
-	scale   int32    // digits behind the point; of an interval: months
-	n       int64    // the digits of an exact number, the bits of a float, microseconds, 1 for true
-	s       string   // text, JSON or bytes
-	big     *big.Int // the digits of an exact number if n cannot hold them; never changed
+	scale   int32    // digits behind the point; of an interval: months; of a float: 32 for a real
+	n       int64    // the digits of an exact number, the bits of a float, microseconds (of an interval: with its days), 1 for true
+	s       string   // text, JSON or bytes; of a time or an interval: its text in a record, which may have nanoseconds
+	big     *big.Int // the digits of an exact number if n cannot hold them; of an interval: see days. It is never changed.
 }
 
-// origin says where a value comes from, if that changes how it is compared or printed.
+// origin is what a value must say by itself, because the values of one expression differ in it, or because its type is not at hand.
 type origin uint8
 
 const (
 	fromRecord       origin = iota + 1 // a key, a value or a header of plain text: it is ordered as a number if it is one
-	fromCast                           // the result of ::text: it is ordered by its bytes
 	fromZone                           // the result of AT TIME ZONE: a local time in that zone, printed without Z
-	fromZoneUTC                        // the same for the zone UTC, whose local time can be compared with an instant
-	fromDate                           // a date plus or minus an interval: AT TIME ZONE treats it as a local time in that zone
-	fromTimestamp                      // the result of ::timestamp: AT TIME ZONE refuses it
-	fromClock                          // the result of ::time: with an interval added, it starts again at midnight
-	fromCarry                          // an interval that PostgreSQL divides otherwise into days and hours, such as 36 hours
-	fromJSONNull                       // a null that is written in JSON: jsonb_typeof tells it from a missing field
-	fromQuotes                         // a constant in quotes: compared with an integer, its digits are an integer
-	fromNegativeZero                   // -0 in a record: it keeps the sign of a double, but is exact, so that it does not make a sum inexact
-	fromUUID                           // a column of the type uuid: the case of a constant does not count
-	fromEnum                           // a label of an enumeration, whose order is not that of its bytes
-	fromTextColumn                     // a column whose schema says that it is a text or a varchar, or a function of it: its trailing spaces count
-	fromCastOperand                    // a function of a ::text: no comparison with it is ambiguous, but it may be a time, unlike the cast itself
+	fromJSONNull                       // a null that is written in plain JSON: jsonb_typeof tells it from a missing field
+	fromNegativeZero                   // -0 in plain JSON: it keeps the sign of a double, but is exact, so that it does not make a sum inexact
+	fromOtherType                      // a value of a record that does not fit the type of its column; see scope.checked
 
-	// The origins from here on are the types that a schema declares for a field; see declared.go. The value stays as its JSON has it.
-	fromTimeColumn      // a string with a time of day
-	fromIntervalColumn  // a string of ISO 8601, or a number of microseconds
-	fromDateColumn      // a string, whose year has seven digits for an infinity
-	fromTimestampColumn // a string, or a number for an infinity
-	fromBytesColumn     // a string such as \x00ff
-	fromBitsColumn      // a bit string, as the string of its bytes
-	fromArrayColumn     // an array of SQL
-	fromJSONColumn      // an array or an object of the type json, a part of one, or the result of ::json
+	// These mark a text that is the key of a group, and tell AppendKey which other texts equal it.
+	keyAsTime
+	keyAsChar
+	keyAsCitext
 )
 
 // ValueSize is the memory of a Value in bytes, without what it points to.
@@ -101,6 +88,23 @@ func untyped(s string) Value    { return Value{Kind: Text, untyped: true, s: s} 
 func plainText(s string) Value  { return Value{Kind: Text, untyped: true, origin: fromRecord, s: s} }
 func instant(us int64) Value    { return Value{Kind: Time, n: us} }
 func (v Value) time() time.Time { return time.UnixMicro(v.n).UTC() }
+
+func floatBits(t TypeID) int {
+	if t == TypeReal {
+		return 32
+	}
+	return 64
+}
+
+// floatOf returns a real or a double precision.
+func floatOf(t TypeID, f float64) Value {
+	if t != TypeReal {
+		return float(f)
+	}
+	v := float(float64(float32(f)))
+	v.scale = 32
+	return v
+}
 
 // TextOf returns a text as a value.
 func TextOf(s string) Value { return Value{Kind: Text, s: s} }
@@ -132,13 +136,21 @@ func Allocated(n int) int { return (n + n/8 + 7) &^ 7 }
 
 // String returns the value as it is printed; null is "".
 func (v Value) String() string {
+	switch {
+	case v.s != "" && (v.Kind.instant() || v.Kind.duration()):
+		return v.s
+	case v.IsInfinite() && v.n < 0:
+		return "-infinity"
+	case v.IsInfinite():
+		return "infinity"
+	}
 	switch v.Kind {
 	case Bool:
 		return strconv.FormatBool(v.n != 0)
 	case Int, Decimal:
 		return v.exactText()
 	case Float:
-		return floatText(v.float())
+		return v.floatText()
 	case Time:
 		if v.isLocalTime() {
 			return v.time().Format("2006-01-02T15:04:05.999999")
@@ -146,7 +158,7 @@ func (v Value) String() string {
 		return v.time().Format(time.RFC3339Nano)
 	case Date:
 		return v.time().Format(time.DateOnly)
-	case Interval:
+	case Interval, Clock:
 		return v.intervalText()
 	case JSON:
 		var b bytes.Buffer
@@ -159,14 +171,19 @@ func (v Value) String() string {
 	return v.s
 }
 
-func floatText(f float64) string {
+func (v Value) floatText() string {
+	bits, largest := 64, 1e15
+	if v.scale == 32 {
+		bits, largest = 32, 1e6
+	}
+	f := v.float()
 	switch size := math.Abs(f); {
 	case math.IsInf(f, 0):
 		return strings.TrimPrefix(fmt.Sprint(f), "+") + "inity"
-	case size == 0 || size >= 1e-4 && size < 1e15:
-		return strconv.FormatFloat(f, 'f', -1, 64)
+	case size == 0 || size >= float64(float32(1e-4)) && size < largest && (bits == 32 || size >= 1e-4):
+		return strconv.FormatFloat(f, 'f', -1, bits)
 	}
-	return strconv.FormatFloat(f, 'e', -1, 64)
+	return strconv.FormatFloat(f, 'e', -1, bits)
 }
 
 // AppendJSON appends the value as JSON. Numbers keep all their digits.
@@ -178,7 +195,7 @@ func (v Value) AppendJSON(b []byte) []byte {
 		return append(b, strings.ToValidUTF8(v.String(), "\ufffd")...)
 	case Float:
 		if !v.nonFinite() {
-			return append(b, floatText(v.float())...)
+			return append(b, v.floatText()...)
 		}
 	}
 	return AppendQuoted(b, v.String())

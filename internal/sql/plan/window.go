@@ -56,15 +56,17 @@ func (s scope) windowCall(e *syntax.Expr) node {
 	n := node{eval: func(row []Value) (Value, error) { return row[c.slot], nil }, uses: usesRecords}
 	if kind != nil {
 		c.aggregate, c.compute = s.aggregate(e, kind), (*cursor).aggregated
-		n.number = c.aggregate.number
+		n.typ = c.aggregate.result
 	} else {
 		s.refuseAggregateWords(e)
 		s.count(e, f.minArgs, f.maxArgs)
 		c.args = s.all(e.Args)
-		for i, a := range c.args {
-			if i != 1 { // the second argument counts rows
-				n.number = n.number.with(a.number)
+		if n.typ.ID = f.result; f.result == TypeDynamic {
+			values := []*node{&c.args[0]}
+			if len(c.args) > 2 { // the second argument counts rows
+				values = append(values, &c.args[2])
 			}
+			n.typ = s.unify(e, values...)
 		}
 	}
 	w.calls, s.windowCalls[text] = append(w.calls, c), n
@@ -78,9 +80,10 @@ func (s scope) window(call *syntax.Expr) *Window {
 		return w
 	}
 	w := &Window{keys: []Eval{s.key(call, call.Over.PartitionBy).eval}}
-	w.sorter = Sorter{Order: []Order{{comparer: new(comparer)}}, Account: s.Account}
+	w.sorter = Sorter{Order: []Order{{comparer: &comparer{typ: Type{ID: TypeBytea}}}}, Account: s.Account}
 	for _, o := range call.Over.OrderBy {
-		w.keys, w.sorter.Order = append(w.keys, s.compile(o.Expr).eval), append(w.sorter.Order, s.order(o, 0))
+		key := s.compile(o.Expr)
+		w.keys, w.sorter.Order = append(w.keys, key.eval), append(w.sorter.Order, s.order(o, key, 0))
 	}
 	s.windows[text], s.Windows = w, append(s.Windows, w)
 	return w

@@ -8,23 +8,24 @@ import (
 // windowFunction is a function that exists only over a window.
 type windowFunction struct {
 	minArgs, maxArgs int
+	result           TypeID // dynamic: the type of its first argument
 	compute          func(*cursor) (Value, error)
 }
 
 var windowFunctions = map[string]windowFunction{
-	"row_number": {0, 0, func(c *cursor) (Value, error) { return integer(int64(c.at + 1)), nil }},
-	"rank":       {0, 0, func(c *cursor) (Value, error) { return integer(int64(c.peers.from + 1)), nil }},
-	"dense_rank": {0, 0, func(c *cursor) (Value, error) { return integer(int64(c.ranks)), nil }},
-	"cume_dist":  {0, 0, func(c *cursor) (Value, error) { return float(float64(c.peers.to) / float64(len(c.rows))), nil }},
-	"percent_rank": {0, 0, func(c *cursor) (Value, error) {
+	"row_number": {0, 0, TypeBigint, func(c *cursor) (Value, error) { return integer(int64(c.at + 1)), nil }},
+	"rank":       {0, 0, TypeBigint, func(c *cursor) (Value, error) { return integer(int64(c.peers.from + 1)), nil }},
+	"dense_rank": {0, 0, TypeBigint, func(c *cursor) (Value, error) { return integer(int64(c.ranks)), nil }},
+	"cume_dist":  {0, 0, TypeDouble, func(c *cursor) (Value, error) { return float(float64(c.peers.to) / float64(len(c.rows))), nil }},
+	"percent_rank": {0, 0, TypeDouble, func(c *cursor) (Value, error) {
 		return float(float64(c.peers.from) / float64(max(1, len(c.rows)-1))), nil
 	}},
-	"ntile":       {1, 1, (*cursor).ntile},
-	"lag":         {1, 3, func(c *cursor) (Value, error) { return c.neighbour(-1) }},
-	"lead":        {1, 3, func(c *cursor) (Value, error) { return c.neighbour(1) }},
-	"first_value": {1, 1, func(c *cursor) (Value, error) { return c.inFrame(c.framed.from) }},
-	"last_value":  {1, 1, func(c *cursor) (Value, error) { return c.inFrame(c.framed.to - 1) }},
-	"nth_value":   {2, 2, (*cursor).nthValue},
+	"ntile":       {1, 1, TypeInt, (*cursor).ntile},
+	"lag":         {1, 3, TypeDynamic, func(c *cursor) (Value, error) { return c.neighbour(-1) }},
+	"lead":        {1, 3, TypeDynamic, func(c *cursor) (Value, error) { return c.neighbour(1) }},
+	"first_value": {1, 1, TypeDynamic, func(c *cursor) (Value, error) { return c.inFrame(c.framed.from) }},
+	"last_value":  {1, 1, TypeDynamic, func(c *cursor) (Value, error) { return c.inFrame(c.framed.to - 1) }},
+	"nth_value":   {2, 2, TypeDynamic, (*cursor).nthValue},
 }
 
 var errNotPositive = errors.New("the number must be greater than zero")

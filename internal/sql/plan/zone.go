@@ -1,8 +1,8 @@
 package plan
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -30,13 +30,20 @@ func zoneOf(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")
-
 // isLocalTime reports whether a value is a time on the clock of some zone, and not an instant.
-func (v *Value) isLocalTime() bool { return v.origin == fromZone || v.origin == fromZoneUTC }
+func (v *Value) isLocalTime() bool { return v.origin == fromZone }
 
-// atTimeZone implements AT TIME ZONE. As in PostgreSQL, it converts an instant to the local time of a zone, and a local time to an instant.
-func atTimeZone(v []Value) (Value, error) {
+// zonedType is the result of AT TIME ZONE. As in PostgreSQL, it converts an instant to the local time of a zone, and a local time to an
+// instant. A time that no schema declares is an instant.
+func zonedType(args []node) Type {
+	if args[1].typ.ID == TypeTimestamp {
+		return Type{ID: TypeTimestampTZ}
+	}
+	return Type{ID: TypeTimestamp}
+}
+
+// atTimeZone implements AT TIME ZONE, whose result has the type to.
+func atTimeZone(v []Value, to TypeID) (Value, error) {
 	zone, err := zoneOf(v[0].s)
 	if err != nil {
 		return Value{}, err
@@ -46,14 +53,9 @@ func atTimeZone(v []Value) (Value, error) {
 		return int64(seconds) * second
 	}
 	at := v[1].n
-	if v[1].origin == fromTimestamp {
-		return Value{}, errZoneOperand
-	}
-	if !v[1].isLocalTime() && v[1].origin != fromDate {
+	if to == TypeTimestamp {
 		reading, err := checkedTime(float64(at+offset(at)), at+offset(at))
-		if reading.origin = fromZone; zone == time.UTC {
-			reading.origin = fromZoneUTC
-		}
+		reading.origin = fromZone
 		return reading, err
 	}
 	// A local time that occurs twice gets the offset after the transition. One that is skipped gets the offset before it.
@@ -64,51 +66,30 @@ func atTimeZone(v []Value) (Value, error) {
 	return checkedTime(float64(at-by), at-by)
 }
 
-// zoneOperand checks the left operand of AT TIME ZONE. Elsewhere timestamp and timestamptz are one type, but here PostgreSQL converts them
-// in opposite directions. A constant of the type timestamp is a local time; any other use of that type is refused. atTimeZone refuses it in
-// the column of an inner select.
-func (s scope) zoneOperand(e *syntax.Expr, n node) node {
-	if e.Kind == syntax.Cast && e.Text == "timestamp" && e.Args[0].Kind == syntax.String {
-		n.constant.origin = fromZone
-		return constant(n.constant)
-	}
-	if e.Kind == syntax.Call && e.Text == "timezone" { // its own operand is checked
-		return n
-	}
-	e.Walk(func(e *syntax.Expr) bool {
-		if e.Kind == syntax.Cast && e.Text == "timestamp" {
-			s.fail(e, "%v", errZoneOperand)
-		}
-		return true
-	})
-	return n
-}
-
 // noteTimeWithoutZone says how a comparison reads a time without a zone. It decides when the statement is compiled, because a range
 // that is off by some hours may select no record at all. A date alone gets the note only next to the timestamp of the record.
-func (s scope) noteTimeWithoutZone(e *syntax.Expr) {
+func (s scope) noteTimeWithoutZone(e *syntax.Expr, args []node) {
+	if slices.ContainsFunc(args, func(n node) bool {
+		return n.typ.ID == TypeDate || n.typ.ID == TypeTimestamp && n.uses != 0 || n.typ.ID.isText()
+	}) {
+		return
+	}
 	var constant string
-	var hasRowtime, hasZone bool
+	var hasRowtime bool
 	for _, operand := range e.Args {
-		if operand.Text == "date" && (operand.Kind == syntax.Cast || operand.Kind == syntax.Call) && len(operand.Args) == 1 &&
-			operand.Args[0].Kind != syntax.String {
-			return // the comparer has a note for a date that meets a time of day
-		}
 		for operand.Kind == syntax.Cast {
 			operand = operand.Args[0]
 		}
 		switch operand.Kind {
 		case syntax.String:
-			if _, isTime := TimeOf(operand.Text); isTime && constant == "" && !zoned(&Value{Kind: Text, s: operand.Text}) {
+			if _, isTime := TimeOf(operand.Text); isTime && constant == "" && !strings.ContainsAny(operand.Text[len(time.DateOnly):], "ZU+-") {
 				constant = operand.Text
 			}
 		case syntax.Name, syntax.Member:
 			hasRowtime = hasRowtime || partOf(nameOf(operand)) == partTime || operand.Text == "ts"
-		case syntax.Call:
-			hasZone = hasZone || operand.Text == "timezone"
 		}
 	}
-	if constant != "" && !hasZone && (hasRowtime || len(constant) > len(time.DateOnly)) {
+	if constant != "" && (hasRowtime || len(constant) > len(time.DateOnly)) {
 		s.note(fmt.Sprintf("'%s' %s. For another zone, add its offset: '2026-12-24 18:00+01'.", constant, amount.ReadAsUTC))
 	}
 }

@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
 // writeTypedTable writes rows with Connect's schema to the topic t, and rows of plain JSON to the topic bare.
@@ -85,11 +89,41 @@ func TestDeclaredTypesAreComparedAsInPostgreSQL(t *testing.T) {
 		{"select id from table(t) order by iv desc nulls last, id", "[[2] [1] [3] [4]]"},
 		{"select id from table(t) order by until", "[[3] [2] [1] [4]]"},
 		{"select max(iv), max(iv)::interval, sum(iv), count(distinct iv), max(tm) from table(t)",
-			"[[P0Y0M10DT0H0M0S 10 days 14 days 2 17:00:00.000000]]"},
+			"[[P0Y0M10DT0H0M0S 10 days 12 days 48:00:00 2 17:00:00.000000]]"},
 		{"select id from (select id, iv from table(t)) t where iv > '5 days'", "[[2]]"},
 		{"select a.id, b.id from table(t) a join table(t) b on a.iv = b.us order by 1", "[[1 1] [2 2] [3 1]]"},
 		{"select a.id from table(t) a join table(t) b on a.due = b.until order by 1", "[[1] [2] [3]]"},
 		{"select a.id from table(t) a join table(bare) b on a.tm = b.tm order by 1", "[[1] [2]]"},
+		{idsWhere("t", "due = '2026-01-31 10:00'"), "[[2]]"},
+		{idsWhere("t", "id = 2 and due - date '2026-01-01' = 30 and due + 30 = '2026-03-02'"), "[[2]]"},
+		{idsWhere("t", "tags = '{a,b}' and tags @> '{b}'"), "[[2]]"},
+		{"select max(tags) from table(t)", `[[["b"]]]`},
+		{idsWhere("t", "qty / 2 = 3"), "[[1] [2]]"},
+		{idsWhere("t", "coalesce(qty + big, 0) / 4 = 3"), "[[1] [2]]"},
+		{"select sum(qty) / count(qty) from table(t)", "[[6]]"},
+		{"select max(n) / 2 from (select qty as n from table(t)) t", "[[3]]"},
+		{idsWhere("t", "qty::bigint / 2 = 3"), "[[1] [2]]"},
+		{idsWhere("t", "qty::numeric / 2 = 3 and qty / 2.0 = 3"), "[[2]]"},
+		{idsWhere("t", "qty * 2 / 2 = 7"), "[[1]]"},
+		{idsWhere("t", "price / 2 = 3 and weight / 2 = 3"), "[[2]]"},
+		{"select sum(big) / count(big), sum(price) / 2, avg(qty) / 2 from table(t)", "[[6.5 6.5 3.25]]"},
+		{"select max(n) / 2 from (select price as n from table(t)) t", "[[3.5]]"},
+		{"select round(weight / 2 - 1), (weight / 2 - 1)::int, round(price / 2 - 1) from table(t) where id = 1", "[[2 2 3]]"},
+		{idsWhere("t", "tags[1] = 'b'"), "[[3]]"},
+		{"select (array_agg(id order by id))[1], cardinality(array_agg(qty)) from table(t)", "[[1 4]]"},
+		{idsWhere("t", "tags->0 = 'a' and tags->>1 = 'b'"), "[[2]]"},
+		{idsWhere("t", "doc[0][0] = 3"), "[[2]]"},
+		{idsWhere("t", "length(raw) = 2 and octet_length(raw) = 2"), "[[1]]"},
+		{idsWhere("t", "raw = 'ab' and raw || raw = 'abab'"), "[[1]]"},
+		{idsWhere("t", "length(raw::text) = 4"), "[[2]]"},
+
+		// Plain JSON is read as PostgreSQL reads numeric, text and jsonb.
+		{idsWhere("bare", "qty / 2 = 3"), "[[2]]"},
+		{idsWhere("bare", "price / qty > 1"), "[[1] [2]]"},
+		{idsWhere("bare", "tags[0] = 'a'"), "[[2]]"},
+		{idsWhere("bare", "tm > '9:00'"), "[]"},
+		{idsWhere("bare", "tm::time > '9:00'"), "[[2]]"},
+		{"select id from table(bare) order by iv::interval", "[[1] [2]]"},
 		{"select '2 days' in (select b.label from table(bare) b order by b.id desc)", "[[true]]"},
 	} {
 		for _, m.Strict = range []bool{false, true} {
@@ -103,48 +137,12 @@ func TestDeclaredTypesAreComparedAsInPostgreSQL(t *testing.T) {
 func TestAStrictQueryAgreesWithPostgreSQLOrStops(t *testing.T) {
 	m := start(t)
 	m.writeTypedTable()
-	const quotient, subscript = "A::bigint / B::bigint", "COLUMN->0"
 	for _, c := range []struct{ statement, strict, adHoc string }{
-		{idsWhere("t", "due = '2026-1-31'"), "Write a constant as '2026-01-31'", "[]"},
-		{idsWhere("t", "due = 'Jan 31 2026' and id = 2"), "Write a constant as '2026-01-31'", "[]"},
-		{idsWhere("t", "due = '2026-01-31 10:00'"), "[[2]]", "[]"},
-		{idsWhere("t", "tm = '10:30 AM'"), "Write a constant as '18:30:00'", "[]"},
-		{idsWhere("t", "tags = '{a,b}'"), "jsonb_build_array", "[]"},
-		{"select max(tags) from table(t)", "cannot be ordered", "[[[]]]"},
-		{idsWhere("bare", "tm > '9:00'"), "COLUMN::time", "[]"},
-		{idsWhere("bare", "tm in ('1:00', '2:00', '3:00', '10:30')"), "COLUMN::time", "[]"},
-		{idsWhere("bare", "tm::time > '9:00'"), "[[2]]", "[[2]]"},
-		{idsWhere("bare", "tm > '10:00'"), "[[2]]", "[[2]]"},
-		{"select id from table(bare) order by iv", "COLUMN::interval", "[[2] [1]]"},
-		{"select id from table(bare) order by iv::interval", "[[1] [2]]", "[[1] [2]]"},
 		{idsWhere("bare", "due = '2026-1-31'"), "Write a constant as '2026-01-31'", "[]"},
 		{idsWhere("bare", "due <> 'unknown' and due >= '2026-02'"), "[[2]]", "[[2]]"},
 		{idsWhere("bare", "tags <> '{}'"), "cardinality(COLUMN) = 0", "[[1] [2]]"},
-
-		{idsWhere("t", "qty / 2 = 3"), quotient, "[[2]]"},
-		{idsWhere("t", "coalesce(qty + big, 0) / 4 = 3"), quotient, "[[2]]"},
-		{idsWhere("bare", "qty / 2 = 3"), quotient, "[[2]]"},
-		{"select sum(qty) / count(qty) from table(t)", quotient, "[[6.5]]"},
-		{"select max(n) / 2 from (select qty as n from table(t)) t", quotient, "[[3.5]]"},
-		{idsWhere("t", "qty::bigint / 2 = 3"), "[[1] [2]]", "[[1] [2]]"},
-		{idsWhere("t", "qty::numeric / 2 = 3 and qty / 2.0 = 3"), "[[2]]", "[[2]]"},
-		{idsWhere("t", "qty * 2 / 2 = 7"), "[[1]]", "[[1]]"},
-		{idsWhere("t", "price / 2 = 3 and weight / 2 = 3"), "[[2]]", "[[2]]"},
-		{idsWhere("bare", "price / qty > 1"), "[[1] [2]]", "[[1] [2]]"},
-		{"select sum(big) / count(big), sum(price) / 2, avg(qty) / 2 from table(t)", "[[6.5 6.5 3.25]]", "[[6.5 6.5 3.25]]"},
-		{"select max(n) / 2 from (select price as n from table(t)) t", "[[3.5]]", "[[3.5]]"},
-
-		{idsWhere("t", "tags[1] = 'b'"), subscript, "[[2]]"},
-		{idsWhere("bare", "tags[0] = 'a'"), subscript, "[[2]]"},
-		{"select (array_agg(id order by id))[1] from table(t)", subscript, "[[2]]"},
-		{idsWhere("t", "tags->0 = 'a' and tags->>1 = 'b'"), "[[2]]", "[[2]]"},
-		{idsWhere("t", "doc[0][0] = 3"), "[[2]]", "[[2]]"},
-
-		{idsWhere("t", "length(raw) = 2 and octet_length(raw) = 2"), "[[1]]", "[]"},
-		{idsWhere("t", "raw = 'ab'"), "[[1]]", "[]"},
 		{idsWhere("t", "substr(raw, 1, 1) = 'a'"), "COLUMN::text", "[]"},
 		{idsWhere("t", "raw like 'a%'"), "COLUMN::text", "[]"},
-		{idsWhere("t", "length(raw::text) = 4"), "[[2]]", "[[2]]"},
 	} {
 		m.Strict = false
 		if got := m.outcome(c.statement); got != c.adHoc {
@@ -154,5 +152,122 @@ func TestAStrictQueryAgreesWithPostgreSQLOrStops(t *testing.T) {
 		if got := m.outcome(c.statement); got != c.strict && (c.strict[0] == '[' || !strings.Contains(got, c.strict)) {
 			t.Errorf("%s, strict: got %s, want %s", c.statement, got, c.strict)
 		}
+	}
+}
+
+func TestWhatDoesNotFitItsTypesIsRefusedBeforeTheQueryStarts(t *testing.T) {
+	m := start(t)
+	m.writeTypedTable()
+	for condition, want := range map[string]string{
+		"due = '2026-1-31'":    `column 37: the string "2026-1-31" is not a timestamp`,
+		"tm = '10:30 AM'":      `column 36: the string "10:30 AM" is not a time of day`,
+		"qty = 'seven'":        `column 37: the string "seven" is not a number`,
+		"tags = 'a'":           `column 38: the string "a" is not an array`,
+		"tags[0] = 'a'":        "column 31: tags[0]: the elements of an array count from 1",
+		"qty = tags[1]":        "column 31: integer cannot be compared with text",
+		"id = 0 and qty":       "column 42: qty is integer, and a condition must be true or false",
+		"tags[1] + 1 > 0":      "column 31: there is no operator text + integer",
+		"abs(due) > 0":         "column 31: abs does not take date",
+		"tm::date = due":       "column 31: time cannot be cast to date",
+		"cardinality(qty) > 0": "integer is not an array",
+	} {
+		_, err := query.Prepare(t.Context(), m.Config, idsWhere("t", condition))
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", condition, err, want)
+		}
+	}
+}
+
+func typedRecord(key, field, payload string) string {
+	return key + `={"schema":{"type":"struct","fields":[{"field":"v",` + field + `}]},"payload":{"v":` + payload + `}}`
+}
+
+func TestTheNewestSchemaGivesAColumnItsType(t *testing.T) {
+	m := start(t)
+	const text, whole, double = `"type":"string"`, `"type":"int32"`, `"type":"double"`
+	event := func(key, field, payload string) string {
+		return key + `={"schema":{"type":"struct","fields":[{"field":"after","type":"struct","fields":[{"field":"v",` + field + `}]}]},` +
+			`"payload":{"op":"c","after":{"v":` + payload + `}}}`
+	}
+	m.write("replaced", event("1", text, `"seven"`), event("1", whole, "7"))
+	m.write("left", event("1", text, `"seven"`), event("2", whole, "7"))
+	m.write("widened", typedRecord("1", double, "2.5"), typedRecord("2", whole, "7"))
+	m.write("deleted", typedRecord("1", whole, "7"))
+	for n := range 3 {
+		tombstones := make([]*kgo.Record, 100)
+		for i := range tombstones {
+			tombstones[i] = &kgo.Record{Topic: "deleted", Key: fmt.Append(nil, "old", n, i)}
+		}
+		m.produce(tombstones...)
+	}
+	for statement, want := range map[string]string{
+		"select v / 2 from captured(replaced)":                          "[[3]]",
+		"select v / 2 from captured(left)":                              `offset 0 of partition 0 of left: v: the string "seven" does not fit the type integer`,
+		"select v, value->>'v' from captured(left) where v is not null": "[[seven seven] [7 7]]",
+		"select v / 2 from table(widened)":                              "[[1.25] [3.5]]",
+		"select v / 2 from table(deleted)":                              "[[3]]",
+	} {
+		if got := m.outcome(statement); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", statement, got, want)
+		}
+	}
+}
+
+func TestStringsAreComparedAsTheirDeclaredTypes(t *testing.T) {
+	m := start(t)
+	declared := func(name string) string {
+		return `"type":"string","parameters":{"__debezium.source.column.type":"` + name + `"}`
+	}
+	m.write("chars", typedRecord("1", declared("BPCHAR"), `"paid  "`), typedRecord("2", declared("BPCHAR"), `"ab    "`))
+	m.write("mails", typedRecord("1", declared("CITEXT"), `"Ann@x"`), typedRecord("2", declared("CITEXT"), `"ann@X"`))
+	m.write("labels", typedRecord("1", `"type":"string"`, `"2026-01-05"`), typedRecord("2", `"type":"string"`, `"2026-01-05 00:00"`))
+	for statement, want := range map[string]string{
+		"select length(v), v || '-', right(v, 2), v like '%d', v::text = 'paid' from table(chars) where v = 'paid'": "[[4 paid- id false true]]",
+		"select count(distinct coalesce(nullif(v, 'ab'), 'paid')) from table(chars)":                                "[[1]]",
+		"select count(*), count(distinct v) from table(mails) where v = 'ANN@X' and v like 'a%'":                    "[[2 1]]",
+		"select count(*) from table(mails) a join table(mails) b on a.v = b.v":                                      "[[4]]",
+		"select count(distinct v), count(*) filter (where v = '2026-01-05') from table(labels)":                     "[[2 1]]",
+		"select count(*) from table(labels) where v < timestamptz '2026-01-05 00:01'":                               "[[2]]",
+	} {
+		for _, m.Strict = range []bool{false, true} {
+			if got := m.outcome(statement); got != want {
+				t.Errorf("%s, strict %t: got %s, want %s", statement, m.Strict, got, want)
+			}
+		}
+	}
+}
+
+func TestAStrictQueryTakesTheNamesOfASchema(t *testing.T) {
+	m := start(t)
+	m.writeTypedTable()
+	m.write("u", typedRecord("1", `"type":"int32"`, "7"))
+	m.Strict = true
+	for statement, want := range map[string]string{
+		"select * from table(u)":                                                     "[[1 7]]",
+		"select big from table(t) join table(u) on qty = v":                          "[[7]]",
+		"select v from table(u) where exists (select 1 from table(t) where qty = v)": "[[7]]",
+		"select qty % 2 as odd, count(*) from table(bare) group by odd order by 1":   "[[0 1] [1 1]]",
+		"select qty % 2 as qty, count(*) from table(bare) group by qty order by 1":   "[[0 1] [1 1]]",
+		"select qty % 2 as price, count(*) from table(bare) group by price":          "price is an alias, and also a field of bare",
+		"select * from table(bare)":                                                  "depends on the newest records of bare",
+		"select label from table(bare) join table(u) on qty = v":                     "depends on the newest records of bare",
+	} {
+		if got := m.outcome(statement); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", statement, got, want)
+		}
+	}
+}
+
+func TestASchemaThatThePlanHasMissedMakesTheAnswerIncomplete(t *testing.T) {
+	m := start(t)
+	m.write("t")
+	q, err := query.Prepare(t.Context(), m.Config, "select v / 2 from t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, value, _ := strings.Cut(typedRecord("", `"type":"int32"`, "7"), "=")
+	m.produce(&kgo.Record{Topic: "t", Value: []byte(value)})
+	if a, err := q.Collect(t.Context()); err != nil || !strings.Contains(fmt.Sprint(a.Incomplete), "Run it again") {
+		t.Errorf("%+v, %v", a, err)
 	}
 }

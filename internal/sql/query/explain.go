@@ -15,7 +15,7 @@ import (
 func (q *Query) describeTopic(ctx context.Context) error {
 	var d plan.Description
 	in := q.inputs[0]
-	err := in.sample(ctx, func(r *plan.Record) {
+	_, err := in.sample(ctx, sampleRecords, func(r *plan.Record) {
 		q.meter.Read++
 		if why := cmp.Or(r.Key.Err, r.Value.Err); why != nil {
 			in.skipped.add(recordPosition{in, r.Partition, r.Offset}, why)

@@ -131,8 +131,10 @@ func (q *Query) readSelect(ctx context.Context, in *input, selected *Query, row 
 		if err := q.meter.Keep(size); err != nil {
 			return err
 		}
-		in.Take(row, inner)
-		err := next(row)
+		err := q.fail(in.Take(row, inner, selected.plan))
+		if err == nil {
+			err = next(row)
+		}
 		clear(inner)
 		q.release(size)
 		return cmp.Or(err, q.tick(ctx))

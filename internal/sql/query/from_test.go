@@ -1,12 +1,9 @@
 package query_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 func TestUnnest(t *testing.T) {
@@ -29,9 +26,7 @@ func TestUnnestEndsWithTheQuery(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"a":[`+strings.Repeat("1,", 4000)+`1]}`)
 	const endless = "select count(*) from t, unnest(a) w, unnest(a) x, unnest(a) y, unnest(a) z"
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	if a, err := m.onRecord(func(*record.Record) { cancel() }).try(ctx, endless); err != nil || len(a.Incomplete) != 1 {
+	if a, err := m.interrupted(endless); err != nil || len(a.Incomplete) != 1 {
 		t.Errorf("%+v, %v", a, err)
 	}
 	m.Budget.Memory = 64 << 10
@@ -51,7 +46,6 @@ func TestASelectInFrom(t *testing.T) {
 	)
 	const twice = " from (select n, -n as n from t where n = 1) s"
 	m.answers(noted{"select n" + twice, "[[1]]", `several columns called "n"`}, noted{"select *" + twice, "[[1 -1]]", ""})
-	m.refuses("select x at time zone 'Europe/Berlin' from (select rowtime::timestamp as x from t) s", "timestamp is ambiguous")
 	m.refuses("select key from (select n from t) s", "s has no column key; it has n")
 	m.refuses("select 1 / n from (select n from t) s", "offset 0 of partition 0 of t: 1 / n: division by zero")
 

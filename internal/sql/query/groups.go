@@ -117,11 +117,11 @@ func (g *groups) addToGroup(row Row) error {
 	}
 	b, _, states := g.group(n)
 	for i, a := range g.plan.Aggregates {
-		v, err := g.argument(n, i, row)
+		v, counts, err := g.argument(n, i, row)
 		if err != nil {
 			return err
 		}
-		if v.Kind == plan.Null {
+		if !counts {
 			continue
 		}
 		grown, err := a.Add(&states[i], v)
@@ -137,23 +137,23 @@ func (g *groups) addToGroup(row Row) error {
 	return nil
 }
 
-// argument returns what a row gives to an aggregate of its group; null for nothing.
-func (g *groups) argument(group, aggregate int, row Row) (plan.Value, error) {
+// argument returns what a row gives to an aggregate of its group, and whether it gives anything.
+func (g *groups) argument(group, aggregate int, row Row) (_ plan.Value, counts bool, _ error) {
 	a := g.plan.Aggregates[aggregate]
 	if holds, err := a.Filter.Holds(row); !holds {
-		return plan.Value{}, g.fail(err)
+		return plan.Value{}, false, g.fail(err)
 	}
 	v, err := a.Argument(row)
-	if err != nil || !a.Distinct || v.Kind == plan.Null {
-		return v, g.fail(err)
+	if err != nil || !a.Distinct || !a.Counts(v) {
+		return v, a.Counts(v), g.fail(err)
 	}
 	g.key = v.AppendKey(binary.AppendUvarint(binary.AppendUvarint(g.key[:0], uint64(group)), uint64(aggregate)))
 	if first, seen := g.seen[string(g.key)]; seen {
 		g.plan.Merged(first, plan.Spelling(v))
-		return plan.Value{}, nil
+		return plan.Value{}, false, nil
 	}
 	g.seen[string(g.key)] = plan.Spelling(v)
-	return v, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))
+	return v, true, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))
 }
 
 // finish hands out the groups in the order in which they came first. The memory that it gives back makes space for the rows of the answer.

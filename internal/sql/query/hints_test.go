@@ -26,6 +26,7 @@ func TestEachHintLeadsToAnAnswer(t *testing.T) {
 	m.write("o", `1={"id":1,"c":1,"a":10,"s":"7","tags":["x"],"end":5}`, `2={"id":2,"c":1,"a":20,"s":"8","tags":[]}`,
 		`3={"id":3,"c":2,"a":60,"s":"9"}`)
 	m.write("c", `{"id":1,"name":"ann"}`, `{"id":4,"name":"bo"}`)
+	m.write("changed", `{"schema":{"type":"struct","fields":[{"field":"v","type":"int32"}]},"payload":{"v":"seven"}}`)
 	wide := `{"f0":1`
 	for i := range 1000 {
 		wide += fmt.Sprintf(`,"f%d":1`, i+1)
@@ -37,6 +38,7 @@ func TestEachHintLeadsToAnAnswer(t *testing.T) {
 		lines := strings.Split(paragraph, "\n")
 		refused, hint, followed, rows := lines[0], lines[1], lines[2], lines[3]
 		var err error
+		refused, m.Strict = strings.CutPrefix(refused, "strict ")
 		if condition, isSearch := strings.CutPrefix(refused, "search "); isSearch {
 			_, err = query.NewTableFilter(t.Context(), m.Config, syntax.Table{Topic: "o"}, condition)
 		} else {

@@ -30,6 +30,7 @@ type input struct {
 	*plan.Source
 	inner []*Query // a select in FROM, or the selects of a union; the other fields apply only to a topic
 
+	table             syntax.Table
 	name              string
 	captured, partial bool // see syntax.Table
 	topic             *scan.Topic
@@ -47,7 +48,8 @@ type input struct {
 	// language and schemaID are those of the schema of the value that decodeColumns has decoded last.
 	language format.Type
 	schemaID int
-	keyType  plan.Type // of the key that decode has decoded last
+
+	missedSchema bool // see plan.Source.MissedSchema
 
 	skipped tally    // records that cannot be decoded
 	lost    []string // batches and offsets that cannot be read, and what a table lacks
@@ -91,7 +93,7 @@ func (in *input) problems() []string {
 }
 
 func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
-	in = &input{name: t.Topic, captured: t.Captured, partial: t.PartialHistory, keys: keyReader{format: t.KeyFormat},
+	in = &input{table: t, name: t.Topic, captured: t.Captured, partial: t.PartialHistory, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Timeout: cfg.LeaderTimeout}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
 	if cfg.Strict {
@@ -139,8 +141,7 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	d := &in.decoded
 	d.Partition, d.Offset, d.Timestamp, d.Headers = partition, r.Offset, r.Timestamp, r.Headers
 	if key {
-		opened := in.keys.open(in.decoder, r)
-		d.Key, in.keyType = opened.Datum, opened.Type
+		d.Key = in.keys.open(in.decoder, r).Datum
 	}
 	if value {
 		d.Value = in.decoder.Read(decode.ValuePart, r.Value, r.Headers).Datum
@@ -151,13 +152,10 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 // decodeColumns is decode for what Fill reads.
 func (in *input) decodeColumns(partition int32, r *record.Record) *plan.Record {
 	d := in.decode(partition, r, in.Key, false)
-	if in.Key {
-		in.DeclareKey(in.keyType)
-	}
 	if in.WantsValue() {
 		value := in.decoder.ReadFields(r.Value, r.Headers)
 		d.Value, in.language, in.schemaID = value.Datum, value.Language, value.ID
-		in.Declare(value.Type)
+		in.missedSchema = in.missedSchema || in.MissedSchema(value.Datum)
 	}
 	return in.unwrapped(d)
 }
@@ -178,27 +176,47 @@ func (in *input) tableName() string {
 	return "table(" + in.name + ")"
 }
 
-// sample hands out the newest records.
-func (in *input) sample(ctx context.Context, each func(*plan.Record)) error {
+// shape looks at the newest records. If these are all tombstones, it looks further back.
+func (in *input) shape(ctx context.Context) (*plan.Shape, error) {
+	defer func() { // the statement may not read the keys
+		in.decoder.ForgetGuesses()
+		in.keys = keyReader{format: in.keys.format}
+	}()
+	for count := int64(sampleRecords); ; count *= 16 {
+		shape := new(plan.Shape)
+		more, err := in.sample(ctx, count, shape.Add)
+		if err != nil || !more || shape.HasValues() {
+			return shape, err
+		}
+	}
+}
+
+// sample hands out about count of the newest records, and reports whether a larger count would give more.
+func (in *input) sample(ctx context.Context, count int64, each func(*plan.Record)) (more bool, _ error) {
 	ranges, err := in.topic.Ranges(ctx, in.partitions())
 	if err != nil {
-		return err
+		return false, err
 	}
 	ranges = slices.DeleteFunc(ranges, func(r scan.Range) bool { return r.From == r.To })
 	for i, r := range ranges {
-		ranges[i].From = max(r.From, r.To-int64(sampleRecords/len(ranges)+2)) // the last offset may be the marker of a transaction
+		ranges[i].From = max(r.From, r.To-count/int64(len(ranges))-2) // the last offset may be the marker of a transaction
+		more = more || ranges[i].From > r.From
 	}
 	err = in.topic.Scan(ranges, scan.Budget{Time: sampleTime, Bytes: sampleBytes}.Start()).Run(ctx, func(r *scan.Record) error {
-		each(in.unwrapped(in.decode(r.Partition, in.visible(r), true, true)))
+		decoded := in.decode(r.Partition, in.visible(r), true, true)
+		if event := decoded.Value.Declared; in.captured {
+			in.unwrapped(decoded).Value.Declared = plan.RowOf(event)
+		}
+		each(decoded)
 		return nil
 	})
 	if exhausted, is := errors.AsType[*scan.Exhausted](err); is && exhausted.What == "bytes" {
-		return nil
+		return false, nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading the newest records of %s: %w", in.topic.Detail.Topic, err)
+		return false, fmt.Errorf("reading the newest records of %s: %w", in.topic.Detail.Topic, err)
 	}
-	return nil
+	return more, nil
 }
 
 // locate finds the offsets to read of all inputs, before any is read: the answer is about one state of the logs.

@@ -178,7 +178,7 @@ func (j *joiner) probe(row Row) error {
 // checkTypes fails if a key without a partner cannot have one because of its type.
 func (j *joiner) checkTypes() error {
 	for i, example := range j.example {
-		if err := plan.CheckComparable(j.values[i], example); err != nil {
+		if err := j.CheckKey(i, j.values[i], example); err != nil {
 			return j.fail(fmt.Errorf("the keys of the join: %w", err))
 		}
 	}

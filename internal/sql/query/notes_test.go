@@ -96,15 +96,17 @@ func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
 	}
 }
 
-func TestALocalTimeIsComparedWithAnInstantOnlyWithANote(t *testing.T) {
+// The answers are those of PostgreSQL in the zone UTC.
+func TestALocalTimeIsATimestampWithoutAZone(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"sent":"2025-12-31T23:30:00Z"}`)
-	const local, note = "select count(*) from t where sent at time zone 'Europe/Berlin' ", "on both sides"
+	const local = "select count(*) from t where sent at time zone 'Europe/Berlin' "
 	m.answers(
-		noted{local + "> '2026-01-01 01:00+01'", "[[1]]", note},
+		noted{local + "> '2026-01-01 01:00+01'", "[[0]]", ""},
 		noted{"select (sent at time zone 'Europe/Berlin')::timestamp from t", "[[2026-01-01T00:30:00]]", ""},
-		noted{local + "= sent", "[[0]]", note},
-		noted{local + "< rowtime - interval '200 years'", "[[0]]", note},
+		noted{"select sent::timestamp at time zone 'Europe/Berlin' from t", "[[2025-12-31T22:30:00Z]]", ""},
+		noted{local + "= sent", "[[0]]", ""},
+		noted{local + "< rowtime - interval '200 years'", "[[0]]", ""},
 		noted{local + "between '2026-01-01' and '2026-01-01 01:00'", "[[1]]", ""},
 		noted{local + "> date '2026-01-01'", "[[1]]", ""},
 		noted{local + "> timestamp '2026-01-01 01:00'", "[[0]]", ""},
@@ -134,13 +136,13 @@ func TestADivisionDropsTheRestOnlyOfIntegers(t *testing.T) {
 func TestIntervalsAndZonesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"b":"2026-07-01","e":"2026-07-01T20:00:00Z"}`, `{"b":"2026-07-01","e":"2026-07-02T16:00:00Z"}`)
-	const carried, summer = "keeps days and hours apart", "have summer time here"
+	const summer = "have summer time here"
 	m.answers(
-		noted{"select extract(hour from interval '36 hours')", "[[12]]", carried},
-		noted{"select date_part('day', interval '1 day' - interval '1 hour')", "[[0]]", carried},
-		noted{"select extract(day from interval '36 hours' + interval '1 hour')", "[[1]]", carried},
-		noted{"select extract(day from interval '13 hours' * 2)", "[[1]]", carried},
-		noted{"select extract(hour from d) from (select sum(e - b) as d from t) z", "[[12]]", carried},
+		noted{"select extract(hour from interval '36 hours')", "[[36]]", ""},
+		noted{"select date_part('day', interval '1 day' - interval '1 hour')", "[[1]]", ""},
+		noted{"select extract(day from interval '36 hours' + interval '1 hour')", "[[0]]", ""},
+		noted{"select extract(day from interval '13 hours' * 2)", "[[0]]", ""},
+		noted{"select extract(hour from d) from (select sum(e - b) as d from t) z", "[[36]]", ""},
 		noted{"select extract(epoch from sum(e - b)) / 3600, extract(day from max(e - b)) from t", "[[60 1]]", ""},
 		noted{"select extract(day from -interval '1.5 weeks'), extract(day from interval '1.5 months')", "[[-10 15]]", ""},
 		noted{"select interval '1.1 years', interval '1.5 years'", "[[1 year 1 mon 1 year 6 mons]]", ""},
@@ -156,25 +158,24 @@ func TestIntervalsAndZonesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
 	m.refuses("select substring(e from '20') from t", "regexp_replace takes a pattern")
 }
 
-// The answers without a note are those of PostgreSQL.
-func TestConstantsInQuotesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
+// The answers are those of PostgreSQL.
+func TestAConstantInQuotesTakesTheTypeOfItsUse(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"n":7,"none":null,"e":"2026-07-01T20:00:00Z"}`)
-	const clock, offset = "drops the time of day", "ignores its offset"
 	m.answers(
 		noted{"select 7 / '2', '7' / 2, (7 + '1') / 3, mod('7', 4) / 2, greatest(1, '7') / 2", "[[3 3 2 1 3]]", ""},
 		noted{"select 7.0 / '2', abs('7') / 2, '7'::numeric / 2, greatest(1.0, '7') / 2", "[[3.5 3.5 3.5 3.5]]", ""},
 		noted{"select n / '2', coalesce(none, '7') / 2, (value->>'n') / '2' from t", "[[3.5 3.5 3.5]]", ""},
 		noted{"select count(*) / '2' from t", "[[0]]", ""},
-		noted{"select count(*) from t where e::date = '2026-07-01T20:00:00Z'", "[[0]]", clock},
-		noted{"select count(*) from t where '2026-07-01 10:00' <= date(e)", "[[0]]", clock},
-		noted{"select count(*) from t where e::date in ('2026-07-05', '2026-07-01 00:00+02')", "[[0]]", clock},
-		noted{"select date '2026-07-02' - '2026-07-01 10:00'", "[[14:00:00]]", clock},
+		noted{"select count(*) from t where e::date = '2026-07-01T20:00:00Z'", "[[1]]", ""},
+		noted{"select count(*) from t where '2026-07-01 10:00' <= date(e)", "[[1]]", ""},
+		noted{"select count(*) from t where e::date in ('2026-07-05', '2026-07-01 00:00+02')", "[[1]]", ""},
+		noted{"select date '2026-07-02' - '2026-07-01 10:00'", "[[1]]", ""},
 		noted{"select e::date = '2026-07-01 00:00', e::date < timestamptz '2026-07-01 10:00+02' from t", "[[true true]]", ""},
 		noted{"select ('2026-07-08' - e::date) / 2 from t", "[[3]]", ""},
-		noted{"select date '2026-07-01T23:30:00-05:00'", "[[2026-07-02]]", offset},
-		noted{"select timestamp '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", offset},
-		noted{"select timestamp without time zone '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", offset},
+		noted{"select date '2026-07-01T23:30:00-05:00'", "[[2026-07-01]]", ""},
+		noted{"select timestamp '2026-07-01 10:00+02'", "[[2026-07-01T10:00:00Z]]", ""},
+		noted{"select timestamp without time zone '2026-07-01 10:00+02'", "[[2026-07-01T10:00:00Z]]", ""},
 		noted{"select timestamp with time zone '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", ""},
 		noted{"select interval '1.5' second, interval '2.0' day", "[[00:00:01.5 2 days]]", ""},
 	)
@@ -203,7 +204,7 @@ func TestArraysAreNotJoinedAsTexts(t *testing.T) {
 	m.write("t", `{"tags":[1]}`)
 	m.refuses("select tags || tags from t", "does not merge arrays")
 	m.refuses(`select value || '{"a":1}' from t`, "does not merge arrays")
-	m.answers(noted{"select '[tags] ' || tags from t", "[[[tags] [1]]]", "COLUMN::string"},
+	m.answers(noted{"select '[tags] ' || tags from t", "[[[tags] [1]]]", ""},
 		noted{"select '[tags] ' || tags::string from t", "[[[tags] [1]]]", ""})
 }
 

@@ -107,7 +107,7 @@ func (o *output) checkTypes() error {
 		case o.examples[i].Kind == plan.Null:
 			o.examples[i] = v.Clone()
 		default:
-			if err := plan.CheckComparable(v, o.examples[i]); err != nil {
+			if err := key.Check(v, o.examples[i]); err != nil {
 				return o.fail(fmt.Errorf("order by: %w", err))
 			}
 		}

@@ -13,42 +13,19 @@ func TestAStrictQueryRefusesWhatPostgreSQLPrintsOrConvertsOtherwise(t *testing.T
 	m.write("d", `1={"schema":{"type":"struct","fields":[{"field":"us","type":"int64","name":"io.debezium.time.MicroDuration"},`+
 		`{"field":"month","type":"int64","name":"io.debezium.time.MicroDuration"}]},"payload":{"us":90123000000,"month":2629800000000}}`)
 	of := func(expr string) string { return "select " + expr + " from table(t) where id = 2" }
-	const stamp, duration, other, offset = "to_char(COLUMN", "COLUMN::interval::string", "COLUMN::string", "lacks the offset"
+	const offset = "lacks the offset"
 	for statement, reason := range map[string]string{
-		of("until::text"):                                          stamp,
-		of("rowtime || ''"):                                        stamp,
-		of("until like '2026-01-31 %'"):                            stamp,
-		of("left(until, 13)"):                                      stamp,
-		of("regexp_replace(until, ' ', '')"):                       stamp,
-		of("string_agg(until, ',')"):                               stamp,
-		of("length(tm)"):                                           duration,
-		of("concat(iv)"):                                           duration,
-		of("us::varchar"):                                          duration,
-		of("tags::text"):                                           other,
-		of("doc like '%3%'"):                                       other,
-		of("concat(id = 2)"):                                       other,
-		of("(interval '36 hours')::text"):                          other,
-		"select due::text from table(t) where id = 1":              other,
-		"select bits = '101' from table(b)":                        "a bit string",
-		"select bits::text from table(b)":                          "a bit string",
-		of("tz > '9:00'"):                                          offset,
-		of("extract(hour from tz)"):                                offset,
-		of("tz + interval '1 hour'"):                               offset,
-		of("count(distinct tz)"):                                   offset,
-		of("timestamp '2026-01-31 10:00+02'"):                      "ignores its offset",
-		of("extract(hour from interval '36 hours')"):               "24 hours of an interval",
-		of("extract(day from iv + interval '36 hours')"):           "24 hours of an interval",
-		of("extract(day from us)"):                                 "24 hours of an interval",
-		of("extract(minute from iv - interval '1 minute')"):        "24 hours of an interval",
-		of("until > now() at time zone 'Asia/Tokyo'"):              "COLUMN::timestamp if",
-		of("now() at time zone 'UTC' > '2026-01-01 01:00+01'"):     "a local time was compared",
-		of("(until at time zone 'UTC') at time zone 'Asia/Tokyo'"): "COLUMN::timestamptz at time zone",
-		"select extract(minute from month) from table(d)":          "24 hours of an interval",
-		of("rowtime at time zone 'CET'"):                           "summer time",
-		of("date_trunc('day', rowtime, 'WET')"):                    "summer time",
-		of("rowtime at time zone 'Asia/Tokyo' < now()"):            "a local time was compared",
-		of("due::date - '2026-01-01 10:00'"):                       "drops the time of day",
-		of("until at time zone 'Asia/Tokyo'"):                      "COLUMN::timestamptz at time zone",
+		"select bits = '101' from table(b)":               "a bit string",
+		"select bits::text from table(b)":                 "a bit string",
+		of("tz > '9:00'"):                                 offset,
+		of("extract(hour from tz)"):                       offset,
+		of("tz + interval '1 hour'"):                      offset,
+		of("count(distinct tz)"):                          offset,
+		of("extract(day from us)"):                        "24 hours of an interval",
+		"select extract(minute from month) from table(d)": "24 hours of an interval",
+		of("rowtime at time zone 'CET'"):                  "summer time",
+		of("date_trunc('day', rowtime, 'WET')"):           "summer time",
+		of("us::varchar"):                                 "COLUMN::interval::text",
 	} {
 		m.Strict = false
 		if result, err := m.try(t.Context(), statement); err != nil || !strings.Contains(strings.Join(result.Notes, " "), reason) {
@@ -60,20 +37,28 @@ func TestAStrictQueryRefusesWhatPostgreSQLPrintsOrConvertsOtherwise(t *testing.T
 		}
 	}
 	for statement, want := range map[string]string{
-		of("until::string, tags::string"):                                                             `[[2026-01-31T00:00:00.000000Z ["a","b"]]]`,
-		of("to_char(until, 'YYYY-MM-DD HH24:MI:SS'), due::text"):                                      "[[2026-01-31 00:00:00 2026-01-31]]",
-		of("tm::time::text, iv::interval || '', tz::time > '9:00'"):                                   "[[10:30:00 10 days true]]",
-		of("until::timestamptz at time zone 'Asia/Tokyo'"):                                            "[[2026-01-31T09:00:00]]",
-		of("extract(epoch from us), extract(day from iv)"):                                            "[[864000 10]]",
-		of("until > now() at time zone 'UTC' - interval '7 days'"):                                    "[[false]]",
-		of("date_trunc('day', now() at time zone 'utc') > until"):                                     "[[true]]",
-		of("(until::timestamptz at time zone 'UTC')::timestamp"):                                      "[[2026-01-31T00:00:00]]",
-		of("until::timestamptz at time zone 'UTC' at time zone 'Asia/Tokyo'"):                         "[[2026-01-30T15:00:00Z]]",
-		of("until::timestamp < now() at time zone 'Asia/Tokyo'"):                                      "[[true]]",
-		of("until::timestamptz at time zone 'Asia/Tokyo' < now() at time zone 'Asia/Tokyo'"):          "[[true]]",
-		"select extract(minute from us), extract(second from us), us::interval::string from table(d)": "[[2 3 1 day 01:02:03]]",
-		`select bits = '\x05', bits::string from table(b)`:                                            `[[true \x05]]`,
-		"select tm::text from table(bare) where value like '%7.5%'":                                   "[[09:00:00.000000]]",
+		of("until::text, left(until, 13), until like '2026-01-31 %'"):                                   "[[2026-01-31 00:00:00 2026-01-31 00 true]]",
+		of("until::timestamptz || '', length(tm), concat(iv, id = 2)"):                                  "[[2026-01-31 00:00:00+00 8 10 dayst]]",
+		of("string_agg(until, ',')"):                                                                    "[[2026-01-31 00:00:00]]",
+		of("tags::text, doc::text, (interval '36 hours')::text"):                                        "[[{a,b} [[3]] 36:00:00]]",
+		"select due::text from table(t) where id = 1":                                                   "[[infinity]]",
+		of("extract(day from iv + interval '36 hours'), extract(minute from iv - interval '1 minute')"): "[[10 -1]]",
+		of("until at time zone 'Asia/Tokyo', (until at time zone 'UTC') at time zone 'Asia/Tokyo'"):     "[[2026-01-30T15:00:00Z 2026-01-31T09:00:00]]",
+		of("due::date - '2026-01-01 10:00'"):                                                            "[[30]]",
+		of("until::string, tags::string"):                                                               `[[2026-01-31T00:00:00.000000Z ["a","b"]]]`,
+		of("to_char(until, 'YYYY-MM-DD HH24:MI:SS'), due::text"):                                        "[[2026-01-31 00:00:00 2026-01-31]]",
+		of("tm::time::text, iv::interval || '', tz::time > '9:00'"):                                     "[[10:30:00 10 days true]]",
+		of("until::timestamptz at time zone 'Asia/Tokyo'"):                                              "[[2026-01-31T09:00:00]]",
+		of("extract(epoch from us), extract(day from iv)"):                                              "[[864000 10]]",
+		of("until > now() at time zone 'UTC' - interval '7 days'"):                                      "[[false]]",
+		of("date_trunc('day', now() at time zone 'utc') > until"):                                       "[[true]]",
+		of("(until::timestamptz at time zone 'UTC')::timestamp"):                                        "[[2026-01-31T00:00:00]]",
+		of("until::timestamptz at time zone 'UTC' at time zone 'Asia/Tokyo'"):                           "[[2026-01-30T15:00:00Z]]",
+		of("until::timestamp < now() at time zone 'Asia/Tokyo'"):                                        "[[true]]",
+		of("until::timestamptz at time zone 'Asia/Tokyo' < now() at time zone 'Asia/Tokyo'"):            "[[true]]",
+		"select extract(minute from us), extract(second from us), us::interval::string from table(d)":   "[[2 3 1 day 01:02:03]]",
+		`select bits = '\x05', bits::string from table(b)`:                                              `[[true \x05]]`,
+		"select tm::text from table(bare) where value like '%7.5%'":                                     "[[09:00:00.000000]]",
 	} {
 		if got := m.outcome(statement); got != want {
 			t.Errorf("%s, strict: got %s, want %s", statement, got, want)
@@ -159,6 +144,6 @@ func TestAJoinOfADateWithACountOfDaysFails(t *testing.T) {
 	m.writeTypedTable()
 	m.write("days", `20484={"n":20484}`)
 	for _, on := range []string{"d.n = t.due", "d.n = t.due::date", "d.key = t.due", "d.key = t.due::date", "d.value->>'n' = t.due"} {
-		m.refuses("select t.id from table(t) t join table(days) d on t.id = 2 and "+on, "the keys of the join")
+		m.refuses("select t.id from table(t) t join table(days) d on t.id = 2 and "+on, "its unit is unknown")
 	}
 }

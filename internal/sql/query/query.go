@@ -46,7 +46,9 @@ type Config struct {
 	// Strict is for a result that is used without human review. The statement must pass Check, and the caveats that are otherwise notes
 	// make the result incomplete, or are errors.
 	Strict bool
-	Now    time.Time // the value of now(); zero for the time of Prepare
+	// Untyped reads each record as plain JSON, whatever its schema declares. The statement must qualify its names.
+	Untyped bool
+	Now     time.Time // the value of now(); zero for the time of Prepare
 
 	// SchemaByGUID finds a schema that a header names, and SchemaByName one that key_schema or value_schema names. Both may be nil.
 	SchemaByGUID, SchemaByName decode.Finder
@@ -137,19 +139,22 @@ func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) 
 	if err != nil {
 		return nil, err
 	}
-	shapes := make(map[*input]*plan.Shape)
+	shapes := make(map[syntax.Table]*plan.Shape)
 	resolve := plan.Resolve
 	if cfg.Strict {
 		resolve = plan.ResolveStrict
 	}
-	p, err := resolve(s, func(topic string, captured bool) (*plan.Shape, error) {
+	p, err := resolve(s, func(t syntax.Table) (_ *plan.Shape, err error) {
 		topics := q.topics()
-		in := topics[slices.IndexFunc(topics, func(in *input) bool { return in.name == topic && in.captured == captured })]
-		if shapes[in] != nil {
-			return shapes[in], nil
+		in := topics[slices.IndexFunc(topics, func(in *input) bool { return in.table == t })]
+		t.At, t.Alias = 0, ""
+		switch {
+		case cfg.Untyped:
+			return new(plan.Shape), nil
+		case shapes[t] == nil:
+			shapes[t], err = in.shape(ctx)
 		}
-		shapes[in] = new(plan.Shape)
-		return shapes[in], in.sample(ctx, shapes[in].Add)
+		return shapes[t], err
 	}, cmp.Or(cfg.Now, time.Now()))
 	if err != nil {
 		return nil, err
@@ -169,6 +174,9 @@ func (q *Query) Columns() []string {
 	}
 	return q.plan.Columns
 }
+
+// Types returns the types of the columns of a select.
+func (q *Query) Types() []plan.Type { return q.plan.Types() }
 
 // Streams reports whether rows are known before all records are read.
 func (q *Query) Streams() bool {
@@ -200,6 +208,10 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 		a.Incomplete = append(a.Incomplete, in.problems()...)
 		a.Notes = slices.Concat(a.Notes, in.notes, in.keys.notes(in.name), in.decoder.Notes())
 		a.Sources = append(a.Sources, in.source())
+		if in.missedSchema && !q.cfg.Untyped && !q.cfg.Follow {
+			a.Incomplete = append(a.Incomplete,
+				fmt.Sprintf("The schema of %s became known only after the query had begun. Run it again.", in.name))
+		}
 		if q.cfg.Strict {
 			a.Incomplete = slices.Concat(a.Incomplete, in.decoder.Notes(), in.layouts.problems(in), in.Ambiguities())
 		}

@@ -83,6 +83,19 @@ func (m mill) try(ctx context.Context, statement string) (*query.Result, error) 
 	return q.Collect(ctx)
 }
 
+// interrupted runs a statement whose context ends at the first record that it reads after Prepare.
+func (m mill) interrupted(statement string) (*query.Result, error) {
+	ctx, cancel := context.WithCancel(m.t.Context())
+	defer cancel()
+	atRecord := func() {}
+	q, err := query.Prepare(ctx, m.onRecord(func(*record.Record) { atRecord() }).Config, statement)
+	if err != nil {
+		return nil, err
+	}
+	atRecord = cancel
+	return q.Collect(ctx)
+}
+
 // is runs a statement, and compares its rows. Without a reason the answer must be complete. Rows of "*" are not compared.
 func (m mill) is(statement, rows, reason string) *query.Result {
 	m.t.Helper()

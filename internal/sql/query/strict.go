@@ -2,7 +2,6 @@ package query
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,13 +13,13 @@ import (
 
 // Outline is what a statement says without reading any record.
 type Outline struct {
-	Columns []string
+	Columns []string // nil if they, or the meaning of a name, depend on the schemas of the topics
 	Topics  []string // sorted
 	Clock   bool     // the answer depends on the time
 }
 
-// Check returns the outline of a statement that a strict query accepts: a select that declares how it reads each topic, and whose names
-// mean the same whatever the records are. It asks no cluster.
+// Check returns the outline of a statement that a strict query accepts: a select that declares how it reads each topic. It asks no cluster,
+// so Prepare may still refuse the statement for the names and the types in the schemas.
 func Check(statement string) (Outline, error) {
 	s, err := syntax.Parse(statement)
 	if err != nil {
@@ -38,10 +37,10 @@ func check(s *syntax.Select) (o Outline, _ error) {
 	}
 	slices.Sort(o.Topics)
 	o.Topics = slices.Compact(o.Topics)
-	p, err := plan.ResolveStrict(s, func(topic string, _ bool) (*plan.Shape, error) {
-		return nil, failure(fmt.Errorf("the meaning of the statement depends on the newest records of %s. Name the columns in place of *, "+
-			`qualify each column in a join or a subquery, group by a column's number in place of its alias, and write ts as "ts"`, topic))
-	}, time.Now())
+	p, err := plan.ResolveStrict(s, nil, time.Now())
+	if errors.Is(err, plan.ErrNeedsSchemas) {
+		return o, nil
+	}
 	if err != nil {
 		return o, err
 	}

@@ -1,14 +1,12 @@
 package query_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/dev/testrun"
-	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
@@ -24,7 +22,7 @@ func TestSubqueriesAndTheFormsOfRecords(t *testing.T) {
 		noted{"select n from t where exists (select 1 from u where m < n)", "[[9]]", "n in the subquery is the column of the outer select"},
 		noted{"select count(*) from t where n not in (select typo from u)", "[[0]]", `has a field "typo"`},
 		noted{"select (select max(ts) from u) is null from (select 1 ts)", "[[false]]", "ts stands for rowtime"},
-		noted{"select (array_agg(n order by n desc))[1] from t", "[[7]]", "the first element is [0]"},
+		noted{"select (array_agg(n order by n desc))[1] from t", "[[9]]", ""},
 	)
 	m.refuses("select 1 from t where s in (select m from u)", `offset 0 of partition 0 of t: s in (select m from u): the string "7" cannot`)
 	m.refuses("select 1 from t where exists (select 1 from u where u.m = t.s and t.n = 9)", "cannot be compared")
@@ -117,10 +115,8 @@ func TestLongWorkEndsWithTheQuery(t *testing.T) {
 		m.is(endless, "*", "The budget of time ran out")
 	}
 	m.Budget.Time = 0
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	const endless = "select (select count(*) from unnest(list.a) x, unnest(list.a) y, unnest(list.a) z) from list"
-	a, err := m.onRecord(func(*record.Record) { cancel() }).try(ctx, endless)
+	a, err := m.interrupted(endless)
 	if err != nil || fmt.Sprint(a.Rows, a.Incomplete) != "[] [The query was interrupted.]" {
 		t.Errorf("%+v, %v", a, err)
 	}

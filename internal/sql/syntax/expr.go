@@ -206,13 +206,14 @@ func (p *parser) unary() *Expr {
 			index := p.expr()
 			p.expect("]")
 			e = p.subscript(at, e, index)
-			e.Brackets = true
 		case p.accept("->"):
-			if index := p.index(); index.Kind == Name { // ksqlDB's way to write a member
+			parenthesized := p.token.word == "("
+			if index := p.index(); index.Kind == Name && !parenthesized { // ksqlDB's way to write a member
 				e = p.node(Member, index.Text, at, e)
 				e.Quoted = index.Quoted
 			} else {
 				e = p.subscript(at, e, index)
+				e.Arrow = true
 			}
 		case p.accept("->>"):
 			e = p.node(Operator, "->>", at, e, p.index())
@@ -232,7 +233,7 @@ func (p *parser) index() *Expr {
 
 func (p *parser) member(at int, of *Expr, name token) *Expr {
 	e := p.node(Member, name.text, at, of)
-	e.Quoted = name.kind != tokenWord
+	e.Quoted, e.Arrow = name.kind != tokenWord, name.kind == tokenString
 	return e
 }
 

@@ -112,6 +112,9 @@ func (e *Expr) Format(sub func(*Expr) string) string {
 	case Name:
 		return e.name()
 	case Member:
+		if e.Arrow {
+			return "(" + sub(e.Args[0]) + ")->" + quote(e.Text, "'")
+		}
 		if e.Args[0].Kind == Number {
 			return "(" + sub(e.Args[0]) + ")." + e.name()
 		}
@@ -164,6 +167,8 @@ func (e *Expr) operation(sub func(*Expr) string) string {
 		return first + " in (" + list(e.Args[1:], ", ", sub) + ")"
 	case e.Text == "between":
 		return first + " between " + list(e.Args[1:], " and ", sub)
+	case e.Text == "[]" && e.Arrow:
+		return first + " -> (" + sub(e.Args[1]) + ")"
 	case e.Text == "[]":
 		return first + "[" + sub(e.Args[1]) + "]"
 	case e.Text == "->>", strings.HasSuffix(e.Text, " any"), strings.HasSuffix(e.Text, " all"):

@@ -11,7 +11,7 @@ func TestStatementsPrintBack(t *testing.T) {
 		"select * from shop.public.my-orders_2 o":                        `select * from "shop.public.my-orders_2" as "o"`,
 		"select o.* from 2026.logs o left outer join table(p) on a == b": `select "o".* from "2026.logs" as "o" left join table("p") on (a = b)`,
 		"select `a b`, \"c\"\"d\", 'e''f', value.end":                    `select "a b", "c""d", 'e''f', value.end`,
-		"select a->b->'c'->>'d', a['e'][0], a -> -1":                     `select (a.b."c" ->> ('d')), (a."e"[0]), (a[(- 1)])`,
+		"select a->b->'c'->>'d', a['e'][0], a -> -1":                     `select ((a.b)->'c' ->> ('d')), ((a)->'e'[0]), (a -> ((- 1)))`,
 		"select -a::int * 2 + 1 > 0 and not b or c":                      `select ((((((- cast(a as int)) * 2) + 1) > 0) and (not b)) or c)`,
 		"select a not between 1 and 2 and b is not null":                 `select ((not (a between 1 and 2)) and (not (b is null)))`,
 		"select interval '2' hours, date, timestamp '2026-01-01'":        `select cast('2 hours' as interval), date, cast('2026-01-01' as timestamp)`,

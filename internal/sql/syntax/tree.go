@@ -178,7 +178,7 @@ type Expr struct {
 	Text     string
 	Args     []*Expr
 	Quoted   bool    // of a name or a member: the case of its letters counts
-	Brackets bool    // of a subscript: it is written a[1], which unlike a->1 counts from 1 in an array of PostgreSQL
+	Arrow    bool    // of a subscript: it is written a->1, and not a[1]; of a member: a->'b' or a['b'], and not a.b
 	Distinct bool    // of a call
 	Filter   *Expr   // of a call
 	Order    []Order // of a call of an aggregate

@@ -22,7 +22,10 @@ var (
 	postgres = &product{
 		class: "io.debezium.connector.postgresql.PostgresConnector", usualPort: "5432", passwordVariable: "PGPASSWORD",
 		level: "SCHEMA", inspected: "capture_slot_retained_bytes",
-		exactValues: map[string]string{"interval.handling.mode": "string", "varbit.handling.mode": "string"},
+		exactValues: map[string]string{
+			"interval.handling.mode": "string", "varbit.handling.mode": "string",
+			"datatype.propagate.source.type": `.+\.bpchar,.+\.citext`, // SQL compares these otherwise than other strings
+		},
 		parameters: map[string]string{
 			"user": "user", "password": "password", "sslmode": "sslmode", "sslrootcert": "sslrootcert", "sslcert": "sslcert", "sslkey": "sslkey",
 			"sslpassword": "sslpassword", "channel_binding": "channelBinding", "connect_timeout": "connectTimeout",

@@ -80,6 +80,8 @@ func classOf(kind plan.Kind, text string) class {
 		switch {
 		case strings.IndexByte(text, '-') != 4:
 			return farTimes
+		case len(text) > len("2006-01-02T15:04:05.000000Z"): // it has nanoseconds, or the offset that its record has
+			return texts
 		case kind == plan.Date:
 			return dates
 		case strings.HasSuffix(text, "Z"):

@@ -129,17 +129,10 @@ func (c *creator) declare(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return command.Usagef("%w", err)
 	}
-	types, err := command.KeyValues("--column", c.types)
-	if err != nil {
-		return err
-	}
-	for _, name := range slices.Concat(c.spec.Key, command.SortedKeys(types)) {
-		if !slices.Contains(outline.Columns, name) {
-			return command.Usagef("the query has no column %s; it has %s", name, strings.Join(outline.Columns, ", "))
+	if outline.Columns != nil {
+		if err := c.declareColumns(outline.Columns); err != nil {
+			return err
 		}
-	}
-	for _, name := range outline.Columns {
-		c.spec.Columns = append(c.spec.Columns, view.Column{Name: name, Type: types[name]})
 	}
 	if c.spec.Config, err = command.KeyValues("--set", c.settings); err != nil {
 		return err
@@ -149,6 +142,24 @@ func (c *creator) declare(cmd *cobra.Command) (err error) {
 		if props[key] != c.spec.Config[key] {
 			return command.Usagef("--set has %s, which the command sets itself", key)
 		}
+	}
+	return nil
+}
+
+// declareColumns takes the columns of the query, and gives them the types of the flags.
+func (c *creator) declareColumns(names []string) error {
+	types, err := command.KeyValues("--column", c.types)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Concat(c.spec.Key, command.SortedKeys(types)) {
+		if !slices.Contains(names, name) {
+			return command.Usagef("the query has no column %s; it has %s", name, strings.Join(names, ", "))
+		}
+	}
+	c.spec.Columns = nil
+	for _, name := range names {
+		c.spec.Columns = append(c.spec.Columns, view.Column{Name: name, Type: types[name]})
 	}
 	return nil
 }
@@ -177,7 +188,13 @@ func (c *creator) propose(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	proposals := make([]view.Proposal, len(c.spec.Columns))
+	if err := c.declareColumns(q.Columns()); err != nil {
+		return err
+	}
+	var proposals []view.Proposal
+	for _, t := range q.Types() {
+		proposals = append(proposals, view.Proposal{Of: t.ID})
+	}
 	a, err := q.Stream(cmd.Context(), func(row query.Row) error {
 		for i := range proposals {
 			proposals[i].Observe(row[i])

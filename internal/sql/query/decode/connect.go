@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/schema/jsonout"
 	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 // Connect's JsonConverter writes a record with its schema:
@@ -29,9 +30,13 @@ type connectType struct {
 	Type, Name, Field   string
 	Fields              []*connectType
 	Items, Keys, Values *connectType
-	Parameters          struct{ Scale json.Number }
+	Parameters          struct {
+		Scale      json.Number
+		SourceType string `json:"__debezium.source.column.type"`
+	}
 
 	byName  map[string]*connectType // of Fields; nil before the first use
+	plain   plan.TypeID             // of a JSON Schema, whose Type says only how its values are converted
 	logical *logical.Type           // see meaning
 }
 
@@ -193,7 +198,9 @@ func (d *Decoder) unwrap(b []byte) (Opened, error) {
 		return Opened{}, d.Account.Err()
 	}
 	opened := decoded(w.out, Connect, 0, root.Name)
-	opened.Type = root
+	if root.Type != "" {
+		opened.Declared = root
+	}
 	opened.Payload = root.field([]byte(`"payload"`)) == nil
 	return opened, nil
 }

@@ -58,7 +58,6 @@ type Opened struct {
 	Language format.Type // of the schema, in the form plan.Schema
 	ID       int         // of that schema; 0 if the record has named none
 	Name     string      // the full name of the record, message or struct, or the title of a JSON Schema; it may be empty
-	Type     plan.Type   // nil if the schema declares no types of Connect
 	// Warning says why bytes that may have a schema were not decoded. Unlike Err, it is also set if they can be text or a number.
 	Warning error
 }
@@ -143,6 +142,15 @@ func (d *Decoder) Notes() []string {
 	}
 	return []string{"The schema registry cannot be asked, so keys or values of 8 bytes were read as integers. " +
 		"If they have a schema, the result is wrong."}
+}
+
+// ForgetGuesses drops what the records so far have shown of bytes that only look like the id of a schema. Those records then cause no
+// note, and do not keep the decoder from asking for the schemas of others.
+func (d *Decoder) ForgetGuesses() {
+	if d.unsure = false; len(d.unknown) >= maxUnknown {
+		clear(d.unknown)
+		d.away = nil
+	}
 }
 
 func braced(b []byte) bool { return len(b) > 0 && b[0] == '{' && b[len(b)-1] == '}' }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -57,16 +58,23 @@ func (j *jsonTypes) of(n *format.Node) *connectType {
 	}
 	t := &connectType{Type: jsonConnectTypes[textOf(n.Get("connect.type"))], Name: textOf(n.Get("title"))}
 	t.Parameters.Scale = json.Number(textOf(n.Get("connect.parameters").Get("scale")))
-	j.known[n], j.converts = t, j.converts || t.Type != "" || t.meaning() != logical.Plain
+	t.Parameters.SourceType = textOf(n.Get("connect.parameters").Get(sourceTypeParam))
+	t.plain = plainTypes[textOf(n.Get("connect.type"))]
+	j.known[n], j.converts = t, j.converts || t.Type != "" || t.plain != plan.TypeDynamic || t.meaning() != logical.Plain
 	if items := n.Get("items"); items != nil {
 		t.Type, t.Items = "array", j.of(items)
 	} else if t.Type == "map" {
 		t.Values = j.of(n.Get("additionalProperties"))
 	}
 	if properties := n.Get("properties"); properties != nil && properties.Kind == format.Object {
-		t.byName = make(map[string]*connectType, len(properties.Keys))
+		t.plain, t.byName = plan.TypeRecord, make(map[string]*connectType, len(properties.Keys))
 		for i, name := range properties.Keys {
-			t.byName[name] = j.of(properties.Items[i])
+			property := properties.Items[i]
+			field := j.of(property)
+			// A converter gives a string or a boolean no connect.type, but it numbers all properties.
+			if t.byName[name] = field; field != nil && field.plain == plan.TypeDynamic && property.Get("connect.index") != nil {
+				field.plain, j.converts = plainTypes[textOf(j.inner(property).Get("type"))], true
+			}
 		}
 	}
 	return t

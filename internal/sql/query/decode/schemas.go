@@ -51,8 +51,8 @@ type schema struct {
 	id       int    // 0 if it was not found by its id
 	language format.Type
 	codec    codec
-	root     plan.Type // see Opened.Type
-	index    []int     // of the message that Use has named
+	root     plan.Declaration
+	index    []int // of the message that Use has named
 
 	supplements *supplements // of Protobuf, in the style ForConditions
 
@@ -203,7 +203,7 @@ func (d *Decoder) decode(s *schema, index []int, payload []byte) (Opened, error)
 		s.declareMessage(index, types)
 	}
 	opened := decoded(json, s.language, s.id, s.typeNameAt(index))
-	opened.Type = s.root
+	opened.Declared = s.root
 	return opened, nil
 }
 

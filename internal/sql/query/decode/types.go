@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -14,19 +15,40 @@ import (
 	"github.com/millrace-io/millrace/internal/values/supplement"
 )
 
-// storages has the plain types of Connect, Avro and Protobuf that plan tells apart.
-var storages = map[string]plan.Storage{
-	"int64": plan.StoredBigint, "long": plan.StoredBigint, "sint64": plan.StoredBigint, "sfixed64": plan.StoredBigint,
-	"float": plan.StoredFloat, "double": plan.StoredFloat, "bytes": plan.StoredBytes, "fixed": plan.StoredBytes, "array": plan.StoredArray,
-	"map": plan.StoredMap,
+// plainTypes has the types of SQL for the plain types of Connect, Avro and Protobuf.
+var plainTypes = map[string]plan.TypeID{
+	"boolean": plan.TypeBool, "bool": plan.TypeBool, "string": plan.TypeString, "bytes": plan.TypeBytea, "fixed": plan.TypeBytea,
+	"int8": plan.TypeInt, "int16": plan.TypeInt, "int32": plan.TypeInt, "int": plan.TypeInt, "sint32": plan.TypeInt, "sfixed32": plan.TypeInt,
+	"int64": plan.TypeBigint, "long": plan.TypeBigint, "sint64": plan.TypeBigint, "sfixed64": plan.TypeBigint, "uint32": plan.TypeBigint,
+	"fixed32": plan.TypeBigint, "uint64": plan.TypeNumeric, "fixed64": plan.TypeNumeric,
+	"float": plan.TypeReal, "float32": plan.TypeReal, "double": plan.TypeDouble, "float64": plan.TypeDouble,
+	"array": plan.TypeArray, "map": plan.TypeMap, "struct": plan.TypeRecord, "record": plan.TypeRecord, "message": plan.TypeRecord,
 }
 
-// Meaning implements plan.Type.
-func (t *connectType) Meaning() (*logical.Type, plan.Storage) { return t.meaning(), storages[t.Type] }
+// sourceTypeParam names the type of a column in its database, if the connector's datatype.propagate.source.type asks for that.
+const sourceTypeParam = "__debezium.source.column.type"
 
-// Members implements plan.Type.
-func (t *connectType) Members() iter.Seq2[string, plan.Type] {
-	return func(yield func(string, plan.Type) bool) {
+var sourceTypes = map[string]plan.TypeID{"BPCHAR": plan.TypeChar, "CITEXT": plan.TypeCitext, "TEXT": plan.TypeText, "VARCHAR": plan.TypeText}
+
+// plainType returns the type of a value without a logical type.
+func plainType(name, sourceType string) plan.TypeID {
+	if name == "string" {
+		return cmp.Or(sourceTypes[sourceType], plan.TypeString)
+	}
+	return plainTypes[name]
+}
+
+// Meaning implements plan.Declaration.
+func (t *connectType) Meaning() (*logical.Type, plan.TypeID) {
+	if t.plain == plan.TypeString {
+		return t.meaning(), plainType("string", t.Parameters.SourceType)
+	}
+	return t.meaning(), cmp.Or(plainType(t.Type, t.Parameters.SourceType), t.plain)
+}
+
+// Members implements plan.Declaration.
+func (t *connectType) Members() iter.Seq2[string, plan.Declaration] {
+	return func(yield func(string, plan.Declaration) bool) {
 		t.index()
 		for name, field := range t.byName {
 			if field != nil && !yield(name, field) {
@@ -36,8 +58,8 @@ func (t *connectType) Members() iter.Seq2[string, plan.Type] {
 	}
 }
 
-// Element implements plan.Type.
-func (t *connectType) Element() plan.Type {
+// Element implements plan.Declaration.
+func (t *connectType) Element() plan.Declaration {
 	if t.Items == nil {
 		return nil
 	}
@@ -49,11 +71,11 @@ type avroType struct{ avroformat.Type }
 
 func (t avroType) branches() []avroformat.Type { return append(t.Branches(), t.Type) }
 
-// Meaning implements plan.Type. A union means nothing if it has several branches besides null, unless one is an enumeration.
-func (t avroType) Meaning() (*logical.Type, plan.Storage) {
+// Meaning implements plan.Declaration. A union means nothing if it has several branches besides null, unless one is an enumeration.
+func (t avroType) Meaning() (*logical.Type, plan.TypeID) {
 	only, count := t.Type, 0
 	if slices.ContainsFunc(t.branches(), func(b avroformat.Type) bool { return b.Kind() == "enum" || b.Meaning().Kind == logical.Enum }) {
-		return logical.DebeziumEnum, plan.StoredOther
+		return logical.DebeziumEnum, plan.TypeDynamic
 	}
 	for _, b := range t.Branches() {
 		if b.Kind() != "null" {
@@ -62,14 +84,14 @@ func (t avroType) Meaning() (*logical.Type, plan.Storage) {
 		}
 	}
 	if count > 1 {
-		return logical.Plain, plan.StoredOther
+		return logical.Plain, plan.TypeDynamic
 	}
-	return only.Meaning().Type, storages[only.Kind()]
+	return only.Meaning().Type, plainType(only.Kind(), only.Parameter(sourceTypeParam))
 }
 
-// Members implements plan.Type.
-func (t avroType) Members() iter.Seq2[string, plan.Type] {
-	return func(yield func(string, plan.Type) bool) {
+// Members implements plan.Declaration.
+func (t avroType) Members() iter.Seq2[string, plan.Declaration] {
+	return func(yield func(string, plan.Declaration) bool) {
 		for _, branch := range t.branches() {
 			for name, field := range branch.Fields() {
 				if !yield(name, avroType{field}) {
@@ -80,8 +102,8 @@ func (t avroType) Members() iter.Seq2[string, plan.Type] {
 	}
 }
 
-// Element implements plan.Type. A union has at most one array.
-func (t avroType) Element() plan.Type {
+// Element implements plan.Declaration. A union has at most one array.
+func (t avroType) Element() plan.Declaration {
 	for _, branch := range t.branches() {
 		if branch.Kind() == "array" {
 			return avroType{branch.Items()}
@@ -93,17 +115,17 @@ func (t avroType) Element() plan.Type {
 // protobufType is a message or a field of Protobuf, with what the header of ProtobufConverter says about it.
 type protobufType struct {
 	message protoreflect.MessageDescriptor // nil for a scalar
-	storage plan.Storage
+	storage plan.TypeID
 	mark    *supplement.Mark
 	isEnum  bool
 	isList  bool // the other fields are about its elements
 }
 
-// Meaning implements plan.Type.
-func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
+// Meaning implements plan.Declaration.
+func (t protobufType) Meaning() (*logical.Type, plan.TypeID) {
 	switch {
 	case t.isList:
-		return logical.Plain, plan.StoredArray
+		return logical.Plain, plan.TypeArray
 	case t.isEnum:
 		return logical.DebeziumEnum, t.storage
 	case t.mark != nil && t.mark.Type != nil:
@@ -113,6 +135,8 @@ func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
 		return logical.Interval, t.storage
 	case t.message.FullName().Parent() == "google.protobuf" && t.message.Fields().Len() == 1 && t.message.Fields().Get(0).Name() == "value":
 		return t.field(t.message.Fields().Get(0)).Meaning() // such as Int64Value
+	case t.message.FullName().Parent() == "google.protobuf" && t.message.Name() != "Timestamp": // such as Struct or Any
+		return logical.Plain, plan.TypeDynamic
 	case strings.HasSuffix(logical.VariableScaleDecimal.Name, ".data."+string(t.message.Name())):
 		return logical.VariableScaleDecimal, t.storage
 	default:
@@ -123,13 +147,13 @@ func (t protobufType) Meaning() (*logical.Type, plan.Storage) {
 
 func (t protobufType) field(f protoreflect.FieldDescriptor) protobufType {
 	if f.IsMap() {
-		return protobufType{storage: plan.StoredMap}
+		return protobufType{storage: plan.TypeMap}
 	}
-	return protobufType{f.Message(), storages[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList()}
+	return protobufType{f.Message(), plainTypes[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList()}
 }
 
-// Element implements plan.Type.
-func (t protobufType) Element() plan.Type {
+// Element implements plan.Declaration.
+func (t protobufType) Element() plan.Declaration {
 	if !t.isList {
 		return nil
 	}
@@ -137,9 +161,9 @@ func (t protobufType) Element() plan.Type {
 	return t
 }
 
-// Members implements plan.Type.
-func (t protobufType) Members() iter.Seq2[string, plan.Type] {
-	return func(yield func(string, plan.Type) bool) {
+// Members implements plan.Declaration.
+func (t protobufType) Members() iter.Seq2[string, plan.Declaration] {
+	return func(yield func(string, plan.Declaration) bool) {
 		for i := 0; t.message != nil && !t.isList && i < t.message.Fields().Len(); i++ {
 			if f := t.message.Fields().Get(i); !yield(string(f.Name()), t.field(f)) {
 				return
@@ -151,7 +175,7 @@ func (t protobufType) Members() iter.Seq2[string, plan.Type] {
 // declareMessage makes root the type of a record of Protobuf. It allocates only if that differs from the type of the record before.
 func (s *schema) declareMessage(index []int, types *supplement.Mark) {
 	if message, err := s.file.At(index); err == nil {
-		if t := (protobufType{message: message.Descriptor, mark: types}); s.root != plan.Type(t) {
+		if t := (protobufType{message: message.Descriptor, storage: plan.TypeRecord, mark: types}); s.root != plan.Declaration(t) {
 			s.root = t
 		}
 	}
@@ -160,8 +184,8 @@ func (s *schema) declareMessage(index []int, types *supplement.Mark) {
 // schemaType is a schema of Connect in memory.
 type schemaType struct{ schema *connect.Schema }
 
-// TypeOf returns what a schema says about the JSON of AppendDatum. It returns nil for nil.
-func TypeOf(s *connect.Schema) plan.Type {
+// DeclarationOf returns what a schema says about the JSON of AppendDatum. It returns nil for nil.
+func DeclarationOf(s *connect.Schema) plan.Declaration {
 	if s == nil {
 		return nil
 	}
@@ -171,28 +195,25 @@ func TypeOf(s *connect.Schema) plan.Type {
 // enumParams are the parameters with which converters mark an enumeration of Avro or Protobuf.
 var enumParams = []string{"io.confluent.connect.avro.Enum", "io.confluent.connect.protobuf.Enum", "org.apache.kafka.connect.data.Enum"}
 
-var connectStorages = map[connect.Type]plan.Storage{connect.TypeInt64: plan.StoredBigint, connect.TypeFloat32: plan.StoredFloat,
-	connect.TypeFloat64: plan.StoredFloat, connect.TypeBytes: plan.StoredBytes, connect.TypeArray: plan.StoredArray}
-
-// Meaning implements plan.Type.
-func (t schemaType) Meaning() (*logical.Type, plan.Storage) {
+// Meaning implements plan.Declaration.
+func (t schemaType) Meaning() (*logical.Type, plan.TypeID) {
 	if slices.ContainsFunc(enumParams, func(key string) bool { return t.schema.Param(key) != "" }) {
-		return logical.DebeziumEnum, plan.StoredOther
+		return logical.DebeziumEnum, plan.TypeDynamic
 	}
-	return logical.Of(t.schema), connectStorages[t.schema.Type()]
+	return logical.Of(t.schema), plainType(strings.ToLower(t.schema.Type().String()), t.schema.Param(sourceTypeParam))
 }
 
-// Element implements plan.Type.
-func (t schemaType) Element() plan.Type {
+// Element implements plan.Declaration.
+func (t schemaType) Element() plan.Declaration {
 	if t.schema.Type() != connect.TypeArray {
 		return nil
 	}
-	return TypeOf(t.schema.Values())
+	return DeclarationOf(t.schema.Values())
 }
 
-// Members implements plan.Type.
-func (t schemaType) Members() iter.Seq2[string, plan.Type] {
-	return func(yield func(string, plan.Type) bool) {
+// Members implements plan.Declaration.
+func (t schemaType) Members() iter.Seq2[string, plan.Declaration] {
+	return func(yield func(string, plan.Declaration) bool) {
 		for _, f := range t.schema.Fields() {
 			if !yield(f.Name, schemaType{f.Schema}) {
 				return

@@ -1,0 +1,99 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// maxFields is the number of fields that a star can stand for.
+const maxFields = 1000
+
+// Shape is what some records of a topic look like.
+type Shape struct {
+	fields  []string // in the order in which they came first
+	keys    bool     // some records have a key
+	others  bool     // some values are no objects
+	values  bool     // some records have a value, even if it cannot be decoded
+	payload bool     // some values have the name payload; see Datum.Payload
+
+	key, value schemas
+}
+
+// schemas has the declarations of the keys or of the values of some records.
+type schemas struct {
+	all  []Declaration        // with a nil if some have none
+	last map[int32]declaredAt // by partition
+}
+
+type declaredAt struct {
+	Declaration
+	timestamp int64
+}
+
+func (s *schemas) add(r *Record, d Datum) {
+	if d.Bytes == nil && d.Declared == nil || d.Err != nil {
+		return
+	}
+	if !slices.Contains(s.all, d.Declared) {
+		s.all = append(s.all, d.Declared)
+	}
+	if s.last == nil {
+		s.last = make(map[int32]declaredAt)
+	}
+	s.last[r.Partition] = declaredAt{d.Declared, r.Timestamp}
+}
+
+// typeOf returns the type of the keys or of the values. The rows of a captured table have that of the newest one, as a column of a database
+// has one type. Another topic may have records of several schemas side by side.
+func (s *schemas) typeOf(captured bool) Type {
+	if len(s.all) == 0 {
+		return Type{}
+	}
+	newest := s.last[slices.MaxFunc(slices.Sorted(maps.Keys(s.last)), func(p, q int32) int {
+		return cmp.Compare(s.last[p].timestamp, s.last[q].timestamp)
+	})].Declaration
+	if captured {
+		return TypeOf(newest)
+	}
+	others := slices.DeleteFunc(slices.Clone(s.all), func(d Declaration) bool { return d == newest })
+	return TypeOf(append([]Declaration{newest}, others...)...)
+}
+
+// HasValues reports whether the records were more than tombstones.
+func (s *Shape) HasValues() bool { return s.values }
+
+// MissedSchema reports whether a value has a schema although the plan has seen none, so that its columns lack their types. The topic was
+// then empty a moment ago, or the registry unavailable.
+func (s *Source) MissedSchema(value Datum) bool {
+	return value.Declared != nil && s.shape != nil && len(s.shape.value.all) == 0
+}
+
+// Add looks at one more record.
+func (s *Shape) Add(r *Record) {
+	s.keys = s.keys || r.Key.Bytes != nil
+	s.values = s.values || r.Value.Bytes != nil || r.Value.Declared != nil
+	s.key.add(r, r.Key)
+	s.value.add(r, r.Value)
+	s.payload = s.payload || r.Value.Payload
+	v := r.Value.value()
+	if v.Kind != JSON || v.s[0] != '{' {
+		s.others = s.others || v.Kind != Null
+		return
+	}
+	skipObject(v.s, 0, 0, func(member string, _, _ int) {
+		if len(s.fields) <= maxFields && !slices.Contains(s.fields, member) {
+			s.fields = append(s.fields, strings.Clone(member))
+		}
+	})
+}
+
+// isDeclared reports whether a schema lists the fields of a source.
+func (s *Shape) isDeclared(of *Source) bool { return s.value.typeOf(of.Captured).ID == TypeRecord }
+
+func (s *Shape) has(of *Source, n name) bool {
+	_, declared := s.value.typeOf(of.Captured).member(n)
+	return declared || s.payload && n.isPayload() ||
+		slices.ContainsFunc(s.fields, func(field string) bool { return n.fits(field) != fitsNot })
+}
