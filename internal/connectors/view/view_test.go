@@ -110,8 +110,6 @@ func TestInvalidViewsAreRefused(t *testing.T) {
 	s.put(s.spec("a", "select id from table(b)", "id int"))
 	s.put(s.spec("b", "select id from table(v)", "id int"))
 	for _, c := range []struct{ setting, value, says string }{
-		{"query", "select id from t", "write stream(t) for all"},
-		{"query", "select id from table(t) where id in (select x.id from (select u.id from u) x)", "write stream(u) for all"},
 		{"query", "explain select id from table(t)", "must be a select"},
 		{"query", "select id from table(v)", "the view's own topic"},
 		{"query", "select id from table(a)", "v reads a, which reads b, which reads v"},

@@ -29,6 +29,12 @@ func (r *resolver) addSource(side int, t syntax.Table) {
 		s.alias = cmp.Or(t.Alias, "subquery")
 		s.Topic, s.Inner = s.alias, r.resolve(t.Select)
 		s.types = s.Inner.Types()
+		if names := t.Select.Names; len(names) > len(s.types) {
+			r.fail(&syntax.Expr{At: t.At}, "%s has %d columns, and %d names for them", s.alias, len(s.types), len(names))
+		} else if names != nil {
+			copy(s.Inner.headings, names)
+			s.Inner.Columns = unique(s.Inner.headings)
+		}
 	}
 	if partOf(name{text: s.alias}) != partField { // a topic called key or value
 		if s.alias += "_"; t.Alias != "" {

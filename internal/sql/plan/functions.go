@@ -119,6 +119,7 @@ func (s scope) function(e *syntax.Expr, name string, args []node) node {
 	f := functions()[name]
 	switch name {
 	case "now":
+		s.refuseHiddenField(e)
 		return constant(instant(s.now.UnixMilli() * 1000))
 	case "coalesce":
 		return s.coalesce(e, args)
@@ -156,6 +157,16 @@ func (s scope) function(e *syntax.Expr, name string, args []node) node {
 		f.body = s.watching(e, sawSmallEpoch, func(v []Value) bool { return smallEpoch(&v[0]) }, f.body)
 	}
 	return s.apply(e, args, !f.nulls, conformed(f.body, t.ID)).as(t)
+}
+
+// refuseHiddenField takes a call of now(), which may be written as a bare word such as localtime.
+func (r *resolver) refuseHiddenField(e *syntax.Expr) {
+	word := name{text: r.textOf(e)}
+	for _, s := range r.Sources {
+		if s.Inner == nil && !strings.Contains(word.text, "(") && r.shape(s).has(s, word) {
+			r.fail(e, `%s is a function, and also a field of %s; write the field as value.%[1]s, or the function as now()`, word.text, s.Topic)
+		}
+	}
 }
 
 func (s scope) coalesce(e *syntax.Expr, args []node) node {

@@ -79,6 +79,8 @@ func conjuncts(e *syntax.Expr) (all []*syntax.Expr) {
 	switch {
 	case e == nil:
 		return nil
+	case e.Kind == syntax.Operator && e.Text == "or":
+		return append(sharedEquations(e.Args), e)
 	case e.Kind != syntax.Operator || e.Text != "and":
 		return []*syntax.Expr{e}
 	}
@@ -86,6 +88,28 @@ func conjuncts(e *syntax.Expr) (all []*syntax.Expr) {
 		all = append(all, conjuncts(a)...)
 	}
 	return all
+}
+
+// sharedEquations returns the equations of two columns that each of some alternatives has. They follow from their OR, and can be the keys
+// of a join. Other conditions are left alone, because an earlier one may guard them.
+func sharedEquations(alternatives []*syntax.Expr) (shared []*syntax.Expr) {
+	isColumn := func(e *syntax.Expr) bool {
+		return e.Kind == syntax.Name || e.Kind == syntax.Member && e.Args[0].Kind == syntax.Name
+	}
+	for i, alternative := range alternatives {
+		equations := make(map[string]bool)
+		for _, e := range conjuncts(alternative) {
+			if e.Kind == syntax.Operator && e.Text == "=" && isColumn(e.Args[0]) && isColumn(e.Args[1]) {
+				if equations[e.String()] = true; i == 0 {
+					shared = append(shared, e)
+				}
+			}
+		}
+		if shared = slices.DeleteFunc(shared, func(e *syntax.Expr) bool { return !equations[e.String()] }); len(shared) == 0 {
+			return nil
+		}
+	}
+	return shared
 }
 
 // filters compiles unnest and where.

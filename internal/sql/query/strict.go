@@ -18,8 +18,8 @@ type Outline struct {
 	Clock   bool     // the answer depends on the time
 }
 
-// Check returns the outline of a statement that a strict query accepts: a select that declares how it reads each topic. It asks no cluster,
-// so Prepare may still refuse the statement for the names and the types in the schemas.
+// Check returns the outline of a statement that a strict query accepts. It asks no cluster, so
+// Prepare may still refuse the statement for the names and the types in the schemas.
 func Check(statement string) (Outline, error) {
 	s, err := syntax.Parse(statement)
 	if err != nil {
@@ -32,9 +32,7 @@ func check(s *syntax.Select) (o Outline, _ error) {
 	if s.Explain || s.Describe {
 		return o, failure(errors.New("the statement must be a select"))
 	}
-	if err := o.add(s); err != nil {
-		return o, err
-	}
+	o.add(s)
 	slices.Sort(o.Topics)
 	o.Topics = slices.Compact(o.Topics)
 	p, err := plan.ResolveStrict(s, nil, time.Now())
@@ -49,16 +47,12 @@ func check(s *syntax.Select) (o Outline, _ error) {
 }
 
 // add adds a select and all selects within it.
-func (o *Outline) add(s *syntax.Select) error {
+func (o *Outline) add(s *syntax.Select) {
 	inner := slices.Concat(s.Union, s.Subqueries())
 	for _, t := range s.From {
-		switch {
-		case t.Select != nil:
+		if t.Select != nil {
 			inner = append(inner, t.Select)
-		case !t.Latest && !t.Stream:
-			return syntax.Errorf(s.Source, t.At, "write stream(%s) for all its records, table(%[1]s) for the last record of each key, "+
-				"or captured(%[1]s) for the rows of a table under change data capture", t.Topic)
-		default:
+		} else {
 			o.Topics = append(o.Topics, t.Topic)
 		}
 	}
@@ -69,11 +63,8 @@ func (o *Outline) add(s *syntax.Select) error {
 		})
 	}
 	for _, s := range inner {
-		if err := o.add(s); err != nil {
-			return err
-		}
+		o.add(s)
 	}
-	return nil
 }
 
 // Source says how a query has read a topic.

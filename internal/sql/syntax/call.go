@@ -13,6 +13,9 @@ func (p *parser) call(name token) *Expr {
 		return e
 	}
 	function, distinct := strings.ToLower(name.text), p.accept("distinct")
+	if !distinct {
+		p.acceptAll()
+	}
 	var args []*Expr
 	switch at := p.token.at; {
 	case p.token.word == ")":

@@ -288,6 +288,10 @@ func (p *parser) primary() *Expr {
 	return p.named(t)
 }
 
+// clockWords has the types of the functions that PostgreSQL writes without parentheses.
+var clockWords = map[string]string{"current_timestamp": "timestamptz", "current_date": "date", "current_time": "time", "localtime": "time",
+	"localtimestamp": "timestamp"}
+
 // named reads what begins with a name, which is read already.
 func (p *parser) named(t token) *Expr {
 	switch t.word {
@@ -295,8 +299,8 @@ func (p *parser) named(t token) *Expr {
 		return p.node(Constant, t.word, t.at)
 	case "current_timestamp":
 		return p.node(Call, "now", t.at)
-	case "current_date":
-		return p.node(Cast, "date", t.at, p.node(Call, "now", t.at))
+	case "current_date", "current_time", "localtime", "localtimestamp":
+		return p.node(Cast, clockWords[t.word], t.at, p.node(Call, "now", t.at))
 	case "interval", "date", "time", "timestamp", "timestamptz":
 		with := p.token.word == "with"
 		if t.word == "timestamp" && (with || p.token.word == "without") && p.peek().word == "time" {

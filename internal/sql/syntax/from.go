@@ -20,10 +20,32 @@ func (p *parser) names() {
 		p.fail(p.token.at, "with recursive is not supported")
 	}
 	for more := true; more; more = p.accept(",") {
-		name := p.name()
+		name, columns := p.name(), p.columnNames()
 		p.expect("as")
-		p.with = append(p.with, Table{Alias: name.Text, Select: p.subquery()})
+		p.with = append(p.with, Table{Alias: name.Text, Select: renamed(p.subquery(), columns)})
 	}
+}
+
+// columnNames reads a list of names in parentheses, if one follows.
+func (p *parser) columnNames() (names []string) {
+	if !p.accept("(") {
+		return nil
+	}
+	for more := true; more; more = p.accept(",") {
+		names = append(names, p.name().Text)
+	}
+	p.expect(")")
+	return names
+}
+
+// renamed returns a select whose first columns have some names. It leaves the select as it is, because a name of with may stand for it.
+func renamed(s *Select, names []string) *Select {
+	if names == nil {
+		return s
+	}
+	copied := *s
+	copied.Names = append(names, s.Names[min(len(names), len(s.Names)):]...)
+	return &copied
 }
 
 // name reads a name that is not optional.
@@ -38,9 +60,18 @@ func (p *parser) name() *Expr {
 }
 
 func (p *parser) from(s *Select) {
-	if p.unnests() {
+	switch {
+	case p.unnests():
 		s.Unnests = append(s.Unnests, p.unnest(Cross))
-	} else {
+	case p.beginsJoin(): // joins apply from left to right, so these parentheses change nothing
+		if p.nesting++; p.nesting > maxDepth {
+			p.fail(p.token.at, "the join is nested more than %d deep", maxDepth)
+		}
+		p.expect("(")
+		p.from(s)
+		p.expect(")")
+		p.nesting--
+	default:
 		p.table(s)
 	}
 	for listed := false; ; {
@@ -79,6 +110,17 @@ func (p *parser) from(s *Select) {
 			p.join(s, kind)
 		}
 	}
+}
+
+// beginsJoin reports whether a join in parentheses follows, and not a select.
+func (p *parser) beginsJoin() bool {
+	t := p.token
+	for range maxDepth + 1 {
+		if t.word == "(" {
+			t = p.scan(t.end)
+		}
+	}
+	return t != p.token && t.word != "(" && !p.beginsSelect(t)
 }
 
 func (p *parser) join(s *Select, kind Join) {
@@ -144,13 +186,12 @@ func (p *parser) table(s *Select) {
 		form := p.next().word
 		p.expect("(")
 		t.Topic, t.Latest, t.Captured = p.topic(), form != "stream", form == "captured"
-		t.Stream = form == "stream"
 		if slices.ContainsFunc(p.with, func(named Table) bool { return strings.EqualFold(named.Alias, t.Topic) }) {
 			p.fail(t.At, "%s(…) takes a topic, and %s is a name of with; give that select another name", form, t.Topic)
 		}
 		p.expect(")")
 	case p.token.kind == tokenWord && p.peek().word == "(":
-		p.fail(t.At, "%s(…) is not supported in from, which takes topics, selects and unnest; for fixed rows, join selects with union all", p.token.word)
+		p.fail(t.At, "%s(…) is not supported in from, which takes topics, selects and unnest; for fixed rows, write (values (1), (2)) as t(n)", p.token.word)
 	default:
 		t.Topic = p.topic()
 		for _, named := range slices.Backward(p.with) {
@@ -168,7 +209,10 @@ func (p *parser) table(s *Select) {
 	}
 	given := p.tableOptions(&t)
 	p.refuseOtherJoin()
-	t.Alias = cmp.Or(p.alias(), t.Alias)
+	alias := p.alias()
+	if t.Alias = cmp.Or(alias, t.Alias); alias != "" && t.Select != nil {
+		t.Select = renamed(t.Select, p.columnNames())
+	}
 	if !given {
 		p.tableOptions(&t)
 	}

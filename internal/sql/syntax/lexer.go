@@ -93,8 +93,7 @@ func (p *parser) skipSpace(at int) int {
 		at = len(p.source) - len(rest)
 		switch {
 		case strings.HasPrefix(rest, "--"):
-			line, _, _ := strings.Cut(rest, "\n")
-			at += len(line)
+			at = len(p.source) - len(strings.TrimLeftFunc(rest, func(c rune) bool { return c != '\n' && c != '\r' }))
 		case strings.HasPrefix(rest, "/*"):
 			comment, _, closed := strings.Cut(rest[2:], "*/")
 			if !closed {
@@ -164,6 +163,9 @@ func (p *parser) expect(words ...string) {
 
 // expected fails at the current token.
 func (p *parser) expected(what string) {
+	if p.token.word == "create" && p.peek().word == "materialized" {
+		p.fail(p.token.at, `a statement creates nothing; millrace view create NAME --key COLUMN "select …" creates a materialized view`)
+	}
 	if reason := refusal(p.token.word); reason != "" {
 		p.fail(p.token.at, "%s", reason)
 	}
@@ -221,7 +223,7 @@ func Identifier(name string) string {
 	first, _ := utf8.DecodeRuneInString(name)
 	switch word := strings.ToLower(name); {
 	case first != '_' && !unicode.IsLetter(first), strings.TrimLeftFunc(name, inWord) != "", reserved(word):
-	case word == "true", word == "false", word == "null", word == "current_date", word == "current_timestamp":
+	case word == "true", word == "false", word == "null", clockWords[word] != "":
 	default:
 		return name
 	}

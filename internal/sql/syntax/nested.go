@@ -69,10 +69,15 @@ func (p *parser) nested() *Select {
 	return s
 }
 
+// beginsSelect reports whether a token is the first word of a select. A field may be called values.
+func (p *parser) beginsSelect(t token) bool {
+	return t.word == "select" || t.word == "with" || t.word == "values" && p.scan(t.end).word == "("
+}
+
 // selectOrList reads a select or expressions behind an opening parenthesis, and the closing one.
 func (p *parser) selectOrList() (s *Select, list []*Expr) {
 	at := p.token.at
-	if p.token.word == "select" || p.token.word == "with" {
+	if p.beginsSelect(p.token) {
 		s = p.nested()
 	} else {
 		var before cost

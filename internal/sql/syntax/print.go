@@ -88,6 +88,12 @@ func (b *printer) table(t Table) {
 	}
 	b.clause(options != nil, " with (%s)", strings.Join(options, ", "))
 	b.clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
+	if t.Select != nil && t.Select.Names != nil {
+		for i, name := range t.Select.Names {
+			b.WriteString([...]string{"(", ", "}[min(i, 1)] + quote(name, `"`))
+		}
+		b.WriteString(")")
+	}
 }
 
 func (b *printer) orderBy(order []Order, sub func(*Expr) string) {

@@ -125,10 +125,12 @@ func (p *parser) plain(rest func(*Select)) *Select {
 	s := &Select{Source: p.source, Limit: -1}
 	p.within(s, func() {
 		if p.token.word == "values" {
-			p.fail(p.token.at, "values is not supported; for fixed rows, join selects with union all")
+			p.values(s)
+			rest(s)
+			return
 		}
 		p.expect("select")
-		s.Distinct = p.accept("distinct")
+		s.Distinct = !p.acceptAll() && p.accept("distinct")
 		if s.Distinct && p.accept("on") {
 			p.expect("(")
 			s.Distinct, s.DistinctOn = false, p.exprs()
@@ -154,6 +156,20 @@ func (p *parser) plain(rest func(*Select)) *Select {
 		rest(s)
 	})
 	return s
+}
+
+// acceptAll passes the word all, which is the opposite of distinct, if an expression follows. Otherwise it is the name of a field.
+func (p *parser) acceptAll() bool {
+	if p.token.word != "all" {
+		return false
+	}
+	switch next := p.peek(); {
+	case next.kind == tokenEnd, next.kind == tokenSymbol && !strings.Contains("(+-*", next.word):
+		return false
+	case reserved(next.word) && next.word != "case" && next.word != "not":
+		return false
+	}
+	return p.accept("all")
 }
 
 // ending reads order by and the limits.

@@ -34,6 +34,9 @@ type Select struct {
 	Limit   int64 // -1: none
 	Offset  int64
 
+	// Names are the names that a table or a name of WITH gives to the first columns, as in (select 1, 2) as t(a, b).
+	Names []string
+
 	cost   cost
 	length int // of its text
 }
@@ -93,7 +96,6 @@ type Table struct {
 	Select *Select // set instead of Topic; the parser replaces each name defined by WITH with its select
 	Alias  string
 	Latest bool // table(topic) or captured(topic): the last record of each key
-	Stream bool // stream(topic), which reads the same as the name alone
 	// Captured is captured(topic): the records are change events, and each stands for the row that it leaves.
 	Captured bool
 	// PartialHistory is with (history = 'partial'): the user accepts that the first records of the topic were deleted.

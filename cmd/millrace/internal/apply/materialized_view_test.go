@@ -93,7 +93,7 @@ func TestAnInvalidViewIsRefusedWithItsField(t *testing.T) {
 	const valid = `{apiVersion: millrace.io/v1, kind: MaterializedView, metadata: {name: v},
 		spec: {every: 1m, key: [id], columns: {id: int}, query: select id from table(t)}}`
 	for _, c := range [][3]string{
-		{"table(t)", "t", "spec.query is refused: the query: line 1, column 16: write stream(t)"},
+		{"table(t)", "tabel(t)", "spec.query is refused: the query: line 1, column 16: tabel(…) is not supported"},
 		{"[id]", "[n]", "spec.key is refused"},
 		{"id: int", "id: numeric(18,2)", "put it in quotes"},
 		{"id: int", "id: serial", "spec.columns is refused: the column id: there is no type"},

@@ -209,7 +209,7 @@ var operations = []operation{
 	{"cluster recopy log 0 --node 1", "", "", "", refusal("cannot re-replicate"), ""},
 	{"cluster balance --execute --without 1", "", "", "", refusal(""), ""},
 	{"streams reset none --execute", "", "", "", refusal("no application"), ""},
-	{`view create v --key n select(1)"n"from"log"`, "", "", "", refusal("write stream(log)"), ""},
+	{`view create v --key n select(1)"m"from"log"`, "", "", "", refusal("has no column n"), ""},
 	{"view delete none", "", "", "", refusal("no view none"), ""},
 	{"txn abort log/0 0", "", "", "", refusal("no transaction"), ""},
 	{"cluster balance --mode off", "", "", "", success(""), "balance=off"},
