@@ -71,6 +71,7 @@ func TestAnswersAreThoseOfPostgres(t *testing.T) {
 			j.compare(t, g.statement(2), "orders", false)
 		}
 	})
+	t.Run("Typed", func(t *testing.T) { compareTyped(t, j) })
 	t.Run("Mixed", func(t *testing.T) { compareMixed(t, j) })
 	t.Run("Command", func(t *testing.T) {
 		for _, topic := range []string{"orders", "orders_avro", "orders_proto"} {
@@ -95,7 +96,9 @@ var (
 	forPostgres = strings.NewReplacer("table(prices)", "latest_prices", "any(tags)", "any(array(select jsonb_array_elements_text(tags)))",
 		"all(tags)", "all(array(select jsonb_array_elements_text(tags)))")
 	// inexact finds what PostgreSQL computes with other numbers of digits, or with floats.
-	inexact = regexp.MustCompile(`/|\^|avg|stddev|variance|percentile_cont|ratio|sqrt|float|corr`)
+	inexact = regexp.MustCompile(`/|\^|avg|stddev|variance|percentile_cont|ratio|sqrt|float|corr|sum\(.*amount.*orders_proto`)
+	// lacksFloatFunction finds the error of what PostgreSQL has for a numeric, but not for a float, such as round(amount, 1).
+	lacksFloatFunction = regexp.MustCompile(`double precision.*SQLSTATE 42883`)
 	// innermost finds parentheses that have no others in them.
 	innermost = regexp.MustCompile(`\([^()]*\)`)
 )
@@ -103,10 +106,12 @@ var (
 // compare runs a statement on both sides, with another topic for orders.
 func (j judge) compare(t *testing.T, statement, topic string, wrong bool) {
 	t.Helper()
-	theirs, errTheirs := j.db.PgConn().Exec(t.Context(), forPostgres.Replace(statement)).ReadAll()
 	statement = ordersName.ReplaceAllString(statement, topic)
+	theirs, errTheirs := j.db.PgConn().Exec(t.Context(), forPostgres.Replace(statement)).ReadAll()
 	ours, refused, err := j.ask(t, statement)
 	switch {
+	case !wrong && err == nil && topic == "orders_proto" && lacksFloatFunction.MatchString(fmt.Sprint(errTheirs)):
+		return
 	case wrong && errTheirs != nil && refused:
 		return
 	case wrong || err != nil || errTheirs != nil:

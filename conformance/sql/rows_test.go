@@ -18,10 +18,15 @@ import (
 )
 
 // tables makes a table of each topic from the JSON that PostgreSQL has read itself. latest_prices has the rows of table(prices).
+// The orders in Avro and in Protobuf have the types of their schemas.
 const tables = `
 create table orders as select key, value, rowtime, rowpartition, rowoffset, o.* from records left join jsonb_to_record(value) as o(id numeric,
 	customer numeric, region text, amount numeric, qty numeric, paid boolean, note text, created timestamptz, ratio float8, big numeric,
 	address jsonb, tags jsonb) on true where topic = 'orders';
+create table orders_avro as select * from orders;
+alter table orders_avro alter id type bigint, alter customer type int, alter qty type int;
+create table orders_proto as select * from orders_avro;
+alter table orders_proto alter customer type bigint, alter amount type float8;
 create table customers as select key, c.* from records, jsonb_to_record(value) as c(id numeric, name text, region text, vip boolean, credit numeric)
 	where topic = 'customers';
 create table prices as select key, value, rowtime, rowpartition, rowoffset, (value->>'price')::numeric as price, value->>'currency' as currency
