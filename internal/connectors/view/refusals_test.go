@@ -104,6 +104,18 @@ func TestAStreamIsJudgedByWhatTheLastRefreshSaw(t *testing.T) {
 	s.awaitRows(rows, "[[2] [3]]")
 }
 
+func TestALateRecordHidesNoDeletion(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("t", 1, "retention.ms", "86400000")
+	s.change("t", "1", "2")
+	s.produce(&kgo.Record{Topic: "t", Value: []byte("{}"), Timestamp: time.Now().Add(-3 * time.Hour)})
+	s.change("t", "3")
+	s.put(s.spec("v", "select rowoffset as id from stream(t) where rowtime > now() - interval '1 hour'", "id bigint"))
+	s.awaitRows("select id from table(v) order by 1", "[[0] [1] [3]]")
+	s.awaitRefreshes("v", 2)
+	s.refuses("v", "that may lie within the query's bound", func() { s.trim("t", 2) })
+}
+
 func TestAnEmptyTopicIsTheViewsOnlyIfItCreatedOrAdoptsIt(t *testing.T) {
 	s := newStage(t, nil)
 	early := s.spec("early", "select rowoffset as id from stream(t)", "id bigint")

@@ -1,13 +1,11 @@
 package view
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -50,44 +48,10 @@ func Extents(ctx context.Context, client *kgo.Client, names ...string) (map[stri
 	return all, nil
 }
 
-// cleanup is what a topic's settings say about the removal of records.
-type cleanup struct {
-	compacts, deletes bool
-	// The settings of these names, in milliseconds or bytes; -1 is no limit.
-	retentionMs, retentionBytes, minCompactionLagMs, deleteRetentionMs int64
-}
-
-func cleanupOf(ctx context.Context, client *kgo.Client, topic string) (c cleanup, _ error) {
-	described, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
-	one, errMissing := described.On(topic, nil)
-	if err := cmp.Or(err, errMissing, one.Err); err != nil {
-		return c, fmt.Errorf("reading the settings of the topic %s, which takes the permission DescribeConfigs: %w", topic, err)
-	}
-	numbers := map[string]*int64{"retention.ms": &c.retentionMs, "retention.bytes": &c.retentionBytes,
-		"min.compaction.lag.ms": &c.minCompactionLagMs, "delete.retention.ms": &c.deleteRetentionMs}
-	for _, setting := range one.Configs {
-		value := setting.MaybeValue()
-		if setting.Key == "cleanup.policy" {
-			c.compacts, c.deletes = strings.Contains(value, "compact"), strings.Contains(value, "delete")
-		} else if number := numbers[setting.Key]; number != nil {
-			*number, _ = strconv.ParseInt(value, 10, 64) // 0 is the value that promises least
-		}
-	}
-	return c, nil
-}
-
-// expires reports whether retention will delete the first records.
-func (c cleanup) expires() bool { return c.deletes && (c.retentionMs >= 0 || c.retentionBytes >= 0) }
-
-// retains reports whether the present retention keeps a record of this age. It may have been shorter, and DeleteRecords ignores it.
-func (c cleanup) retains(age time.Duration) bool {
-	return c.deletes && c.retentionBytes < 0 && c.retentionMs > age.Milliseconds()
-}
-
 // checkSources returns an error if the query's result may lack rows although the query has read all records that it could find.
 func (c *comparison) checkSources(ctx context.Context) error {
 	for _, s := range c.sources {
-		rules, err := cleanupOf(ctx, c.cfg.Client, s.Topic)
+		rules, err := query.CleanupOf(ctx, c.cfg.Client, s.Topic)
 		if err != nil {
 			return err
 		}
@@ -111,21 +75,21 @@ func (c *comparison) checkSources(ctx context.Context) error {
 }
 
 // checkSource also returns a note if the view will stop when retention begins to delete.
-func (c *comparison) checkSource(s query.Source, rules cleanup) (note string, _ error) {
-	timeout, retained := c.Timeout, !s.Since.IsZero() && rules.retains(time.Since(s.Since))
+func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note string, _ error) {
+	timeout, retained := c.Timeout, !s.Since.IsZero() && rules.Retains(time.Since(s.Since))
 	lacks := !s.Latest && len(s.Truncated) > 0
-	if lacks && c.last.hasRead(s.Topic) {
-		lacks = !c.last.spares(s)
+	if c.last.hasRead(s.Topic) {
+		lacks = lacks && !c.last.spares(s) || c.last.hasLost(s)
 	} else if retained { // a view begins with the records that are left
 		lacks = false
 	}
 	switch {
-	case s.Latest && rules.compacts && min(rules.minCompactionLagMs, rules.deleteRetentionMs) <= timeout.Milliseconds():
+	case s.Latest && rules.Compacts && min(rules.MinCompactionLagMs, rules.DeleteRetentionMs) <= timeout.Milliseconds():
 		// The cleaner could remove a row whose replacement lies beyond the end of the scan, or a tombstone that the scan has not reached.
 		return "", fmt.Errorf("compaction could remove rows of %s during a refresh; raise its min.compaction.lag.ms and "+
 			"delete.retention.ms above refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config min.compaction.lag.ms=%[3]d`",
 			s.Topic, timeout.Milliseconds(), compactionLag(timeout).Milliseconds())
-	case !s.Latest && rules.compacts:
+	case !s.Latest && rules.Compacts:
 		return "", fmt.Errorf("%s is compacted, so stream(%[1]s) loses records; read it as table(%[1]s)", s.Topic)
 	case lacks && retained:
 		return "", fmt.Errorf("records of %s that may lie within the query's bound on rowtime were deleted, so stream(%[1]s) may lack rows. "+
@@ -133,7 +97,7 @@ func (c *comparison) checkSource(s query.Source, rules cleanup) (note string, _ 
 	case lacks:
 		return "", fmt.Errorf("the first records of %s were deleted, so stream(%[1]s) may lack rows; limit the query to records that "+
 			"the topic retains, with a condition on rowtime or rowoffset", s.Topic)
-	case rules.expires() && !retained && !s.Partial:
+	case rules.Expires() && !retained && !s.Partial:
 		return fmt.Sprintf("Retention will delete records of %s that the view needs, and the view will then stop. "+
 			"`millrace topic alter %[1]s --config retention.ms=-1 --config retention.bytes=-1` keeps them.", s.Topic), nil
 	}
@@ -169,8 +133,8 @@ func (v *View) createTopic(ctx context.Context, client *kgo.Client) (id string, 
 
 // checkTopic checks that the view's topic keeps the last record of each key.
 func (v *View) checkTopic(ctx context.Context, client *kgo.Client) error {
-	rules, err := cleanupOf(ctx, client, v.Name)
-	if err == nil && (!rules.compacts || rules.deletes) {
+	rules, err := query.CleanupOf(ctx, client, v.Name)
+	if err == nil && (!rules.Compacts || rules.Deletes) {
 		return fmt.Errorf("the topic %s exists, and its cleanup.policy is not compact; give the view another name, or change that setting", v.Name)
 	}
 	return err

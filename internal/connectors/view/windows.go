@@ -2,6 +2,7 @@ package view
 
 import (
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/sql/query"
 )
@@ -33,5 +34,20 @@ func (r *Refresh) spares(s query.Source) bool {
 		return !slices.ContainsFunc(r.windows, func(w window) bool {
 			return w.Topic == s.Topic && w.SinceMs <= s.Since.UnixMilli() && w.MinOffset <= s.MinOffset && w.From[partition] >= s.From[partition]
 		})
+	})
+}
+
+// hasLost reports whether records were deleted that a refresh has seen within the bounds of a stream, and that may still lie within them.
+// A late record at the start of the log hides that from the query.
+func (r *Refresh) hasLost(s query.Source) bool {
+	return !s.Since.IsZero() && !r.At.Before(s.Since) && slices.ContainsFunc(r.windows, func(w window) bool {
+		// A bound that is narrowed by more than the time that has passed may leave those records out.
+		isSameBound := w.Topic == s.Topic && s.Since.Sub(time.UnixMilli(w.SinceMs)) <= time.Since(r.At)+time.Second
+		for partition, from := range w.From {
+			if isSameBound && s.Start[partition] > max(from, s.MinOffset) {
+				return true
+			}
+		}
+		return false
 	})
 }

@@ -106,3 +106,18 @@ func TestACompactedTopicIsComplete(t *testing.T) {
 	})
 	m.is("select count(*) from table(t)", "[[1]]", "")
 }
+
+func TestABoundThatReachesIntoDeletedRecordsIsIncomplete(t *testing.T) {
+	m := start(t)
+	m.CreateTopic("t", 1, "retention.ms", "604800000")
+	for _, days := range []time.Duration{6, 4, 2} {
+		m.produce(&kgo.Record{Topic: "t", Value: []byte("{}"), Timestamp: time.Now().Add(-days * 24 * time.Hour)})
+	}
+	const within = "select count(*) from t where rowtime > now() - interval "
+	m.is(within+"'30 days'", "[[3]]", "")
+	m.trim("t", 0, 1)
+	m.is(within+"'30 days'", "[[2]]", "the bound on rowtime may reach into them")
+	m.is(within+"'5 days'", "[[2]]", "")
+	m.is(within+"'3 days'", "[[1]]", "")
+	m.is("select count(*) from t", "[[2]]", "")
+}

@@ -39,10 +39,11 @@ type input struct {
 	keys              keyReader
 	flush             func() error
 
-	total     int64        // offsets of the topic
-	ranges    []scan.Range // that are read
-	truncated []int32      // the partitions whose log starts above 0, if what is deleted may lie within the bounds
-	layouts   *layouts     // nil unless the query is strict
+	total     int64           // offsets of the topic
+	ranges    []scan.Range    // that are read
+	truncated []int32         // the partitions whose log starts above 0, if what is deleted may lie within the bounds
+	starts    map[int32]int64 // the log start offsets of the partitions that are read
+	layouts   *layouts        // nil unless the query is strict
 	masked    record.Record
 	decoded   plan.Record
 	// language and schemaID are those of the schema of the value that decodeColumns has decoded last.
@@ -53,6 +54,7 @@ type input struct {
 
 	skipped tally    // records that cannot be decoded
 	lost    []string // batches and offsets that cannot be read, and what a table lacks
+	expired string   // why the bound on rowtime may reach into deleted records, or ""
 	notes   []string
 }
 
@@ -82,6 +84,9 @@ func (t *tally) add(at recordPosition, why error) {
 
 // problems returns sentences about the records that the answer lacks.
 func (in *input) problems() []string {
+	if in.expired != "" {
+		in.lost = append(in.lost, in.expired)
+	}
 	switch t := in.skipped; t.count {
 	case 0:
 		return in.lost
@@ -230,6 +235,9 @@ func (q *Query) locate(ctx context.Context) error {
 			return err
 		}
 		q.result.Total += in.total
+		if !q.explain {
+			in.checkBound(within, q.cfg)
+		}
 	}
 	return nil
 }
@@ -244,8 +252,10 @@ func (in *input) locate(ctx context.Context, follow bool) (err error) {
 	if err := Narrow(ctx, in.topic, in.ranges, &in.Bounds); err != nil {
 		return err
 	}
+	in.starts = make(map[int32]int64, len(whole))
 	for i := range in.ranges {
 		start := whole[i].From
+		in.starts[whole[i].Partition] = start
 		if start > in.Bounds.Offset.First && in.ranges[i].From == start {
 			in.truncated = append(in.truncated, in.ranges[i].Partition)
 		}

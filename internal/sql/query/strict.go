@@ -75,6 +75,7 @@ type Source struct {
 	Partial   bool            // with (history = 'partial')
 	Since     time.Time       // the statement needs no older record; zero if it has no such bound
 	MinOffset int64           // the statement needs no record with a lower offset
+	Start     map[int32]int64 // by partition, the log start offset
 	From      map[int32]int64 // by partition, the first offset within these bounds, or the end of the log
 	// Truncated has the partitions whose first records are deleted, and in which no record that is left lies before the bounds of the
 	// statement. The answer of a table says by itself whether it lacks rows.
@@ -83,7 +84,7 @@ type Source struct {
 
 func (in *input) source() Source {
 	s := Source{Topic: in.name, ID: in.topic.Detail.ID, Latest: in.Latest, Partial: in.partial, Truncated: in.truncated,
-		MinOffset: in.Bounds.Offset.First, From: make(map[int32]int64)}
+		MinOffset: in.Bounds.Offset.First, Start: in.starts, From: make(map[int32]int64)}
 	for _, r := range in.ranges {
 		s.From[r.Partition] = r.From
 	}
