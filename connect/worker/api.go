@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/transport"
@@ -109,7 +110,10 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	}
 	var infos plugin.Infos
 	err = recoverPanic(func() (err error) {
-		infos, err = w.plugins.Validate(view.WithWorker(ctx, view.Worker{Connectors: (&api{w}).storedProps}), expanded, rules)
+		reader := func() (*kgo.Client, error) {
+			return (&api{w}).scanClient(expanded, "connector-consumer-"+props["name"])
+		}
+		infos, err = w.plugins.Validate(view.WithWorker(ctx, view.Worker{Client: reader, Connectors: (&api{w}).storedProps}), expanded, rules)
 		return err
 	})
 	if err != nil {

@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 // Source is the connector.
@@ -20,7 +24,7 @@ var Source = connect.Source{
 
 // Worker is what a view needs of its worker.
 type Worker struct {
-	// Client opens a client with the credentials of the connector's consumer. It is set for a task.
+	// Client opens a client with the credentials of the connector's consumer.
 	Client func() (*kgo.Client, error)
 	// Connectors returns the stored configurations by name. It is set for the validation of a new or changed one.
 	Connectors func() map[string]map[string]string
@@ -51,6 +55,7 @@ func validate(_ context.Context, c connect.Config) []connect.KeyError {
 }
 
 // probe validates a view against the worker's stored views: its key must not change, and views must not form a cycle.
+// It checks a new query against its topics.
 func probe(ctx context.Context, c connect.Config) []connect.KeyError {
 	v, err := Parse(c.Map())
 	connectors := workerOf(ctx).Connectors
@@ -70,10 +75,42 @@ func probe(ctx context.Context, c connect.Config) []connect.KeyError {
 		return []connect.KeyError{{Key: keyKey.Info().Name, Err: errors.New("the key, its types and the format of a view cannot change, " +
 			"because new records would not replace the old ones; create a view with another name")}}
 	}
+	isNew := views[v.Name] == nil || views[v.Name].Query != v.Query
 	views[v.Name] = v
 	if path := pathTo(v.Name, v, views, make(map[string]bool)); path != nil {
 		return []connect.KeyError{{Key: keyQuery.Info().Name,
 			Err: fmt.Errorf("views cannot form a cycle: %s reads %s", v.Name, strings.Join(path, ", which reads "))}}
+	}
+	if !isNew {
+		return nil
+	}
+	if err := v.probeQuery(ctx, c); err != nil {
+		return []connect.KeyError{{Key: keyQuery.Info().Name, Err: fmt.Errorf("the query: %w", err)}}
+	}
+	return nil
+}
+
+// probeTime bounds the check of a query, for which a request waits.
+const probeTime = 10 * time.Second
+
+// probeQuery returns a mistake in the query. What keeps it from reading the topics is none: they may be created later, and the view then
+// says what it lacks.
+func (v *View) probeQuery(ctx context.Context, c connect.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	cfg, newClient := query.Config{Budget: scan.Budget{Time: probeTime / 2, Memory: 64 << 20}}, workerOf(ctx).Client
+	if newClient == nil || dialRegistry(c, &cfg) != nil {
+		return nil
+	}
+	var err error
+	if cfg.Client, err = newClient(); err != nil {
+		return nil
+	}
+	defer cfg.Client.Close()
+	err = query.Probe(ctx, cfg, v.Query)
+	_, isMistake := errors.AsType[*syntax.Error](err)
+	if _, isUnknown := errors.AsType[query.UnknownField](err); isMistake || isUnknown {
+		return err
 	}
 	return nil
 }

@@ -66,7 +66,8 @@ func wider(a, b string) string {
 	return b
 }
 
-// Type returns the proposed type, or "" if it depends on the values and all were null. A decimal gets room for at least 18 digits before its point.
+// Type returns the proposed type, or "" if it depends on the values and all were null.
+// A decimal gets room for at least 18 digits before its point.
 func (p *Proposal) Type() string {
 	switch p.Of {
 	case plan.TypeBool, plan.TypeBytea, plan.TypeDate, plan.TypeTimestamp, plan.TypeTimestampTZ, plan.TypeDouble:

@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
@@ -114,6 +115,32 @@ func TestALateRecordHidesNoDeletion(t *testing.T) {
 	s.awaitRows("select id from table(v) order by 1", "[[0] [1] [3]]")
 	s.awaitRefreshes("v", 2)
 	s.refuses("v", "that may lie within the query's bound", func() { s.trim("t", 2) })
+}
+
+func TestANewQueryIsCheckedAgainstItsTopics(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("empty", 1)
+	s.cluster.CreateTopic("t", 1)
+	records := []*kgo.Record{{Topic: "t", Value: []byte(`{"id":0,"rare":1}`)}}
+	for id := range 300 {
+		records = append(records, &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"id":%d,"country":"us"}`, id+1)})
+	}
+	must(0, s.cfg.Client.ProduceSync(t.Context(), records...).FirstErr())
+	for query, want := range map[string]string{
+		"select id from t where contry = 'us'":           `no record of t has a field \"contry\"`,
+		"select * from t":                                "depends on the newest records of t",
+		"select id from t where country = 'us'":          "",
+		"select id from t where rare = 1":                "",
+		"select id from t where value->>'contry' = 'us'": "",
+		"select * from empty where contry = 'us'":        "",
+		"select id from absent":                          "",
+	} {
+		props := string(must(json.Marshal(s.spec("v", query, "id bigint").Props())))
+		_, answer := s.call("PUT", "/connector-plugins/"+view.Class+"/config/validate", props)
+		if !strings.Contains(answer, want) || strings.Contains(answer, `"error_count":0`) != (want == "") {
+			t.Errorf("%s: got %.200s, want %q", query, answer, want)
+		}
+	}
 }
 
 func TestAnEmptyTopicIsTheViewsOnlyIfItCreatedOrAdoptsIt(t *testing.T) {

@@ -66,10 +66,8 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (c
 	t.cfg.LeaderTimeout = leaderTimeout
 	// The meter counts each byte twice. It gets a little more, so that the reservation refuses first, whose error has the remedy.
 	t.cfg.Budget.Memory = 17 * (min(int64(t.memory.Max()), math.MaxInt64/4) / 8)
-	if keyRegistry.Get(c) != "" {
-		if err := t.dialRegistry(c); err != nil {
-			return nil, err
-		}
+	if err := dialRegistry(c, &t.cfg); err != nil {
+		return nil, err
 	}
 	newClient := workerOf(ctx).Client
 	if newClient == nil {
@@ -82,15 +80,19 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (c
 	return t, nil
 }
 
-func (t *task) dialRegistry(c connect.Config) error {
+// dialRegistry gives a query the view's schema registry, if it has one.
+func dialRegistry(c connect.Config, cfg *query.Config) error {
+	if keyRegistry.Get(c) == "" {
+		return nil
+	}
 	props := maps.Clone(c.Map())
 	maps.DeleteFunc(props, func(key, _ string) bool { return !strings.HasPrefix(key, "schema.registry.") })
 	registry, err := serde.Dial(props)
 	if err != nil {
 		return err
 	}
-	t.cfg.Schemas, t.cfg.SchemaByGUID = registry.ParseID, registry.ParseGUID
-	t.cfg.SchemaByName = func(ctx context.Context, subject string) (format.Parsed, error) {
+	cfg.Schemas, cfg.SchemaByGUID = registry.ParseID, registry.ParseGUID
+	cfg.SchemaByName = func(ctx context.Context, subject string) (format.Parsed, error) {
 		schema, _, err := registry.Version(ctx, subject)
 		if err != nil {
 			return nil, err

@@ -25,7 +25,7 @@ func (r *resolver) shape(s *Source) *Shape {
 	return s.shape
 }
 
-// ErrNeedsSchemas is the error of a strict plan without a Sample whose names depend on the columns of a topic.
+// ErrNeedsSchemas is the error of a strict plan whose names depend on the columns of a topic that are not known yet.
 var ErrNeedsSchemas = errors.New("the names of the statement depend on the schemas of its topics")
 
 // knownShape is shape for the meaning of a name. In a strict plan that must not depend on which fields the newest records happen to have.
@@ -35,6 +35,8 @@ func (r *resolver) knownShape(s *Source, at *syntax.Expr) *Shape {
 		return shape
 	case r.sample == nil:
 		panic(failure{ErrNeedsSchemas})
+	case len(shape.value.all) == 0:
+		panic(failure{fmt.Errorf("%w, and %s has no record that shows one", ErrNeedsSchemas, s.Topic)})
 	}
 	r.fail(at, "the meaning of %.40s depends on the newest records of %s, which have no schema. Name the columns in place of *, "+
 		`qualify each column in a join or a subquery, and write ts as "ts"`, r.textOf(at), s.Topic)

@@ -97,3 +97,17 @@ func (s *Shape) has(of *Source, n name) bool {
 	return declared || s.payload && n.isPayload() ||
 		slices.ContainsFunc(s.fields, func(field string) bool { return n.fits(field) != fitsNot })
 }
+
+// UnknownFields returns the fields that the statement names, and that neither the newest records nor their schema has. It returns none if
+// those records have shown nothing.
+func (s *Source) UnknownFields() (unknown []Input) {
+	for _, c := range s.fields {
+		if c.written && len(s.shape.value.all) > 0 && !s.shape.has(s, c.name) {
+			unknown = append(unknown, Input{c.name.text, c.name.quoted})
+		}
+	}
+	return unknown
+}
+
+// Has reports whether a value has a field.
+func (d Datum) Has(field Input) bool { return d.value().member(name{field.Name, field.Quoted}) != "" }

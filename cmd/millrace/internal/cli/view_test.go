@@ -12,7 +12,7 @@ func TestViewCommands(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
 	s.cluster.CreateTopic("sales", 1)
-	s.run(`{"region":"eu","amount":1.50}`+"\n"+`{"region":"us","amount":2}`, "produce", "sales")
+	s.run(`{"region":"eu","amount":1.50}`+"\n"+`{"region":"us","amount":2,"note":null}`, "produce", "sales")
 	const create = `view create revenue --key region --every 1h --format avro ` +
 		`select(region),sum(amount)"total",max(note)"note"from/**/stream(sales)group/**/by(1)`
 	says := func(line string, code int, texts ...string) {
