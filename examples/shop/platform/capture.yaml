@@ -18,6 +18,7 @@ spec:
     database.hostname: 127.0.0.1
     database.port: "5432"
     database.user: postgres
+    datatype.propagate.source.type: .+\.bpchar,.+\.citext
     field.name.adjustment.mode: avro
     interval.handling.mode: string
     key.converter: io.confluent.connect.avro.AvroConverter
