@@ -80,3 +80,26 @@ func TestAnEpochFileThatIsOlderThanTheStartTellsNoPast(t *testing.T) {
 		mustClose(t, l)
 	}
 }
+
+// Local retention can pass the saved recovery point. Only the epoch file then has the epochs between the two, without which the
+// segments in object storage would seem to be of another branch.
+func TestACrashKeepsTheEpochsOfDeletedSegmentsAboveTheRecoveryPoint(t *testing.T) {
+	const want = "[{1 0} {3 2} {4 4} {6 6}]"
+	for recoveryPoint := range int64(9) {
+		for start := range int64(8) {
+			disk, c := vfs.NewMem(), testConfig(func(c *Config) { c.Tiered = true })
+			l := newTestLog(t, disk, c)
+			for _, epoch := range []int32{1, 1, 3, 3, 4, 4, 6, 6} {
+				must(t, l.Roll(t0))
+				mustAppend(t, l, plain(t0.UnixMilli(), "v"), epoch, t0)
+			}
+			mustFlush(t, l)
+			must(t, l.AdvanceStart(start))
+			o := testOptions(disk, c)
+			o.StartOffset, o.RecoveryPoint, o.DurableFloor = start, recoveryPoint, l.EndOffset()
+			if got := fmt.Sprint(noError(noError(Open(o, t0)).EpochHistory())); got != want {
+				t.Errorf("with the recovery point %d and the start %d, the epochs are %s, want %s", recoveryPoint, start, got, want)
+			}
+		}
+	}
+}

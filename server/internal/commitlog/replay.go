@@ -97,6 +97,9 @@ func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	if from < end {
 		h.epochs.truncateEnd(from)
 	}
+	if len(changes) > 0 { // retention may have deleted the batches from the recovery point up to the first one that was read
+		changes[0].after = from
+	}
 	for _, c := range changes {
 		if c.Epoch > h.epochs.latest() && c.Start < end {
 			h.epochs.assignInGap(file, max(c.after, from), c.Start, c.Epoch)
