@@ -74,7 +74,7 @@ func TestAFlippedBitChangesTheOutcomeOfNoOtherBatch(t *testing.T) {
 					l, err := c.load(flipped)
 					var aborted []AbortedTxn
 					if err == nil {
-						aborted, err = l.AbortedTxns(0, l.EndOffset())
+						aborted, err = l.abortedTxns(0, l.EndOffset(), true) // as for a consumer
 					}
 					if errors.Is(err, ErrDamaged) {
 						continue
