@@ -3,7 +3,6 @@ package controller
 import (
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
@@ -20,7 +19,7 @@ import (
 // themselves cannot say that. A leader commits the records of earlier epochs without writing one of its own, so the uncommitted tail of a
 // deposed leader can have a later epoch than the last committed record (figure 8 of the Raft paper).
 //
-// A mark ends once each of the broker's replicas is in the ISR of a leader, or is no longer eligible.
+// A mark ends once each of the broker's replicas is in the ISR of a running leader, or is no longer eligible.
 
 // evaluateShutdown reports whether a new incarnation of a broker is distrusted, and returns its registration with the previous broker epoch
 // that then applies. A clean restart does not end the distrust.
@@ -53,11 +52,11 @@ func appliedOffset(r *wire.BrokerHeartbeatRequest) int64 {
 	return r.CurrentMetadataOffset
 }
 
-// delaysUnfencing reports whether a marked broker stays fenced, because the controller has yet to hear or fence another broker. After a
-// power failure that broker may be dead, although it still leads. A marked replica would then lose its eligibility to it, or succeed it
-// without a witness.
+// delaysUnfencing reports whether a distrusted broker stays fenced, because the controller has yet to hear or fence another broker. After
+// a power failure that broker may be dead, although it still leads. A distrusted replica would then lose its eligibility to it. The
+// default must not delay a broker: its partitions that compare no logs would elect a worse replica meanwhile, even an unclean one.
 func (v *view) delaysUnfencing(b *metadata.Broker) bool {
-	if !b.Distrusted && !b.Crashed {
+	if !b.Distrusted {
 		return false
 	}
 	for other := range v.image.Brokers() {
@@ -73,7 +72,7 @@ func (v *view) delaysUnfencing(b *metadata.Broker) bool {
 // that have returned need no other, so they keep the ISR.
 func (v *view) emptyStoppedISR(c *partitionChange) {
 	fenced := func(id int32) bool { return v.image.Broker(id) != nil && v.image.Broker(id).Fenced }
-	waits := func(id int32) bool { return c.needsComparison(id) && (c.Leader == kafka.NoNode || fenced(id)) }
+	waits := func(id int32) bool { return c.waitsInISR(id) || c.isDistrusted(id) && fenced(id) }
 	runs := func(id int32) bool { return !waits(id) && v.sessions.valid(id, v.now, v.sessionTimeout) }
 	if !slices.ContainsFunc(c.isr, waits) || slices.ContainsFunc(c.isr, runs) {
 		return
@@ -82,7 +81,7 @@ func (v *view) emptyStoppedISR(c *partitionChange) {
 	if len(returned) > 1 && !slices.ContainsFunc(c.isr, c.isDistrusted) {
 		return
 	}
-	stopped, mayLead := c.isr, c.mayLead
+	stopped, mayLead := slices.DeleteFunc(slices.Clone(c.isr), waits), c.mayLead
 	c.isr = []int32{}
 	c.mayLead = func(id int32) bool { return !slices.Contains(stopped, id) && mayLead(id) }
 }
@@ -94,7 +93,7 @@ func (v *view) endDistrust(b *metadata.Broker) []record {
 	}
 	for tp := range v.index.partitions(b.ID) {
 		p := v.image.Partition(tp.TopicID, tp.Partition)
-		unchecked := electable(p, b.ID) && (p.Leader == kafka.NoNode || !slices.Contains(p.ISR, b.ID))
+		unchecked := electable(p, b.ID) && (!v.hasRunningLeader(p) || !slices.Contains(p.ISR, b.ID))
 		if unchecked && (b.Distrusted || v.comparesByDefault(tp.TopicID, p)) {
 			return nil
 		}

@@ -25,7 +25,7 @@ func TestTheEndOfALeadershipElectsNoStaleCopyOfAMove(t *testing.T) {
 			change.Partition = &metadata.Partition{Replicas: []int32{2, 1, 3}, ISR: []int32{3}, Leader: 3,
 				ReassignmentAndELR: &metadata.ReassignmentAndELR{Adding: []int32{2, 3}, Removing: []int32{1, 3}}}
 			change.minISR, change.elrEnabled, change.recovery, change.election = 1, elr, -1, electUnclean
-			change.mayLead = func(id int32) bool { return id == 1 }
+			change.mayLead, change.witness = func(id int32) bool { return id == 1 }, needsNoWitness
 			r, _ := change.record()
 			if leader := r.message.(*wire.PartitionChangeRecord).Leader; leader != c.leader {
 				t.Errorf("%s, ELR %t: the leader is %d, want %d", name, elr, leader, c.leader)

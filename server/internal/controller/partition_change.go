@@ -230,9 +230,7 @@ func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int3
 // isr, and unclean whether its election may lose committed records.
 func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32, fromISR, unclean bool) {
 	replicas := to.replicas
-	good := func(r int32) bool {
-		return slices.Contains(isr, r) && c.mayLead(r) && (c.Leader != kafka.NoNode || !c.needsComparison(r))
-	}
+	good := func(r int32) bool { return slices.Contains(isr, r) && c.mayLead(r) && !c.waitsInISR(r) }
 	if c.election == electPreferred && len(replicas) > 0 && good(replicas[0]) {
 		return replicas[0], true, false
 	}

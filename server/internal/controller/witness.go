@@ -40,7 +40,9 @@ func (v *view) requiredWitness(c *partitionChange, id int32) witnessRule {
 		return noWitness
 	case b.Distrusted && len(c.Replicas) > 1:
 		return eligibleWitness
-	case !b.Crashed || !v.comparesByDefault(c.topic, c.Partition):
+	case !b.Crashed || id == c.Leader || !v.comparesByDefault(c.topic, c.Partition):
+		return noWitness
+	case !b.Fenced && v.hasRunningLeader(c.Partition) && (slices.Contains(c.ISR, id) || slices.Contains(c.isr, id)):
 		return noWitness
 	}
 	cannotReport := func(peer int32) bool {
@@ -59,6 +61,13 @@ func (v *view) requiredWitness(c *partitionChange, id int32) witnessRule {
 	return anyWitness
 }
 
+// hasRunningLeader reports whether a partition has a leader from which this controller has had a heartbeat. After a power failure, the
+// metadata still names leaders that are dead, and that have checked no follower.
+func (v *view) hasRunningLeader(p *metadata.Partition) bool {
+	s := v.sessions[p.Leader]
+	return s != nil && s.hadHeartbeat
+}
+
 // comparesByDefault reports whether the crashed replicas of a partition need a witness with unclean.shutdown.trust.enable=true. With two
 // replicas, the wait would be one for a failed broker. Without ELR, a second replica is too rarely known to be complete. A topic with
 // durability=cache or with unclean elections has chosen availability.
@@ -72,6 +81,13 @@ func (v *view) comparesByDefault(topic kafka.TopicID, p *metadata.Partition) boo
 
 // needsComparison reports whether an eligible replica may be elected only after its log has been compared with others.
 func (c *partitionChange) needsComparison(id int32) bool { return c.witness(c, id) >= anyWitness }
+
+// waitsInISR is needsComparison for a member of the ISR. A distrusted one leaves the ISR of a leader when it is unfenced, so if it is
+// there again, that leader has checked it.
+func (c *partitionChange) waitsInISR(id int32) bool {
+	rule := c.witness(c, id)
+	return rule == anyWitness || rule == eligibleWitness && c.Leader == kafka.NoNode
+}
 
 // isDistrusted reports whether a replica must leave the ISR before the partition gets a leader.
 func (c *partitionChange) isDistrusted(id int32) bool { return c.witness(c, id) == eligibleWitness }
@@ -98,13 +114,13 @@ func (c *partitionChange) forgoAnyWitness() {
 	}
 }
 
-// crashedCandidate returns a running eligible replica of a leaderless partition that only the default rule has kept from leading, or
-// NoNode. A replica that returns later must not be elected past it, because it may have the only copy of records with acks=1.
+// crashedCandidate returns a running eligible replica that only the default rule keeps from leading, or NoNode. Another replica must
+// not be elected past it, because it may have the only copy of records with acks=1. When a leader ends, that holds only for its ISR.
 func (c *partitionChange) crashedCandidate(isr, elr []int32) int32 {
-	if c.Leader != kafka.NoNode {
-		return kafka.NoNode
-	}
 	for _, id := range slices.Concat(isr, elr) {
+		if c.Leader != kafka.NoNode && !slices.Contains(c.ISR, id) {
+			continue
+		}
 		if rule := c.witness(c, id); (rule == anyWitness || rule == forgoneWitness) && c.mayLead(id) {
 			return id
 		}

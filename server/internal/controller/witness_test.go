@@ -153,17 +153,9 @@ func TestAReplicaThatHasNotCrashedIsNotElectedPastAWaitingOne(t *testing.T) {
 func TestAComparisonByDefaultCostsNoReplicaItsPlaceInTheISR(t *testing.T) {
 	for want, returning := range map[string][]int32{"leader=2 isr=[1 2 3]": {1, 2, 3}, "leader=2 isr=[1 2]": {1, 2}} {
 		k := newThreeReplicas(t, "1", true)
-		k.boot()
-		k.elect()
+		k.losePower()
 		k.returnAfterCrash(returning...)
-		for end := k.now.Add(k.c.view(k.now).sessionTimeout); !k.now.After(end); {
-			k.now = k.now.Add(50 * time.Millisecond)
-			k.c.Tick(k.now)
-			k.deliver()
-			for _, id := range returning {
-				k.beat(id, false, false)
-			}
-		}
+		k.outlastSessions(returning...)
 		k.witness(1, witnessLog{EndOffset: 10})
 		k.expectLeader("with one report", kafka.NoNode)
 		k.witness(2, witnessLog{EndOffset: 11})
@@ -192,4 +184,70 @@ func TestAnEligibleWitnessThatHasJustStartedIsAwaitedForALimitedTime(t *testing.
 	k.now = k.now.Add(k.c.view(k.now).sessionTimeout)
 	k.witness(3, witnessLog{EndOffset: 10})
 	k.expectLeader("after a session timeout", 3)
+}
+
+// losePower has a new controller take over from brokers that no longer run, although the metadata says so.
+func (k restores) losePower() {
+	k.boot()
+	k.elect()
+}
+
+// outlastSessions lets the sessions of all brokers expire, except those of the running ones.
+func (k restores) outlastSessions(running ...int32) {
+	for end := k.now.Add(k.c.view(k.now).sessionTimeout); !k.now.After(end); {
+		k.now = k.now.Add(50 * time.Millisecond)
+		k.c.Tick(k.now)
+		k.deliver()
+		for _, id := range running {
+			k.beat(id, false, false)
+		}
+	}
+}
+
+// The power fails while brokers 1 and 2 are in sync. Broker 2 returns, then broker 3, and the leader 1 does not.
+func TestTheMarkOfACrashCausesNoUncleanElectionInAnotherTopic(t *testing.T) {
+	k := newThreeReplicas(t, "2", true)
+	request := createRequest("u", -1, -1)
+	request.Topics[0].Assignments = []wire.CreateTopicsRequestAssignments{{BrokerIDs: []int32{1, 2, 3}}}
+	request.Topics[0].Configs = []wire.CreateTopicsRequestConfigs{{Name: "unclean.leader.election.enable", Value: new("true")}}
+	k.must(request)
+	k.stop(3)
+	k.losePower()
+	k.returnAfterCrash(2)
+	if k.log.committed.Broker(2).Fenced {
+		t.Error("broker 2 stays fenced, also for the partitions that need no witness")
+	}
+	k.returnAfterCrash(3)
+	k.outlastSessions(2, 3)
+	if p := k.log.committed.Topic("u").Partition(0); p.Leader != 2 || k.c.UncleanElections() != 0 {
+		t.Errorf("broker %d leads, after %d unclean elections", p.Leader, k.c.UncleanElections())
+	}
+	k.expectLeader("in the topic that needs a witness", kafka.NoNode)
+}
+
+// The power fails while broker 1 leads, and broker 2 returns first. It has records with acks=1 that the eligible broker 3 lacks.
+func TestACrashedReplicaNeitherSucceedsASilentLeaderNorIsPassed(t *testing.T) {
+	for name, leaderEnds := range map[string]func(k restores){
+		"the leader is fenced": func(k restores) { k.outlastSessions(2, 3) },
+		"the leader registers": func(k restores) {
+			k.now = k.now.Add(defaultDisconnectTimeout)
+			k.returnAfterCrash(1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newThreeReplicas(t, "3", true)
+			k.stop(3)
+			k.losePower()
+			k.returnAfterCrash(2)
+			k.beat(2, false, false)
+			k.register(3, metadata.OwnLevel, k.log.committed.Broker(3).Epoch)
+			k.beat(3, false, false)
+			leaderEnds(k)
+			k.beat(2, false, false)
+			k.witness(3, witnessLog{EndOffset: 10})
+			k.expectLeader("before broker 2 has reported", kafka.NoNode)
+			k.witness(2, witnessLog{EndOffset: 20})
+			k.expectLeader("with both reports", 2)
+		})
+	}
 }
