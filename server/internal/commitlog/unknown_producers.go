@@ -1,6 +1,13 @@
 package commitlog
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
+
+// ErrProducersUnknown is wrapped, together with ErrDamaged, by the errors of operations that need the state of the producers. The rest of
+// the log still works, and Log.Damaged is true.
+var ErrProducersUnknown = errors.New("the state of producers and transactions is unknown")
 
 // unknownProducers lists the unknown ranges that the replay of the producer state has passed. Each may hold a marker, the first batch of
 // a transaction, or a batch that its producer will resend. The log is loaded, read and trimmed all the same, and takes batches without a
@@ -33,5 +40,5 @@ func (r *unknownReplay) err() error {
 	if r == nil {
 		return nil
 	}
-	return fmt.Errorf("the state of producers and transactions is unknown: %w", r.damage)
+	return fmt.Errorf("%w: %w", ErrProducersUnknown, r.damage)
 }

@@ -212,9 +212,10 @@ func (l *Log) RetentionFailed(err error) {
 	}
 }
 
-// ReportDamage logs the first error that says the log is damaged, makes it not Usable, and tells the host. It ignores other errors.
+// ReportDamage logs the first error that says the log is damaged, makes it not Usable, and tells the host. It ignores other errors,
+// and commitlog.ErrProducersUnknown: such a log can still lead until its followers are in sync, and may be the only eligible one.
 func (l *Log) ReportDamage(err error) {
-	if errors.Is(err, commitlog.ErrDamaged) && l.damage.CompareAndSwap(damageNone, damageReported) {
+	if errors.Is(err, commitlog.ErrDamaged) && !errors.Is(err, commitlog.ErrProducersUnknown) && l.damage.CompareAndSwap(damageNone, damageReported) {
 		l.dir.CountDamage()
 		// Verdict: elsewhere: A disk, an object store or a peer has lost or damaged data. The node refuses those reads, repairs, or keeps a
 		// copy.
