@@ -3,6 +3,7 @@ package letterstore
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
@@ -45,6 +46,9 @@ type Options struct {
 type Store struct {
 	o Options
 
+	// unavailableAt is when Add last failed with a retriable error, or nil if it has had another result since.
+	unavailableAt atomic.Pointer[time.Time]
+
 	// turn has a token while a query runs at this leader, up to its commit. It guards what follows.
 	turn chan struct{}
 	// index has the committed records before the offset next, as they were read in one leader epoch of one topic.
@@ -57,9 +61,23 @@ type Store struct {
 // New returns a store.
 func New(o Options) *Store { return &Store{o: o, turn: make(chan struct{}, 1)} }
 
-// Add implements sharepartition.LetterStore.
-func (s *Store) Add(ctx context.Context, group string, letters []wire.DescribeClusterRequestAddedLetters) error {
-	_, err := s.retry(ctx, &Query{GroupID: group, AddedLetters: letters}, addTimeout)
+// Add implements sharepartition.LetterStore. Once it has waited for the topic in vain, it makes only one attempt while the failures continue.
+// Without that: 1. rejected records hold all locks of their partition, 2. they are archived after addTimeout, 3. the next ones take the locks,
+// so that the partition is almost stalled for the whole outage.
+func (s *Store) Add(ctx context.Context, group string, letters []wire.DescribeClusterRequestAddedLetters) (err error) {
+	q := &Query{GroupID: group, AddedLetters: letters}
+	if at := s.unavailableAt.Load(); at != nil && time.Since(*at) < addTimeout {
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		_, err = s.send(ctx, q)
+	} else {
+		_, err = s.retry(ctx, q, addTimeout)
+	}
+	if err != nil && kafka.CodeOf(err).Retriable() {
+		s.unavailableAt.Store(new(time.Now()))
+	} else {
+		s.unavailableAt.Store(nil)
+	}
 	return err
 }
 
