@@ -46,7 +46,11 @@ func InternalQueue(ctx context.Context, client *kgo.Client, group string) (*Queu
 
 func (q *Queue) query(ctx context.Context, query letterQuery) ([]wire.DescribeClusterResponseLetters, error) {
 	query.GroupID = q.Group
-	response, err := moves.DescribeCluster(ctx, q.client, wire.DescribeClusterRequest{LetterQuery: &query})
+	request := wire.DescribeClusterRequest{LetterQuery: &query}
+	response, err := moves.DescribeCluster(ctx, q.client, request)
+	if err == nil && response.LetterList == nil { // 0.10.0 skips the query, but another broker may be upgraded
+		response = q.askEachBroker(ctx, request, response)
+	}
 	switch list := response.LetterList; {
 	case err != nil:
 	case list == nil:
@@ -57,6 +61,18 @@ func (q *Queue) query(ctx context.Context, query letterQuery) ([]wire.DescribeCl
 		return list.Letters, nil
 	}
 	return nil, fmt.Errorf("the dead letters of group %s: %w", q.Group, err)
+}
+
+// askEachBroker repeats a request at the brokers that an earlier response names. It returns the first response with a list of letters, or
+// else the earlier one.
+func (q *Queue) askEachBroker(ctx context.Context, request wire.DescribeClusterRequest,
+	earlier wire.DescribeClusterResponse) wire.DescribeClusterResponse {
+	for _, b := range earlier.Brokers {
+		if response, err := moves.DescribeCluster(ctx, q.client.Broker(int(b.BrokerID)), request); err == nil && response.LetterList != nil {
+			return response
+		}
+	}
+	return earlier
 }
 
 // internalLetters returns the selection of the group's letters. The id of a letter is its offset in partition 0.

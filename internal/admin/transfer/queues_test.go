@@ -1,11 +1,14 @@
 package transfer_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -456,6 +459,33 @@ func TestAQueueLosesNoJob(t *testing.T) {
 			if !slices.Contains(due, job) {
 				s.Errorf("%s was delivered, although it is old or aborted\nafter %v", job, history)
 			}
+		}
+	}, kafkatest.Brokers(3))
+}
+
+// earlierRelease is a connection to a broker that skips the tag of a query about letters, as 0.10.0 does.
+type earlierRelease struct{ net.Conn }
+
+func (c earlierRelease) Write(request []byte) (int, error) {
+	const letterQuery, unknown = 20300, 20399
+	return c.Conn.Write(bytes.ReplaceAll(request, binary.AppendUvarint(nil, letterQuery), binary.AppendUvarint(nil, unknown)))
+}
+
+func TestInternalLettersAreListedDuringARollingUpgrade(t *testing.T) {
+	inShop(t, 1, func(s *shop) {
+		s.begin(false)
+		s.produce(s.client, "jobs", "invalid")
+		s.expect("dead", s.dead, []string{"invalid"})
+		upgraded := s.cluster.Addrs()[2]
+		s.client = s.cluster.Client(kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := s.cluster.Dialer()(ctx, network, address)
+			if err == nil && address != upgraded {
+				conn = earlierRelease{conn}
+			}
+			return conn, err
+		}))
+		for range 6 {
+			s.expect("dead", s.dead, []string{"invalid"})
 		}
 	}, kafkatest.Brokers(3))
 }
