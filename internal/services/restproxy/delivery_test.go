@@ -2,11 +2,14 @@ package restproxy_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -112,4 +115,45 @@ func TestAbortedRecordsAreReadOnlyOnRequest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A client whose own timeout equals the poll's would give up just as the response is written, and lose its records.
+func TestAPollOfABusyTopicDoesNotLastUntilItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{reset: "earliest"}
+		l.start(t)
+		l.begin()
+		const records, timeout = 300, time.Second
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		var got, want []int
+		for value := range records {
+			want = append(want, value)
+		}
+		writer := l.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+		writing.Go(func() {
+			for _, value := range want {
+				if err := writer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: fmt.Append(nil, value)}).FirstErr(); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		for len(got) < records {
+			began := time.Now()
+			body, err := l.send("GET", fmt.Sprint(ledgerInstance, "/records?timeout=", timeout.Milliseconds()), "")
+			l.must(err)
+			if took := time.Since(began); took >= timeout {
+				t.Fatalf("a poll after %d records took %v", len(got), took)
+			}
+			var polled []struct{ Value int }
+			l.must(json.Unmarshal(body, &polled))
+			for _, r := range polled {
+				got = append(got, r.Value)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %v", got)
+		}
+	})
 }

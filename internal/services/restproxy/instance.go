@@ -28,6 +28,9 @@ const (
 	maxPoll = 500
 	// quiet is how long a request that has records waits for more.
 	quiet = 50 * time.Millisecond
+	// maxLinger bounds the sum of those waits. Without it: 1. a busy topic keeps a request open until its timeout, 2. the client has the same
+	// timeout, 3. it gives up while the response is on its way, which the proxy cannot notice.
+	maxLinger = 2 * quiet
 	// requestTimeout bounds the requests that an instance makes by itself.
 	requestTimeout = 5 * time.Second
 )
@@ -246,21 +249,25 @@ func (i *instance) take(ctx context.Context, d delivery, b bounds) ([]responseRe
 	out, size, length := []responseRecord{}, int64(0), int64(0)
 	until, cancel := context.WithTimeout(ctx, b.wait)
 	defer cancel()
-	for {
+	for linger := maxLinger; ; {
 		full, err := i.hand(ctx, d, b, &out, &size, &length)
 		if err != nil && len(out) == 0 {
 			return nil, err
 		}
-		if full || err != nil || i.minBytes > 0 && size > int64(i.minBytes) || until.Err() != nil {
+		if full || err != nil || i.minBytes > 0 && size > int64(i.minBytes) || until.Err() != nil || linger <= 0 {
 			return out, nil
 		}
 		poll, done := until, context.CancelFunc(func() {})
-		if len(out) > 0 && i.minBytes == 0 {
-			poll, done = context.WithTimeout(until, quiet)
+		lingers, began := len(out) > 0 && i.minBytes == 0, time.Now()
+		if lingers {
+			poll, done = context.WithTimeout(until, min(quiet, linger))
 		}
 		fetched, err := i.poll(poll, d, len(out) == 0)
 		stopped := poll.Err() != nil
 		done()
+		if lingers {
+			linger -= time.Since(began)
+		}
 		switch {
 		case err != nil:
 			return nil, err
