@@ -248,7 +248,7 @@ func (r *replay) run(ctx context.Context, client *kgo.Client, ranges []scan.Rang
 // putBack writes those of the records that the connector has refused, and returns their number.
 func (r *replay) putBack(ctx context.Context, dead []*kgo.Record, out *rest.Replayed) (int, error) {
 	var records []*kgo.Record
-	keyed, total := map[connect.TopicPartition][]letter{}, 0
+	keyed, byTopic, total := map[connect.TopicPartition][]letter{}, map[string][]letter{}, 0
 	for _, record := range dead {
 		back, ours, err := r.original(ctx, record)
 		if err != nil {
@@ -264,7 +264,19 @@ func (r *replay) putBack(ctx context.Context, dead []*kgo.Record, out *rest.Repl
 		}
 		tp := connect.TopicPartition{Topic: back.Topic, Partition: back.Partition}
 		place := fmt.Sprintf("offset %d of %s-%d", record.Offset, record.Topic, record.Partition)
-		keyed[tp] = append(keyed[tp], letter{back, originalOffset(record), place})
+		l := letter{back, originalOffset(record), place}
+		keyed[tp] = append(keyed[tp], l)
+		if !r.force {
+			byTopic[tp.Topic] = append(byTopic[tp.Topic], l)
+		}
+	}
+	for topic, letters := range byTopic {
+		err := r.checkOtherPartitions(ctx, topic, letters)
+		if _, refused := errors.AsType[unsafeLetters](err); refused {
+			return 0, badRequest("%v", err)
+		} else if err != nil {
+			return 0, err
+		}
 	}
 	for tp, letters := range keyed {
 		n, err := r.putBackKeyed(ctx, letters)

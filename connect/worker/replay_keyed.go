@@ -133,6 +133,15 @@ func (u unsafeLetters) Error() string {
 
 func (l letter) refusal(why string) error { return unsafeLetters{[]letter{l}, why} }
 
+const readsTooLong = "reading the records that followed it takes too long"
+
+// readingContext takes the context of a step. All its readings together leave a third of its time for writing, because a write that is cut
+// short can store a dead letter without the later records of its row.
+func readingContext(step context.Context) (context.Context, context.CancelFunc) {
+	deadline, _ := step.Deadline()
+	return context.WithDeadline(step, deadline.Add(-replayStuck/3))
+}
+
 // putBackKeyed replays the dead letters of one partition, and returns how many it has put back.
 func (r *replay) putBackKeyed(ctx context.Context, letters []letter) (count int, _ error) {
 	slices.SortStableFunc(letters, func(a, b letter) int { return cmp.Compare(a.offset, b.offset) })
@@ -230,7 +239,7 @@ func (k *keyedReplay) follows(r *kgo.Record, names []string) bool {
 // withSuccessors returns the records to put back, and how many of them are dead letters.
 func (k *keyedReplay) withSuccessors(ctx context.Context, letters []letter, end int64) (records []*kgo.Record, count int, err error) {
 	const maxBytes = 64 << 20
-	reading, cancel := context.WithTimeout(ctx, replayStuck*2/3) // the rest is for writing
+	reading, cancel := readingContext(ctx)
 	defer cancel()
 	unread, size := map[int64]letter{}, 0
 	for _, l := range letters {
@@ -273,7 +282,7 @@ func (k *keyedReplay) withSuccessors(ctx context.Context, letters []letter, end 
 	})
 	switch {
 	case err != nil && reading.Err() != nil && ctx.Err() == nil:
-		return nil, 0, unsafeLetters{letters, "reading the records that followed it takes too long"}
+		return nil, 0, unsafeLetters{letters, readsTooLong}
 	case err != nil || expired != nil:
 		return nil, 0, cmp.Or(err, expired)
 	case !k.topic.deletes: // compaction has removed the originals that are unread, so those had later records

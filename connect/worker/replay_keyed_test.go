@@ -7,10 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/producer"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -104,6 +106,69 @@ func TestAReplayPutsNoOlderRowOverANewerOne(t *testing.T) {
 		}
 		if got := appended(); code != 200 || got != tc.want {
 			t.Errorf("%s: %d %s, and the topic has got %q, want %q", tc.name, code, text, got, tc.want)
+		}
+	}
+}
+
+// Each original is in partition 0, where it was written when the topic had only that one. Its key has another record where it belongs now.
+func TestAReplayStopsAtAKeyThatHasMovedToAnotherPartition(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	client := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	n := start(t, c, map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets"),
+		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"})
+	const partitions = 4
+	refusedAt := time.Now().Add(-time.Hour)
+	for i, tc := range []struct {
+		partitioner string
+		age         time.Duration // of the other record, when the original was written
+		stops       bool
+	}{{"murmur2_random", -time.Minute, true}, {"consistent_random", -time.Minute, true}, {"murmur2_random", time.Minute, false}} {
+		topic, queue := fmt.Sprint("rows", i), fmt.Sprint("dead", i)
+		c.CreateTopic(topic, partitions)
+		c.CreateTopic(queue, 1)
+		partitionOf, err := producer.ParsePartitioner(tc.partitioner)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := []byte("a")
+		for partitionOf(key, partitions) == 0 {
+			key[0]++
+		}
+		original := kgo.Record{Topic: topic, Key: key, Value: []byte(`{"state":"refused"}`), Timestamp: refusedAt}
+		dead := original
+		dead.Topic = queue
+		for _, h := range [][2]string{{"topic", topic}, {"partition", "0"}, {"offset", "0"}} {
+			dead.Headers = append(dead.Headers, kgo.RecordHeader{Key: "__connect.errors." + h[0], Value: []byte(h[1])})
+		}
+		other := kgo.Record{Topic: topic, Partition: int32(partitionOf(key, partitions)), Key: key, Value: []byte(`{"state":"other"}`),
+			Timestamp: refusedAt.Add(-tc.age)}
+		if err := client.ProduceSync(t.Context(), &original, &dead, &other).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		body, _ := json.Marshal(map[string]any{"name": topic, "initial_state": "STOPPED", "config": map[string]string{
+			"connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector", "topics": topic, "insert.mode": "upsert", "pk.mode": "record_key",
+			"pk.fields": "id", "connection.url": "jdbc:postgresql://127.0.0.1:1/unused", "errors.tolerance": "all",
+			"errors.deadletterqueue.topic.name": queue}})
+		if code, text := n.call("POST", "/connectors", string(body)); code != 201 {
+			t.Fatalf("%+v: %d %s", tc, code, text)
+		}
+		replayed := func() int64 {
+			ends, err := kadm.NewClient(client).ListEndOffsets(t.Context(), topic)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return ends[topic][0].Offset - 1
+		}
+		code, text := n.call("POST", "/connectors/"+topic+"/replay", "")
+		if tc.stops {
+			if code != 400 || !strings.Contains(text, fmt.Sprint("of partition ", other.Partition)) || replayed() != 0 {
+				t.Errorf("%+v: without force: %d %s, and %d records were put back", tc, code, text, replayed())
+			}
+			code, text = n.call("POST", "/connectors/"+topic+"/replay", `{"force":true}`)
+		}
+		if code != 200 || replayed() != 1 {
+			t.Errorf("%+v: %d %s, and %d records were put back", tc, code, text, replayed())
 		}
 	}
 }
