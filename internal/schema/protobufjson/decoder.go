@@ -49,12 +49,16 @@ type Form struct {
 	SortQuoted bool
 	// Wanted says which fields of the outermost message are written; nil for all. The others are skipped.
 	Wanted func(field string) bool
+	// Lossless makes it an error if a declared value cannot be written: an extension, or a field with another wire type. That does not
+	// hold for those of the outermost message that are not wanted.
+	Lossless bool
 }
 
 // Decoder makes JSON of the records of one schema. It is safe for concurrent use.
 type Decoder struct {
 	form     Form
-	messages []message // by protoread.Message.Index
+	messages []message                                                 // by protoread.Message.Index
+	needs    func(f protoreflect.FieldDescriptor, outermost bool) bool // see protoread.Reader.Needs
 }
 
 type message struct {
@@ -76,7 +80,12 @@ type Member struct {
 
 // NewDecoder does all the work that depends only on the schema.
 func NewDecoder(schema *protoread.Schema, form Form) *Decoder {
-	d := &Decoder{form, make([]message, len(schema.Messages))}
+	d := &Decoder{form: form, messages: make([]message, len(schema.Messages))}
+	if form.Lossless {
+		d.needs = func(f protoreflect.FieldDescriptor, outermost bool) bool {
+			return !outermost || form.Wanted == nil || form.Wanted(string(f.Name()))
+		}
+	}
 	for i, of := range schema.Messages {
 		m := message{Message: of, fields: make([]Member, len(of.Fields))}
 		for k := range of.Fields {
@@ -144,6 +153,7 @@ func (d *Decoder) JSON(of *protoread.Message, record []byte, account *work.Accou
 	defer writers.Put(w)
 	return w.Write(account, func() error {
 		w.Begin(account, d.form.MaxDepth)
+		w.Needs = d.needs
 		m.write(w, protoread.Value{Bytes: record}, m.wanted)
 		return w.Finish()
 	})

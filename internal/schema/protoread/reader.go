@@ -17,6 +17,9 @@ import (
 
 // Reader reads one record at a time. It keeps the first error of a record, and after that returns only default values.
 type Reader struct {
+	// Needs, unless nil, reports whether it is an error to pass over a declared field; see Skipped. Begin clears it.
+	Needs func(f protoreflect.FieldDescriptor, outermost bool) bool
+
 	account  *work.Account
 	err      error
 	maxDepth int
@@ -80,6 +83,20 @@ func (r *Reader) Failed() bool { return r.err != nil }
 // It returns nil if the record has none so far.
 func (r *Reader) Skipped() protoreflect.FieldDescriptor { return r.skipped }
 
+// skip takes a field whose value Open passes over, or nil if the schema does not declare it.
+func (r *Reader) skip(f protoreflect.FieldDescriptor) {
+	if f == nil {
+		return
+	}
+	switch r.skipped = f; {
+	case r.Needs == nil || !r.Needs(f, r.depth == 1):
+	case f.IsExtension():
+		r.Fail(fmt.Errorf("the extension %s cannot be read; name only the fields that do not hold it", f.FullName()))
+	default:
+		r.Fail(fmt.Errorf("the field %s has another wire type than the schema says", f.FullName()))
+	}
+}
+
 // InField adds the name of a field to the reader's error. The reader must have failed.
 func (r *Reader) InField(f *Field) { r.err = fmt.Errorf("%s: %w", f.Descriptor.Name(), r.err) }
 
@@ -125,8 +142,8 @@ func (r *Reader) Open(m *Message, v Value) Opened {
 		}
 		f := m.Field(number)
 		if f == nil {
-			if m.extendable && r.skipped == nil {
-				r.skipped = m.extension(number)
+			if m.extendable && (r.skipped == nil || r.Needs != nil) {
+				r.skip(m.extension(number))
 			}
 			continue
 		}
@@ -135,7 +152,7 @@ func (r *Reader) Open(m *Message, v Value) Opened {
 			wrongKey = wire != f.wire && r.Has(&o, f)
 		}
 		if wire != f.wire && !packed {
-			r.skipped = f.Descriptor
+			r.skip(f.Descriptor)
 		} else if r.Take(occurrenceBytes) {
 			r.add(&o, f, occurrence{bits: bits, packed: packed})
 		}

@@ -153,3 +153,24 @@ func TestProtobufIsReadAsTheLibraryReadsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestADeclaredValueThatAStatementNeedsIsNotDropped(t *testing.T) {
+	schema, err := protobuf.Parse(`syntax = "proto2"; message Parcel { optional int32 id = 1; optional int32 weight = 2;
+		optional Parcel inner = 3; extensions 100 to 199; } extend Parcel { optional string note = 100; optional string tag = 101; }`, nil)
+	const note, tag, undeclared, textAsWeight = "\xa2\x06\x01a", "\xaa\x06\x01b", "\xb2\x06\x01c", "\x12\x01a"
+	for _, c := range []struct{ field, record, fails string }{
+		{"id", note + textAsWeight, ""},
+		{"note", note, "the extension note"},
+		{"tag", note + tag, "the extension tag"},
+		{"inner", "\x1a\x04" + note, "the extension note"},
+		{"inner", "\x1a\x04" + undeclared, ""},
+		{"weight", textAsWeight, "another wire type"},
+	} {
+		d := decoderOf(t, schema, err)
+		d.Wanted = func(field string) bool { return field == c.field }
+		got := d.ReadFields([]byte(protobufPrefix+"\x08\x01"+c.record), nil)
+		if (got.Err == nil) != (c.fails == "") || got.Err != nil && !strings.Contains(got.Err.Error(), c.fails) {
+			t.Errorf("%s of %q is %s, %v", c.field, c.record, got.Bytes, got.Err)
+		}
+	}
+}

@@ -14,7 +14,8 @@ import (
 func (d *Decoder) protobufCodec(schema *protoread.Schema) codec {
 	decoder := projections(d, func(wanted func(string) bool) *protobufjson.Decoder {
 		return protobufjson.NewDecoder(schema, protobufjson.Form{
-			Quote: plan.AppendQuoted, MaxDepth: format.MaxDepth, SortQuoted: true, Wanted: wanted,
+			Lossless: wanted != nil, // only a statement says what it needs; a sample of the records needs their schema in any case
+			Quote:    plan.AppendQuoted, MaxDepth: format.MaxDepth, SortQuoted: true, Wanted: wanted,
 			Name:  func(f *protoread.Field) string { return string(f.Descriptor.Name()) },
 			Unset: protobufUnset, Scalar: protobufScalar, Special: d.protobufSpecial,
 		})
