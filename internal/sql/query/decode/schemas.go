@@ -200,7 +200,7 @@ func (d *Decoder) decode(s *schema, index []int, payload []byte) (Opened, error)
 		}
 	}
 	if s.supplements != nil {
-		s.declareMessage(index, types)
+		s.declareMessage(index, types, d.supplement != nil)
 	}
 	opened := decoded(json, s.language, s.id, s.typeNameAt(index))
 	opened.Declared = s.root

@@ -119,6 +119,8 @@ type protobufType struct {
 	mark    *supplement.Mark
 	isEnum  bool
 	isList  bool // the other fields are about its elements
+	// inBareEvent marks the parts of a change event without that header. Its strings may be times, as in JSON without a schema.
+	inBareEvent bool
 }
 
 // Meaning implements plan.Declaration.
@@ -130,6 +132,8 @@ func (t protobufType) Meaning() (*logical.Type, plan.TypeID) {
 		return logical.DebeziumEnum, t.storage
 	case t.mark != nil && t.mark.Type != nil:
 		return t.mark.Type, t.storage
+	case t.inBareEvent && t.storage == plan.TypeString:
+		return logical.Plain, plan.TypeDynamic
 	case t.message == nil:
 	case t.message.FullName() == "google.protobuf.Duration":
 		return logical.Interval, t.storage
@@ -149,7 +153,8 @@ func (t protobufType) field(f protoreflect.FieldDescriptor) protobufType {
 	if f.IsMap() {
 		return protobufType{storage: plan.TypeMap}
 	}
-	return protobufType{f.Message(), plainTypes[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList()}
+	return protobufType{f.Message(), plainTypes[f.Kind().String()], t.mark.Of(int(f.Number())), f.Kind() == protoreflect.EnumKind, f.IsList(),
+		t.inBareEvent}
 }
 
 // Element implements plan.Declaration.
@@ -173,9 +178,10 @@ func (t protobufType) Members() iter.Seq2[string, plan.Declaration] {
 }
 
 // declareMessage makes root the type of a record of Protobuf. It allocates only if that differs from the type of the record before.
-func (s *schema) declareMessage(index []int, types *supplement.Mark) {
+func (s *schema) declareMessage(index []int, types *supplement.Mark, hasHeader bool) {
 	if message, err := s.file.At(index); err == nil {
-		if t := (protobufType{message: message.Descriptor, storage: plan.TypeRecord, mark: types}); s.root != plan.Declaration(t) {
+		t, fields := protobufType{message: message.Descriptor, storage: plan.TypeRecord, mark: types}, message.Descriptor.Fields()
+		if t.inBareEvent = !hasHeader && fields.ByName("op") != nil && fields.ByName("after") != nil; s.root != plan.Declaration(t) {
 			s.root = t
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
@@ -37,6 +38,17 @@ func TestEveryFormatDeclaresTheTypesThatComparisonsNeed(t *testing.T) {
 			if meaning.Kind != c.kind || c.storage != plan.TypeDynamic && storage != c.storage {
 				t.Errorf("%s: %s is declared as %q with the storage %d", class.Class, c.Schema, meaning.Name, storage)
 			}
+		}
+	}
+}
+
+// Kafka Connect's converter writes a ZonedTimestamp as a plain string.
+func TestAStringOfAChangeEventInProtobufMayBeATime(t *testing.T) {
+	for fields, want := range map[string]plan.TypeID{"string op = 2;": plan.TypeDynamic, "": plan.TypeString} {
+		schema, err := protobuf.Parse(`syntax = "proto3"; message M { Row after = 1; `+fields+` message Row { string at = 1; } }`, nil)
+		event := decoderOf(t, schema, err).Open([]byte(protobufPrefix + "\x0a\x03\x0a\x01a"))
+		if got := plan.TypeOf(maps.Collect(plan.RowOf(event.Declared).Members())["at"]).ID; got != want {
+			t.Errorf("with %q: got %s, want %s", fields, got, want)
 		}
 	}
 }
