@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
 var (
@@ -79,6 +80,7 @@ func (t *sqlTransform) Apply(r *connect.Record) (keep bool, err error) {
 	case l.kind == changeEvent:
 		return false, connect.Fatal(errors.New("Sql needs rows, and the record is a change event. Put ExtractNewRecordState before it"))
 	}
+	t.scalars.LostTypes.Seen = r.Value.Schema == nil && envelope.FieldsIn(r.Headers, plan.CDCHeader) != nil
 	row := sqlRow{layout: l, values: valuesOf(r.Value), substitutes: substitutesOf(r.Headers)}
 	if t.where != nil {
 		switch matches, err := row.matches(); {

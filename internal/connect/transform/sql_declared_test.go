@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/schema/logical"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 func TestSqlAgreesWithPostgreSQLOrStops(t *testing.T) {
@@ -63,6 +64,25 @@ func TestSqlForgetsTheTypesOfEarlierRecords(t *testing.T) {
 		r := rowOf(in)
 		if _, err := f.Apply(&r); err != nil || r.Value.StructFields()[0].Float() != []float64{3.5, 3, 3.5}[i] {
 			t.Errorf("record %d: %s, %v", i, r.Value.Text(), err)
+		}
+	}
+}
+
+func TestSqlDoesNotReadARowOfCDCAsPlainJSON(t *testing.T) {
+	f, err := open(t, sql.Class, "where=v / 2 = 3.5; unmatched=drop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, isCDC := range []bool{false, true, false} {
+		var r connect.Record
+		if r.Value.Value, err = connect.ParseJSON([]byte(`{"v":7}`)); err != nil {
+			t.Fatal(err)
+		}
+		if isCDC {
+			r.Headers = []connect.Header{{Key: plan.CDCHeader, Value: connect.String("postgresql")}}
+		}
+		if keep, _ := f.Apply(&r); keep == isCDC {
+			t.Errorf("from CDC %t: kept %t", isCDC, keep)
 		}
 	}
 }

@@ -28,7 +28,11 @@ func (s scope) arithmetic(e *syntax.Expr, op byte, a, b node) node {
 	if !result.isNumber() {
 		f = s.watching(e, sawNanoseconds, haveNanoseconds, f)
 	}
-	return s.strict(e, []node{a, b}, conformed(f, result)).asID(result)
+	mayBeInteger := a.typ.mayBeInteger() && b.typ.mayBeInteger()
+	if op == '/' && mayBeInteger {
+		f = s.checkingQuotient(e, f)
+	}
+	return s.strict(e, []node{a, b}, conformed(f, result)).as(Type{ID: result, fractional: !mayBeInteger})
 }
 
 // operand converts an operand of arithmetic whose meaning depends on the other one.

@@ -86,8 +86,8 @@ func (s scope) text(e *syntax.Expr, n node) node {
 	case TypeText, TypeString:
 		return n
 	case TypeDynamic:
-		if n.uses != 0 { // asText converts it, without a further call for each row
-			return n
+		if n.uses != 0 { // asText converts it
+			return s.guessing(e, n, isArray, ambiguousText)
 		}
 	case TypeRecord, TypeMap: // PostgreSQL has no text for these, so asText takes their JSON
 		return n.asStored().as(Type{})
@@ -116,7 +116,7 @@ func (s scope) castToText(e *syntax.Expr, n node) node {
 	case TypeMicroseconds:
 		s.ambiguous(e, ambiguousMicrosecondsText)
 	}
-	return s.coerceTo(e, n, TypeText)
+	return s.coerceTo(e, s.guessing(e, n, isArray, ambiguousText), TypeText)
 }
 
 // operands converts two values that are compared, and returns the type as which they are.

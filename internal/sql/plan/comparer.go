@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -35,6 +36,7 @@ type comparer struct {
 	seen      observations
 	ambiguity ambiguity
 	refuses   bool // an ambiguity is an error
+	lostTypes *LostTypes
 }
 
 // observations is a set of what a comparer has seen.
@@ -57,7 +59,7 @@ const (
 
 // comparer returns the comparer of an expression whose values have a type.
 func (r *resolver) comparer(e *syntax.Expr, p purpose, t Type) *comparer {
-	c := &comparer{expr: r.textOf(e), purpose: p, typ: t, account: r.Account, refuses: r.isStrict}
+	c := &comparer{expr: r.textOf(e), purpose: p, typ: t, account: r.Account, refuses: r.isStrict, lostTypes: r.lostTypes}
 	r.charge(e, 0)
 	switch {
 	case t.ID == TypeArray && t.elementType().ID == TypeArray: // a schema may nest arrays without end
@@ -174,7 +176,7 @@ func (c *comparer) compareTexts(a, b *Value) (int, error) {
 		}
 	}
 	if bytewise != 0 {
-		if d := c.ambiguityOfStrings(a.s, b.s); d != "" {
+		if d := cmp.Or(c.ambiguityOfStrings(a.s, b.s), c.ambiguityOfDurations(a.s, b.s, bytewise)); d != "" {
 			if err := c.ambiguous(d); err != nil {
 				return 0, err
 			}

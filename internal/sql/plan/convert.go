@@ -105,7 +105,7 @@ func otherUnit(v *Value) bool {
 
 func errOtherUnit(v Value) error {
 	return fmt.Errorf("%s is not a time, because its unit is unknown. date '1970-01-01' + n reads days, to_timestamp(n) reads seconds, "+
-		"from_unixtime(n) milliseconds, and from_unixtime(n / 1000) microseconds. A date needs quotes: '2026-12-24'", v.describe())
+		"from_unixtime(n) milliseconds, and from_unixtime(n / 1000.0) microseconds. A date needs quotes: '2026-12-24'", v.describe())
 }
 
 func errNoTime(v Value) error {

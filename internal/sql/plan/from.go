@@ -24,6 +24,7 @@ func (r *resolver) from(s *syntax.Select) {
 
 func (r *resolver) addSource(side int, t syntax.Table) {
 	s := &Source{Topic: t.Topic, Latest: t.Latest, Captured: t.Captured, Bounds: unbounded(), table: t, side: side, uses: usesSource << side}
+	s.lostTypes = r.lostTypes
 	s.alias = cmp.Or(t.Alias, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:])
 	if t.Select != nil {
 		s.alias = cmp.Or(t.Alias, "subquery")
@@ -49,7 +50,7 @@ func (r *resolver) addSource(side int, t syntax.Table) {
 
 // addUnion makes one source of the selects of a union. The first one names the columns.
 func (r *resolver) addUnion(tree *syntax.Select) {
-	s := &Source{Topic: "union", alias: "union", Bounds: unbounded(), uses: usesSource}
+	s := &Source{Topic: "union", alias: "union", Bounds: unbounded(), uses: usesSource, lostTypes: r.lostTypes}
 	for _, part := range tree.Union {
 		p, at := r.resolve(part), part.Items[0].Expr
 		if s.Inner == nil {

@@ -16,10 +16,13 @@ func (s scope) member(e *syntax.Expr) node {
 	if of.typ.ID == TypeJSONB && e.Arrow {
 		t = of.typ.elementType()
 	}
-	read := of.typ.partReader(t)
+	read, isUndeclared := of.typ.partReader(t), of.typ.ID == TypeRecord && t.ID == TypeDynamic
 	return s.checked(e, s.apply(e, []node{of}, false, func(v []Value) (Value, error) {
 		json := v[0].member(n)
 		p.step(&v[0], true, json)
+		if isUndeclared && json != "" {
+			s.lostTypes.Seen = true
+		}
 		return read(json), nil
 	}).as(t))
 }
@@ -47,6 +50,9 @@ func (s scope) subscript(e *syntax.Expr) node {
 	// PostgreSQL stores a jsonb that is a scalar as an array of one element, which the arrows see.
 	wrapsScalar := of.ID == TypeJSONB && (e.Arrow || e.Text == "->>")
 	fromOne := of.ID == TypeArray && !e.Arrow && e.Text == "[]"
+	if !e.Arrow && e.Text == "[]" && !byName {
+		args[0] = s.guessing(e, args[0], isArray, ambiguousSubscript)
+	}
 	if index := args[1].constant; fromOne && index.Kind == Int && index.n < 1 {
 		s.fail(e, "%.80s: the elements of an array count from 1, as in PostgreSQL; the arrow in COLUMN->0 counts from 0, "+
 			"and COLUMN->-1 is the last element", s.textOf(e))

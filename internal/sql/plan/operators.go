@@ -91,6 +91,8 @@ func (s scope) concatenation(e *syntax.Expr, args []node) node {
 	for i, n := range args {
 		if n.typ.ID != TypeDynamic && n.typ.ID != TypeUnknown { // concatenate must see which of these are JSON
 			args[i] = s.text(e, n)
+		} else {
+			args[i] = s.guessing(e, n, isArray, ambiguousText)
 		}
 	}
 	return s.strict(e, args, concatenate).as(textType(args))

@@ -90,6 +90,8 @@ type resolver struct {
 
 	isStrict bool // an ambiguity is an error, not a note
 	isAnswer bool // its rows are shown to the user
+
+	lostTypes *LostTypes // of the whole statement
 }
 
 const (
@@ -139,7 +141,7 @@ func newPlan(r *resolver) (p *Plan, err error) {
 	}()
 	p = new(Plan)
 	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
-	r.Plan, r.Account = p, &p.Account
+	r.Plan, r.Account, r.lostTypes = p, &p.Account, new(LostTypes)
 	r.build()
 	p.typeFields()
 	p.Account = work.Account{}
@@ -153,7 +155,7 @@ func (r *resolver) resolve(s *syntax.Select) *Plan {
 
 func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Subquery) *Plan {
 	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery,
-		isStrict: r.isStrict}
+		isStrict: r.isStrict, lostTypes: r.lostTypes}
 	inner.build()
 	return inner.Plan
 }

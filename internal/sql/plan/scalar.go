@@ -31,6 +31,8 @@ func (in Input) Fits(field string) bool { return name{in.Name, in.Quoted}.fits(f
 type Scalars struct {
 	// Account is that of Plan. It has no limits until the caller sets them.
 	Account work.Account
+	// LostTypes is about the present row. The caller sets it.
+	LostTypes LostTypes
 }
 
 // Value compiles an expression that was parsed from source. typeOf returns the type of a column. The error is a *syntax.Error.
@@ -61,7 +63,7 @@ func (s *Scalars) resolve(source string, e *syntax.Expr, typeOf func(Input) Type
 	s.Account.Reset()
 	row := &Source{Inner: &Plan{nameFieldsOf: func(int) namedFields { return nil }}, uses: usesSource}
 	r := &resolver{Plan: &Plan{Sources: []*Source{row}}, Account: &s.Account, statement: &syntax.Select{Source: source},
-		columns: map[reference]*column{}, paths: map[string]*path{}, isStrict: true}
+		columns: map[reference]*column{}, paths: map[string]*path{}, isStrict: true, lostTypes: &s.LostTypes}
 	inputs := r.inputsOf(e)
 	for _, in := range inputs {
 		row.Inner.Columns, row.types = append(row.Inner.Columns, in.Name), append(row.types, typeOf(in))

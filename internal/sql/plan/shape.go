@@ -17,6 +17,7 @@ type Shape struct {
 	others  bool     // some values are no objects
 	values  bool     // some records have a value, even if it cannot be decoded
 	payload bool     // some values have the name payload; see Datum.Payload
+	changes bool     // some values are change events without a schema
 
 	key, value schemas
 }
@@ -46,7 +47,8 @@ func (s *schemas) add(r *Record, d Datum) {
 }
 
 // typeOf returns the type of the keys or of the values. The rows of a captured table have that of the newest one, as a column of a database
-// has one type. Another topic may have records of several schemas side by side.
+// has one type. Another topic may have records of several schemas side by side. Its records without a schema do not count beside those
+// with one, or a single such record would change the meaning of a statement for as long as it is among the newest.
 func (s *schemas) typeOf(captured bool) Type {
 	if len(s.all) == 0 {
 		return Type{}
@@ -57,8 +59,11 @@ func (s *schemas) typeOf(captured bool) Type {
 	if captured {
 		return TypeOf(newest)
 	}
-	others := slices.DeleteFunc(slices.Clone(s.all), func(d Declaration) bool { return d == newest })
-	return TypeOf(append([]Declaration{newest}, others...)...)
+	declared := slices.DeleteFunc(slices.Clone(s.all), func(d Declaration) bool { return d == newest || d == nil })
+	if newest != nil {
+		declared = slices.Insert(declared, 0, newest)
+	}
+	return TypeOf(declared...)
 }
 
 // HasValues reports whether the records were more than tombstones.
@@ -77,6 +82,7 @@ func (s *Shape) Add(r *Record) {
 	s.key.add(r, r.Key)
 	s.value.add(r, r.Value)
 	s.payload = s.payload || r.Value.Payload
+	s.changes = s.changes || r.Value.Declared == nil && r.Value.Err == nil && r.Value.After().Form == Schema
 	v := r.Value.value()
 	if v.Kind != JSON || v.s[0] != '{' {
 		s.others = s.others || v.Kind != Null

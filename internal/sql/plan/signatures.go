@@ -102,7 +102,7 @@ func aConcatenated(s scope, call *syntax.Expr, n node) node {
 		return s.strict(call, []node{n}, func(v []Value) (Value, error) { return TextOf(v[0].String()[:1]), nil }).asID(TypeText)
 	}
 	if n.typ.ID == TypeDynamic { // it may be bytes, which asText refuses
-		return s.castToText(call, n).asID(TypeString)
+		return s.castToText(call, s.guessing(call, n, isBool, ambiguousText)).asID(TypeString)
 	}
 	return s.paddedText(call, n)
 }
@@ -134,7 +134,7 @@ func fractionType(args []node) Type {
 	case id.isFloat() && len(args) == 1:
 		return Type{ID: TypeDouble}
 	case id == TypeDynamic:
-		return Type{}
+		return Type{fractional: true}
 	}
 	return Type{ID: TypeNumeric}
 }

@@ -109,6 +109,7 @@ type Source struct {
 	// What the records have shown so far.
 	records, texts int64
 	extra          string // a field that the star lacks
+	lostTypes      *LostTypes
 }
 
 var (
@@ -175,6 +176,7 @@ func (s *Source) Fill(row []Value, r *Record) error {
 			*v = integer(r.Offset)
 		}
 	}
+	s.watchTypes(row, r)
 	return nil
 }
 

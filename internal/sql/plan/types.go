@@ -78,6 +78,8 @@ type Type struct {
 	// because a schema may refer to itself.
 	declared []Declaration
 	element  *Type // of an array that the statement makes
+	// fractional marks a dynamic number that is no integer in PostgreSQL, whatever it was computed from.
+	fractional bool
 }
 
 // TypeOf returns the type that holds the values of some declarations, the newest first. It is dynamic if they disagree.
@@ -193,6 +195,8 @@ func commonType(a, b Type) Type {
 		return Type{ID: x, declared: slices.Concat(a.declared, others)}
 	case x == y && x == TypeArray:
 		return arrayType(commonType(a.elementType(), b.elementType()))
+	case x == TypeDynamic || y == TypeDynamic:
+		return Type{fractional: !a.mayBeInteger() || !b.mayBeInteger()}
 	case x == y:
 		return a
 	case x.isNumber() && y.isNumber(), x.isInstant() && y.isInstant():
