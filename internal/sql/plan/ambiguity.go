@@ -37,6 +37,8 @@ const (
 		"while PostgreSQL keeps days and hours apart. extract(epoch from …) / 3600 gives all its hours"
 	ambiguousTime ambiguity = "a time is compared with a string that is not a time of ISO 8601 within the years 1 to 9999. " +
 		"Write a constant as '2026-01-31' or '2026-01-31 18:00', or COLUMN::string to compare the bytes"
+	ambiguousTimeString ambiguity = "the schema declares a string, whose bytes give another result than the time in it. " +
+		"Write COLUMN::timestamptz to compare it as a time, or COLUMN::text to compare the bytes"
 	ambiguousArray ambiguity = "an array or an object is compared with a string. " +
 		"Write jsonb_build_array('a', 'b') for an array, cardinality(COLUMN) = 0 for an empty one, or 'a' = any(COLUMN) for an element"
 	ambiguousStructureOrder ambiguity = "arrays and objects cannot be ordered. " +

@@ -153,7 +153,11 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 	if holds[0] == holds[2] {
 		p = forEquality
 	}
-	if p == forRange && a.typ.ID == TypeString && b.typ.ID == TypeUnknown && len(b.constant.s) > len(time.DateOnly) && timeShaped(b.constant.s) {
+	mayMeanTime := p == forRange && a.typ.ID == TypeString && b.typ.ID == TypeUnknown && len(b.constant.s) > len(time.DateOnly) &&
+		timeShaped(b.constant.s)
+	bound, isTime := TimeOf(b.constant.s)
+	checksTime := mayMeanTime && isTime && s.isStrict
+	if mayMeanTime {
 		s.note(fmt.Sprintf("%.80s: the schema declares a string, which is compared by its bytes. "+
 			"::timestamptz compares it as a time.", s.textOf(e)))
 	}
@@ -174,6 +178,11 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 		order, err := c.compare(&x, &y)
 		if err != nil {
 			return Value{}, s.placed(e, err)
+		}
+		if checksTime {
+			if at, isTime := TimeOf(x.s); isTime && holds[at.Compare(bound)+1] != holds[order+1] {
+				return Value{}, s.placed(e, ambiguousTimeString)
+			}
 		}
 		return boolean(holds[order+1]), nil
 	}).asID(TypeBool)
