@@ -12,11 +12,11 @@ import (
 // A tagged field could not: a node of 0.10.0 would drop it from its snapshots, and after a rollback the nodes would disagree about who
 // has access. Every release, and Apache Kafka, preserves an id. None of them generates such an id by chance, because the byte "n" is not
 // the variant of a random UUID.
-const activeACLSuffix = "networks"
+const activeACLMark = "networks"
 
 // ActiveACLID turns a random id into that of an activated ACL.
 func ActiveACLID(id kafka.UUID) kafka.UUID {
-	copy(id[len(id)-len(activeACLSuffix):], activeACLSuffix)
+	copy(id[len(id)-len(activeACLMark):], activeACLSuffix)
 	return id
 }
 

@@ -100,7 +100,7 @@ var destructions = map[string]destruction{
 	"commitlog.WriteCheckpoint":             {newerVersion, "a checkpoint of offsets"},
 	"commitlog.WritePartitionMetadata":      {metadataRecord, "the topic id, for a log that has none"},
 	"commitlog.Log.saveEpochs":              {newerVersion, "the leader epochs"},
-	"commitlog.Log.writeTxnChecksums":       {newerVersion, "the checksums of the transaction indexes"},
+	"commitlog.Log.replaceUnsynced":         {newerVersion, "the checksums of the transaction indexes, and the record of the segments"},
 	"commitlog.Log.syncSnapshot":            {newerVersion, "the same bytes again, after a sync that failed"},
 	"commitlog.Log.recoverTxnIndexes":       {derivedData, "an index; the replay adds the rest"},
 	"commitlog.Log.writeSnapshot":           {derivedData, "a snapshot of producers"},
