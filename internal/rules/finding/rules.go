@@ -165,7 +165,8 @@ func (j *evaluation) partition(p PartitionView) {
 func (j *evaluation) comparisonChoices(p PartitionView) string {
 	eligible := brokers(p.Uncompared)
 	cause := "the log on " + eligible + " may be restored, after a crash with unclean.shutdown.trust.enable=false"
-	elect := fmt.Sprintf("`millrace kafka-leader-election --election-type unclean --topic %s --partition %d`", p.Topic, p.Partition)
+	elect := fmt.Sprintf("`millrace kafka-leader-election --bootstrap-server ADDRESS --election-type unclean --topic %s --partition %d`",
+		p.Topic, p.Partition)
 	if !p.Distrusted {
 		others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == p.Uncompared[0] })
 		return fmt.Sprintf("%s has crashed, and leads when a second replica has reported its log. Start one of %s. If that is impossible, "+

@@ -24,7 +24,7 @@ func Label(w io.Writer, f finding.Finding) string {
 	return label
 }
 
-// Remedy adapts the commands in a remedy to this binary and this cluster.
+// Remedy adapts the commands in a remedy, or in the text of a finding, to this binary and this cluster.
 func Remedy(text string, from *command.Connection) string {
 	return strings.NewReplacer(
 		"`millrace ", "`"+from.Called+" ",
@@ -40,7 +40,7 @@ func printFindings(w io.Writer, list []finding.Finding, from *command.Connection
 	}
 	fmt.Fprint(w, "\nFindings:\n")
 	for i, f := range list {
-		fmt.Fprintf(w, "%-8s %s\n%-8s %s\n", f.Severity, Label(w, f), "", f.Text)
+		fmt.Fprintf(w, "%-8s %s\n%-8s %s\n", f.Severity, Label(w, f), "", Remedy(f.Text, from))
 		if f.Remedy != "" && (i+1 == len(list) || list[i+1].Code != f.Code || list[i+1].Remedy != f.Remedy) {
 			fmt.Fprintf(w, "%-8s → %s\n", "", Remedy(f.Remedy, from))
 		}

@@ -102,7 +102,7 @@ code is then 1 if an item has failed, and otherwise 3 if an automatic check coul
 		}
 		lines := linesOf(cmd.OutOrStdout(), report)
 		for i := range lines {
-			lines[i].Advice = cluster.Remedy(lines[i].Advice, &c)
+			lines[i].Text, lines[i].Advice = cluster.Remedy(lines[i].Text, &c), cluster.Remedy(lines[i].Advice, &c)
 		}
 		if err := printLines(cmd.OutOrStdout(), lines, out); err != nil {
 			return err

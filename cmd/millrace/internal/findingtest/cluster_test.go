@@ -113,9 +113,8 @@ func init() {
 				s.cluster.StopNode(3)
 				s.cluster.KillNode(1)
 				s.cluster.StartNode(1)
-				s.seeSaying("topic/orders/partition/0", "--election-type unclean --topic orders --partition 0` elects it")
-				s.millrace("kafka-leader-election", "--bootstrap-server", s.bootstrap(),
-					"--election-type", "unclean", "--topic", "orders", "--partition", "0")
+				f := s.seeSaying("topic/orders/partition/0", "--election-type unclean --topic orders --partition 0` elects it")
+				s.millrace(wordsOf(strings.Replace(commandsIn(f.Text)[0], "ADDRESS", s.bootstrap(), 1))...)
 				s.await("the election", func() bool { return s.leader("orders", 0) == 1 })
 				s.byHand("Start a broker that has a replica", func() { s.cluster.StartNode(2) })
 			}},
