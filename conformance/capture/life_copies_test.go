@@ -23,6 +23,31 @@ func copiedColumns(r rig) {
 	r.lacks("secret")
 }
 
+// A published column is no new one after a rename, so a row in which it equals a hidden value changes nothing.
+func renamedPublishedColumns(r rig) {
+	r.exec("CREATE TABLE a (id int PRIMARY KEY, email text, login text, old text); INSERT INTO a VALUES (1, 'secret-1', 'ann', 'x')")
+	r.watch("column.mask.with.3.chars=public.a.email")
+	r.exec("ALTER TABLE a ADD nick text; UPDATE a SET nick = 'annie'")
+	r.drain()
+	r.meanwhile("ALTER TABLE a RENAME login TO username; ALTER TABLE a RENAME nick TO alias; ALTER TABLE a DROP old, ADD mail text",
+		"INSERT INTO a VALUES (2, 'the same', 'the same', 'the same'); UPDATE a SET mail = email WHERE id = 1")
+	r.wrote(4, `"username":"the same","alias":"the same"`, `"username":"ann","alias":"annie","mail":"***"`)
+	r.lacks("secret")
+}
+
+func renamedPublishedMySQLColumns(r *mysqlRig) {
+	r.exec(`CREATE TABLE people (id int PRIMARY KEY, email text, login text, old text);
+		INSERT INTO people VALUES (1, 'secret-1', 'ann', 'x')`)
+	r.start("column.mask.with.3.chars=people.email")
+	r.stopped(func() {
+		r.exec(`ALTER TABLE people RENAME COLUMN login TO username, DROP old, ADD mail text;
+			INSERT INTO people VALUES (2, 'the same', 'the same', NULL); UPDATE people SET mail = email WHERE id = 1`)
+	})
+	r.wrote("people", 1, `"username":"the same"`)
+	r.wrote("people", 2, `"username":"ann","mail":"***"`) // also in the old row of the update
+	r.wrote("people", 0, "secret")
+}
+
 // startOver resets the offsets, and waits for the new snapshot.
 func (r rig) startOver() {
 	r.stop()

@@ -34,7 +34,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"staged and altered": stagedAndAltered, "quiet migrations": quietMigrations, "held tables": heldTables,
 		"copied columns": copiedColumns, "copied tables": copiedTables, "reset of a masked connector": resetOfAMaskedConnector,
 		"new columns and tables": newColumnsAndTables, "copy in a snapshot": copyInASnapshot, "excepted table": exceptedTable,
-		"renamed excluded tables": renamedExcludedTables, "masked key": maskedKey,
+		"renamed excluded tables": renamedExcludedTables, "masked key": maskedKey, "renamed published columns": renamedPublishedColumns,
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
 		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
 		"attached in a blocking snapshot": attachedInBlockingSnapshot, "attached in an incremental snapshot": attachedInIncrementalSnapshot,

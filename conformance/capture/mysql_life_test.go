@@ -26,6 +26,7 @@ func TestMySQLLife(t *testing.T) {
 			{"doubt", droppedPartition, false},
 			{"reread", transactionsThatAreReadAgain, false},
 			{"copies", copiesOfHiddenData, false},
+			{"kept", renamedPublishedMySQLColumns, false},
 			{"renewed", resetThatReusesGTIDs, false},
 		} {
 			t.Run(life.name, func(t *testing.T) {

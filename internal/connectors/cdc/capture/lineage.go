@@ -46,17 +46,21 @@ type knownTable struct {
 	// Dropped tables stay while there is space, because the log may still have their changes, and a copy may outlive its original.
 	Dropped bool `json:"dropped,omitempty"`
 	// Published has the columns that the table had when it was first captured, and those of which a record has had a value since.
+	// It also has their Outline.IDs, by which they stay published after a rename.
 	Published NameSet           `json:"published,omitempty"`
 	Donors    map[string]string `json:"donors,omitempty"` // by heir
 
-	logged []string // its columns in the last description that the log has had
+	logged []string          // its columns in the last description that the log has had
+	ids    map[string]uint32 // of its columns that are not hidden, by their names in the last description
 }
 
 // Outline has the names of a table and of its columns.
 type Outline struct {
 	Schema, Name string
 	Columns      []string
-	Age          Age
+	// IDs has a hash for each column that a rename does not change, or 0. It is nil for a database that reports renames to ColumnRenamed.
+	IDs []uint32
+	Age Age
 }
 
 // Age is what a database's package knows about the past of a table.
@@ -187,6 +191,7 @@ func (l *Lineage) Logged(t Outline, former FormerNames) (withheld bool) {
 	if known == nil {
 		return false
 	}
+	l.identify(t)
 	for _, column := range known.logged { // an heir may have been renamed
 		if donor := known.Donors[column]; donor != "" && !slices.Contains(t.Columns, column) {
 			for _, successor := range t.Columns {
@@ -198,6 +203,42 @@ func (l *Lineage) Logged(t Outline, former FormerNames) (withheld bool) {
 	}
 	known.logged = t.Columns
 	return known.Withheld && t.Age != AgeOld
+}
+
+// identify makes a column published under both its name and its id, if it is under one of them.
+func (l *Lineage) identify(t Outline) {
+	if t.IDs == nil || !l.frame.HasProtections() || !l.frame.Captures(t.Schema, t.Name) {
+		return
+	}
+	ids := map[string]uint32{}
+	for i, id := range t.IDs {
+		if id != 0 && l.frame.HidingName(t.String()+"."+t.Columns[i]) == "" {
+			ids[t.Columns[i]] = id
+		}
+	}
+	l.change(t.String(), func(known *knownTable) (changed bool) {
+		known.ids = ids
+		for column, id := range ids {
+			if known.Published.Has(id) != known.Published.Has(HashName(column)) {
+				known.Published, changed = known.Published.With(id).With(HashName(column)), true
+			}
+		}
+		return changed
+	})
+}
+
+// ColumnRenamed keeps a published column published, so that it is not taken for a new one.
+func (l *Lineage) ColumnRenamed(table, from, to string) {
+	if l.frame.HidingName(table+"."+from) != "" {
+		return
+	}
+	l.change(table, func(known *knownTable) bool {
+		published := known.Published.Has(HashName(from))
+		if published {
+			known.Published = known.Published.With(HashName(to))
+		}
+		return published
+	})
 }
 
 // Knows reports whether a table is known to exist.
@@ -324,6 +365,7 @@ func (l *Lineage) record(t Outline, verdict *copyVerdict) (withheld bool) {
 			l.Inherit(name, column, donor)
 		}
 	}
+	l.identify(t)
 	return withheld && l.frame.Captures(t.Schema, t.Name)
 }
 
@@ -384,6 +426,9 @@ func (l *Lineage) Inherit(table, column, donor string) {
 func (l *Lineage) Publish(table, column string) {
 	l.change(table, func(known *knownTable) bool {
 		known.Published = known.Published.With(HashName(column))
+		if id := known.ids[column]; id != 0 {
+			known.Published = known.Published.With(id)
+		}
 		return true
 	})
 }

@@ -87,6 +87,11 @@ func (s *stream) noteOutlines(st statement.Statement) error {
 	if s.lineage == nil {
 		return nil
 	}
+	for _, c := range st.Columns {
+		if c.From != "" && c.To != "" && c.From != c.To && len(st.Tables) > 0 {
+			s.lineage.ColumnRenamed(st.Tables[0].String(), c.From, c.To)
+		}
+	}
 	switch {
 	case st.Kind == statement.DropTable:
 		for _, name := range st.Tables {

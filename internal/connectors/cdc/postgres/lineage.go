@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -11,16 +12,17 @@ import (
 
 // This file tells capture.Lineage about the tables of the catalog and of the WAL.
 
-// readColumnNames gives each table its column names.
+// readColumnNames gives each table the names and the attnums of its columns.
 func (k *catalog) readColumnNames(tables listing) error {
 	all := tables.byOID()
-	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, array_agg(attname::text ORDER BY attnum) FROM pg_attribute
+	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, array_agg(attname::text ORDER BY attnum), array_agg(attnum ORDER BY attnum) FROM pg_attribute
 		JOIN pg_class c ON c.oid = attrelid WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped GROUP BY attrelid`) // the rows have the error
 	var oid uint32
 	var names []string
-	_, err := pgx.ForEachRow(rows, []any{&oid, &names}, func() error {
+	var numbers []int
+	_, err := pgx.ForEachRow(rows, []any{&oid, &names, &numbers}, func() error {
 		if t := all[oid]; t != nil {
-			t.columnList = slices.Clone(names)
+			t.columnList, t.attnums = slices.Clone(names), slices.Clone(numbers)
 		}
 		return nil
 	})
@@ -28,8 +30,13 @@ func (k *catalog) readColumnNames(tables listing) error {
 }
 
 // outlineOf describes a table. A partition is no copy: hidden.go and partitions.go decide what it gets from its ancestors.
-func (s *state) outlineOf(r relation, columns []string, partition bool) capture.Outline {
-	t := capture.Outline{Schema: r.schema, Name: r.name, Columns: columns}
+func (s *state) outlineOf(r relation, columns []string, attnums []int, partition bool) capture.Outline {
+	t := capture.Outline{Schema: r.schema, Name: r.name, Columns: columns, IDs: make([]uint32, len(columns))}
+	for i, number := range attnums {
+		if number > 0 { // the catalog has the column
+			t.IDs[i] = capture.HashName(fmt.Sprint(r.oid), fmt.Sprint(number))
+		}
+	}
 	switch {
 	case partition || s.knows(r.oid):
 		t.Age = capture.AgeOld
@@ -57,7 +64,7 @@ func (s *session) withholdCopies() {
 	var outlines []capture.Outline
 	byName := map[string]*listedTable{}
 	for _, t := range s.listing.where(func(t *listedTable) bool { return t.columnList != nil }) {
-		outlines = append(outlines, s.at.outlineOf(t.relation, t.columnList, len(t.ancestors) > 0))
+		outlines = append(outlines, s.at.outlineOf(t.relation, t.columnList, t.attnums, len(t.ancestors) > 0))
 		byName[t.String()] = t
 	}
 	for _, t := range s.Lineage.Survey(outlines, s.at.Protected.namesByColumn) {
@@ -68,10 +75,11 @@ func (s *session) withholdCopies() {
 // withholdsCopy takes a definition of the WAL, whose table no listing may have seen, and reports whether it is withheld as a copy.
 func (s *session) withholdsCopy(d *definition) bool {
 	var columns []string
+	var attnums []int
 	for _, c := range d.columns {
-		columns = append(columns, c.Name)
+		columns, attnums = append(columns, c.Name), append(attnums, c.number)
 	}
-	withheld := s.Lineage.Logged(s.at.outlineOf(d.relation, columns, len(d.ancestors) > 0), s.at.Protected.namesByColumn)
+	withheld := s.Lineage.Logged(s.at.outlineOf(d.relation, columns, attnums, len(d.ancestors) > 0), s.at.Protected.namesByColumn)
 	if withheld && !s.at.IsHeld(d.oid) {
 		s.withhold(d.relation)
 	}

@@ -59,6 +59,7 @@ type listedTable struct {
 	topic    string // of a captured table, before transforms
 
 	columnList []string         // their names, if the connector hides anything
+	attnums    []int            // of columnList
 	sightings  []observedColumn // its columns, if the connector masks or excludes any
 }
 
