@@ -23,6 +23,15 @@ func copiedColumns(r rig) {
 	r.lacks("secret")
 }
 
+// The first rows of a copy may have values that are too short to prove it.
+func copyThatBeginsWithShortValues(r rig) {
+	r.exec("CREATE TABLE a (id int PRIMARY KEY, email text); INSERT INTO a VALUES (1, ''), (2, 'n/a'), (3, 'secret-3')")
+	r.watch("column.mask.with.3.chars=public.a.email")
+	r.meanwhile("ALTER TABLE a ADD mail text", "UPDATE a SET mail = email")
+	r.wrote(6, `"mail":"***"`)
+	r.lacks("secret")
+}
+
 // A published column is no new one after a rename, so a row in which it equals a hidden value changes nothing.
 func renamedPublishedColumns(r rig) {
 	r.exec("CREATE TABLE a (id int PRIMARY KEY, email text, login text, old text); INSERT INTO a VALUES (1, 'secret-1', 'ann', 'x')")

@@ -118,7 +118,7 @@ func (w *Writer) inherit(cells []Cell) error {
 		}
 		if from := w.donorIn(cells, at); from != "" && known.Unpublished(w.id, w.columns[at].Name) {
 			known.Inherit(w.id, w.columns[at].Name, from)
-		} else if !slices.Contains(w.copies.shown, at) {
+		} else if !slices.Contains(w.copies.shown, at) && !w.undecided(cells, at) {
 			w.copies.shown = append(w.copies.shown, at)
 		}
 	}
@@ -134,9 +134,20 @@ func (w *Writer) inherit(cells []Cell) error {
 	return nil
 }
 
+// undecided reports whether a column has the value of a hidden one, but too short a value to show that it is a copy. Otherwise one empty
+// string at the start of a migration would have the values of all further rows published.
+func (w *Writer) undecided(cells []Cell, at int) bool {
+	value := compared(cells[at])
+	return utf8.RuneCount(value) < minCopyLength && slices.ContainsFunc(w.copies.donors, func(d donor) bool {
+		return cells[d.at].Text != nil && bytes.Equal(value, compared(cells[d.at]))
+	})
+}
+
+// compared returns the part of a value by which copies are recognized.
+func compared(c Cell) []byte { return bytes.TrimRight(c.Text[:min(len(c.Text), ComparedBytes)], " ") }
+
 // donorIn returns the hidden column of a row whose value a column has, or may have, or "".
 func (w *Writer) donorIn(cells []Cell, at int) string {
-	compared := func(c Cell) []byte { return bytes.TrimRight(c.Text[:min(len(c.Text), ComparedBytes)], " ") }
 	c, value := &w.columns[at], compared(cells[at])
 	kind := strings.ToLower(c.TypeName)
 	if utf8.RuneCount(value) < minCopyLength || strings.HasPrefix(kind, "timestamp") || kind == "datetime" ||
