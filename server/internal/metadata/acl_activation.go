@@ -16,7 +16,7 @@ const activeACLMark = "networks"
 
 // ActiveACLID turns a random id into that of an activated ACL.
 func ActiveACLID(id kafka.UUID) kafka.UUID {
-	copy(id[len(id)-len(activeACLMark):], activeACLSuffix)
+	copy(id[len(id)-len(activeACLMark):], activeACLMark)
 	return id
 }
 
