@@ -6,32 +6,47 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/kafka/wire"
 )
 
-// The leader is alone in the ISR, and its follower cannot fetch past the damage.
+// The leader is alone in the ISR, and its follower cannot fetch past the damage. After its crash the leader waits for a witness, until
+// either an operator elects it or the follower returns.
 func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
-	w := newWorld(new(timeline), 1, Options{Brokers: 3, RecordsOnly: true})
-	_, err := w.outcome(1, func() {
-		ids := w.isolateFollowers(2) // the last to leave the ISR stays eligible
-		leader, follower := w.nodes[ids[0]-1], ids[1]
-		leader.kill() // to rejoin the ISR, the follower must now reach the start of a new leader epoch
-		w.run(w.now + 10*time.Second)
-		if p := w.head.partition(0); p.Leader != leader.id || !slices.Contains(p.ELR, follower) {
-			w.fail("broker %d is not an eligible follower of %+v", follower, p)
+	for _, byOperator := range []bool{true, false} {
+		w := newWorld(new(timeline), 1, Options{Brokers: 3, RecordsOnly: true})
+		_, err := w.outcome(1, func() {
+			ids := w.isolateFollowers(2) // the last to leave the ISR stays eligible
+			leader, follower := w.nodes[ids[0]-1], ids[1]
+			leader.kill() // to rejoin the ISR, the follower must now reach the start of a new leader epoch
+			w.run(w.now + 10*time.Second)
+			wantLeader := int32(kafka.NoNode)
+			if byOperator {
+				wantLeader = leader.id
+				if _, err := w.head.call(&wire.ElectLeadersRequest{ElectionType: 1,
+					TopicPartitions: []wire.ElectLeadersRequestTopicPartitions{{Topic: topic, Partitions: []int32{0}}}}); err != nil {
+					w.fail("the election fails: %v", err)
+				}
+				w.run(w.now + 10*time.Second)
+			}
+			if p := w.head.partition(0); p.Leader != wantLeader || !slices.Contains(p.ELR, follower) {
+				w.fail("the partition is %s, want the leader %d and the eligible follower %d", w.describe(0), wantLeader, follower)
+			}
+			if err := leader.corruptNextBatch(w.nodes[follower-1]); err != nil {
+				w.fail("corrupt the leader's log: %v", err)
+			}
+			w.reconnectAll()
+			w.await(w.converged)
+			if w.head.partition(0).Leader != follower {
+				w.fail("broker %d has not taken over", follower)
+			}
+			w.run(w.now + restFor)
+			w.check()
+		})
+		if err != nil {
+			t.Errorf("elected by an operator: %t: %v", byOperator, err)
 		}
-		if err := leader.corruptNextBatch(w.nodes[follower-1]); err != nil {
-			w.fail("corrupt the leader's log: %v", err)
-		}
-		w.reconnectAll()
-		w.await(w.converged)
-		if w.head.partition(0).Leader != follower {
-			w.fail("broker %d has not taken over", follower)
-		}
-		w.run(w.now + restFor)
-		w.check()
-	})
-	if err != nil {
-		t.Error(err)
 	}
 }
 
