@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -99,6 +100,32 @@ func TestACrashKeepsTheEpochsOfDeletedSegmentsAboveTheRecoveryPoint(t *testing.T
 			o.StartOffset, o.RecoveryPoint, o.DurableFloor = start, recoveryPoint, l.EndOffset()
 			if got := fmt.Sprint(noError(noError(Open(o, t0)).EpochHistory())); got != want {
 				t.Errorf("with the recovery point %d and the start %d, the epochs are %s, want %s", recoveryPoint, start, got, want)
+			}
+		}
+	}
+}
+
+// A crash can undo the deletion of some segments and keep that of later ones.
+func TestACrashKeepsTheEpochsOfAGapBelowTheStart(t *testing.T) {
+	const want, start = "[{1 0} {3 2} {4 4} {6 6}]", 7
+	for recoveryPoint := range int64(9) {
+		for deleted := range 1 << start {
+			disk, c := vfs.NewMem(), testConfig(func(c *Config) { c.Tiered = true })
+			l := newTestLog(t, disk, c)
+			for _, epoch := range []int32{1, 1, 3, 3, 4, 4, 6, 6} {
+				must(t, l.Roll(t0))
+				mustAppend(t, l, plain(t0.UnixMilli(), "v"), epoch, t0)
+			}
+			mustFlush(t, l)
+			for base := range int64(start) {
+				if deleted>>base&1 == 1 {
+					must(t, disk.Remove(l.path(segment.FileName(base, segment.LogSuffix))))
+				}
+			}
+			o := testOptions(disk, c)
+			o.StartOffset, o.RecoveryPoint, o.DurableFloor = start, recoveryPoint, l.EndOffset()
+			if got := fmt.Sprint(noError(noError(Open(o, t0)).EpochHistory())); got != want {
+				t.Fatalf("with the recovery point %d and the deleted segments %07b, the epochs are %s, want %s", recoveryPoint, deleted, got, want)
 			}
 		}
 	}
