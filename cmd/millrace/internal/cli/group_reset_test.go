@@ -41,7 +41,7 @@ func TestGroupReset(t *testing.T) {
 	}{
 		{[]string{"--to", "earliest"}, "t              0          1    0    3\n"},
 		{[]string{"--to", "-1"}, "t              0          1    2    1\n"},
-		{[]string{"--to", "99"}, "t              0          1    3    0\n"},
+		{[]string{"--to", "3"}, "t              0          1    3    0\n"},
 		{[]string{"--to", "2001-01-01T00:00:00Z"}, "t              0          1    0    3\n"},
 		{[]string{"--to", "2999-01-01"}, "t              0          1    3    0\n"},
 		{[]string{"--by", "-1h"}, "t              0          1    0    3\n"},
@@ -57,6 +57,7 @@ func TestGroupReset(t *testing.T) {
 	s.is(s.run("", "group", "reset", "g", "--from", file, "--execute", "-o", "json"), `{"group":"g","topic":"t","partition":0,"committed":1,"offset":2,"lag":1,"executed":true,"skipped":1}`+"\n")
 	s.is(dry("--shift", "0"), head+"t              0          2    2    1\n")
 
+	s.fails(1, "offset 99 is beyond the end of partition 0 of t, which is 3", "", "group", "reset", "g", "--to", "99")
 	s.fails(2, "takes exactly one of --to, --by, --shift, --from and --from-group", "", "group", "reset", "g")
 	s.fails(2, "takes exactly one of --to, --by, --shift, --from and --from-group", "", "group", "reset", "g", "--to", "1", "--shift", "1")
 	s.fails(2, `--to is "soon"; it is earliest, latest`, "", "group", "reset", "g", "--to", "soon")
@@ -145,6 +146,7 @@ func TestGroupResetCopiesTheOffsetsOfAnotherGroup(t *testing.T) {
 	for _, topic := range []string{"t", "u", "unread"} {
 		s.cluster.CreateTopic(topic, 2)
 		s.run("1\n2\n3\n", "produce", topic, "-p", "0")
+		s.run("1\n2\n3\n", "produce", topic, "-p", "1")
 	}
 	s.tells(0, "group reset old t:0 u --to 2 --execute", "Reset group old in 3 partitions")
 	s.tells(0, "group reset all --from-group old --execute", "Reset group all in 3 partitions")

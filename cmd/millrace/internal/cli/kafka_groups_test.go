@@ -87,7 +87,7 @@ func TestKafkaConsumerGroups(t *testing.T) {
 	s.run("1\n2\n3\n", "produce", "t", "-p", "0")
 	s.commit("g", "t", 1, 0)
 	file := filepath.Join(t.TempDir(), "plan.csv")
-	os.WriteFile(file, []byte("t,0,2\nt,1,9\n"), 0o644)
+	os.WriteFile(file, []byte("t,0,2\nt,1,0\n"), 0o644)
 	const tool, plan = "kafka-consumer-groups --bootstrap-server {b} ", "kafka-consumer-groups --bootstrap-server {b} --reset-offsets --dry-run --group g "
 	rows := func(rows ...string) string {
 		return "\n" + groupResetHead + "\n" + strings.Join(rows, "\n") + "\n"
