@@ -327,7 +327,7 @@ func TestAPointHasTheSettingsOfTheCluster(t *testing.T) {
 	same(t, got.Topics["orders"].Configs, map[string]string{"max.message.bytes": "20000000"})
 	same(t, got.Topics["orders"].Value("retention.ms"), "99000000")
 	same(t, got.Groups, map[string]map[string]string{"idle": {"share.auto.offset.reset": "earliest"}})
-	says(t, got.ACLs, "[{2 orders 3 User:ANONYMOUS * 2 3}]")
+	says(t, got.ACLs, "[{2 orders 3 User:ANONYMOUS * 2 3 false}]")
 	says(t, got.Quotas, "[{map[user:<nil>] map[producer_byte_rate:1e+06]}]")
 	same(t, len(got.Users[0].StoredKey), 32)
 }

@@ -34,7 +34,7 @@ func fixture() (Identity, *Point, *Settings, []byte) {
 	size := int64(len(batch))
 	s := &Settings{Cluster: map[string]string{"min.insync.replicas": "2"}, Groups: map[string]map[string]string{"g": {"k": "v"}},
 		Topics: map[string]TopicSettings{"orders": {3, map[string]string{"retention.ms": "5"}, map[string]string{"cleanup.policy": "delete"}}},
-		ACLs:   []ACL{{2, "orders", 3, "User:app", "*", 4, 3}},
+		ACLs:   []ACL{{2, "orders", 3, "User:app", "*", 4, 3, false}},
 		Quotas: []Quota{{map[string]*string{"user": new("app"), "client-id": nil}, map[string]float64{"producer_byte_rate": 1e6}}},
 		Users:  []User{{"app", 1, 4096, []byte("salt"), []byte("stored"), []byte("server")}}}
 	p := &Point{Header: Header{7, Partial, second(70), 4, 5, 6},
