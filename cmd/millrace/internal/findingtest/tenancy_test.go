@@ -48,7 +48,7 @@ func init() {
 				stored.Inactive = true
 				s.must(access.AddRules(s.Context(), s.cluster.Client(), []access.Rule{stored}))
 				s.seeSaying("acl", "User:ann READ on topic orders from 10.0.0.0/8")
-				s.byHand("create it again", func() { s.millrace("acl", "allow", "ann", "read", "topic:orders", "--host", "10.0.0.0/8") })
+				s.millrace(append(s.printed("acl allow"), "ann", "read", "topic:orders", "--host", "10.0.0.0/8")...)
 			},
 		},
 		scenario{code: finding.TopicPolicyViolated, play: func(s *scene) {
