@@ -160,3 +160,11 @@ func (s *state) restore(h hiddenState) {
 	s.protections = h.protections
 	s.RestoreHolds(h.Holds)
 }
+
+// catchUp adds the renames that only the backup has, because it is stored before the offset. Without it: 1. a masked column is renamed,
+// 2. the worker crashes before it commits an offset, 3. the server purges the binlog that has the statement.
+func (s *state) catchUp(h hiddenState) {
+	for _, r := range h.Renames {
+		s.Renames = s.Renames.with(r)
+	}
+}

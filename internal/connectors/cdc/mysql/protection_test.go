@@ -97,6 +97,18 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 	}
 }
 
+func TestARenameThatOnlyTheBackupHasKeepsItsColumnHidden(t *testing.T) {
+	b := benchOf("BEGIN; COMMIT", "column.exclude.list=shop.t.ssn")
+	committed := b.offset()
+	b.source.log(2, "ALTER TABLE t RENAME COLUMN ssn TO v")
+	sure(0, b.readAll())
+	restarted := newBench(b.config, b.source, committed)
+	restarted.catchUp(b.hiddenState())
+	if publishesV(restarted, "t") {
+		t.Error("the records have the value")
+	}
+}
+
 func TestAProtectionEndsWithItsRule(t *testing.T) {
 	for rule, want := range map[string]int{"shop.t.ssn": 2, "shop.t.other": 0} {
 		b := benchOf("BEGIN; COMMIT", "column.exclude.list="+rule)

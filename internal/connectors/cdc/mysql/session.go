@@ -55,6 +55,8 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 	}
 	if t.Handed["millrace"] == nil {
 		s.stream.restore(t.backup.Stored)
+	} else {
+		s.stream.catchUp(t.backup.Stored)
 	}
 	chosen, err := t.choose(ctx, from)
 	if err != nil && s.stream.Log.Interrupted { // nothing will show that once the server logs again

@@ -120,3 +120,12 @@ func (s *state) restore(h hiddenState) {
 		s.forgetOIDs()
 	}
 }
+
+// catchUp adds the protections that only the backup has, because it is stored before the offset. Without it: 1. a masked column is
+// renamed, 2. the worker crashes before it commits an offset, 3. a dump restores the table, and nothing identifies the column.
+func (s *state) catchUp(h hiddenState) {
+	backup := state{System: s.System}
+	backup.restore(h)
+	newer := slices.DeleteFunc(slices.Clone(backup.Protected), func(p protectedColumn) bool { return slices.Contains(s.Protected, p) })
+	s.Protected = slices.Concat(newer, s.Protected)
+}

@@ -67,6 +67,26 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 	}
 }
 
+func TestARenameThatOnlyTheBackupHasSurvivesARestoreOfTheDatabase(t *testing.T) {
+	f := must(quietFormat(configOf("column.mask.with.3.chars=s.t.ssn")))
+	committed := position{state: state{System: "old"}}
+	_, _, original := versionOf("1 t a:1 *ssn:2")
+	f.protect(&committed, original)
+	handed := committed
+	_, _, renamed := versionOf("1 t a:1 *x:2")
+	f.protect(&handed, renamed)
+
+	committed.move(false)
+	committed.System = "new"
+	committed.catchUp(handed.hiddenState())
+	d, cells, restored := versionOf("1 t *x:1 a:2")
+	f.protect(&committed, restored)
+	row := must(capture.NewRow(must(f.table(d)).writer, nil, cells, connect.Value{}))
+	if got := field(row.Record.Value.Value, "after").Text(); strings.Contains(got, "secret") || !strings.Contains(got, "open") {
+		t.Errorf("the row is %s", got)
+	}
+}
+
 func TestAProtectionEndsWithItsRule(t *testing.T) {
 	var at position
 	_, _, tables := versionOf("1 t ssn:1")

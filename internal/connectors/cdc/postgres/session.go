@@ -99,6 +99,8 @@ func (s *session) start() (exported string, err error) {
 	}
 	if s.Handed["millrace"] == nil {
 		s.at.restore(s.backup.Stored)
+	} else {
+		s.at.catchUp(s.backup.Stored)
 	}
 	if s.listing == nil || exported != "" { // a table that was created before the slot must be in the listing
 		if s.listing, err = s.list(s.format.frame); err != nil {
