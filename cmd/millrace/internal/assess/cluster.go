@@ -32,8 +32,22 @@ type survey struct {
 	readers map[string]int    // the number of groups with offsets in each topic
 }
 
+// check adds the results of one area.
+type check struct {
+	area string
+	run  func(context.Context) error
+}
+
 // checkTimeout bounds each area, so that one broker that hangs does not hide the others.
 const checkTimeout = time.Minute
+
+func (r *report) run(ctx context.Context, checks ...check) {
+	for _, c := range checks {
+		bounded, cancel := context.WithTimeout(ctx, checkTimeout)
+		r.unseen(c.area, c.run(bounded))
+		cancel()
+	}
+}
 
 func (r *report) assessCluster(ctx context.Context, cl *command.Cluster) error {
 	meta, err := health.Metadata(ctx, cl.Client)
@@ -44,18 +58,11 @@ func (r *report) assessCluster(ctx context.Context, cl *command.Cluster) error {
 	s.topics.FilterInternal()
 	r.add(note, "cluster", "", "The cluster %s has %s and %s.", meta.Cluster,
 		command.Plural(int64(len(meta.Brokers)), "broker"), command.Plural(int64(len(s.topics)), "topic"))
-	for _, check := range []struct {
-		area string
-		run  func(context.Context) error
-	}{
+	s.run(ctx, []check{
 		{"cluster", s.version}, {"health", s.health}, {"settings", s.brokerSettings}, {"topics", s.topicSettings}, {"acls", s.acls},
 		{"users", s.users}, {"quotas", s.quotas}, {"groups", s.groups}, {"transactions", s.transactions}, {"schemas", s.schemas},
 		{"size", s.size},
-	} {
-		bounded, cancel := context.WithTimeout(ctx, checkTimeout)
-		r.unseen(check.area, check.run(bounded))
-		cancel()
-	}
+	}...)
 	r.add(manual, "clients", "", "Kafka does not report its clients' versions, or the tools that depend on ZooKeeper or JMX.")
 	return nil
 }

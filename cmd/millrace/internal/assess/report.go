@@ -18,7 +18,7 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka"
 )
 
-// level says what a result means for the migration. The command's help explains each.
+// level says what a result means for the migration or the upgrade. The command's help explains each.
 type level string
 
 const (
@@ -59,6 +59,7 @@ type report struct {
 	Plan       *sizing.Plan `json:"plan,omitempty"`
 	Properties string       `json:"properties,omitempty"` // the converted file
 
+	goal    string            // "migrate" or "upgrade"
 	indexes map[statement]int // in Results
 }
 
@@ -116,18 +117,18 @@ func (r *report) finish(cmd *cobra.Command, out command.OutputFlag) error {
 	return fmt.Errorf("the report has %s; the first is: %s", command.Plural(blockers, "blocker"), r.Results[0].Text)
 }
 
-// summary says whether the migration can begin, and counts the results.
+// summary says whether the migration or the upgrade can begin, and counts the results.
 func (r *report) summary() string {
 	n := map[level]int64{}
 	for _, found := range r.Results {
 		n[found.shownLevel()]++
 	}
-	head := "Ready to migrate"
+	head := "Ready to " + r.goal
 	switch {
 	case n[blocker] > 0:
-		head = "Not ready to migrate"
+		head = "Not ready to " + r.goal
 	case n[unknown] > 0:
-		head = "Ready to migrate, as far as it was checked"
+		head += ", as far as it was checked"
 	}
 	return fmt.Sprintf("%s: %s, %s to plan, %s that could not run, and %s.", head, command.Plural(n[blocker], "blocker"),
 		command.Plural(n[change], "change"), command.Plural(n[unknown], "check"), command.Plural(n[manual], "manual check"))
