@@ -151,7 +151,7 @@ func (s *Scan) take(ctx context.Context, p *remainingRange, c Chunk, each func(*
 	case c.Gone >= 0:
 		return s.topic.failed(p.Partition, fmt.Errorf("it has lost its records before offset %d", p.From))
 	case len(c.Batches) == 0 && c.First && c.End > p.From:
-		p.From = c.End // compaction has removed the last records of the log
+		p.From, s.Gaps = c.End, true // compaction has removed the last records of the log
 		return nil
 	case len(c.Batches) == 0:
 		return nil

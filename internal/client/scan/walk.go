@@ -37,6 +37,7 @@ type Walker struct {
 	Meter    *Meter
 	Unpacked int      // the decompressed size of the largest batch that is read; 0: unpack.DefaultLimit
 	Problems []string // sentences about records that were not handed out
+	Gaps     bool     // it has passed offsets that have no record, as compaction leaves them
 
 	current Record
 	giver   yield.Giver
@@ -92,12 +93,14 @@ func (k *walk) batches(c Chunk) error {
 		if rest = after; batch.LastOffset() < k.next {
 			continue
 		}
+		k.Gaps = k.Gaps || batch.BaseOffset() > k.next
 		if !hidden.batch(batch, k.d) {
 			if err := k.batch(batch); err == errEnough || errors.Is(err, unpack.ErrFull) || err != nil && k.ctx.Err() != nil {
 				return cmp.Or(k.ctx.Err(), err)
 			} else if err != nil {
 				k.damaged(batch.BaseOffset(), err)
 			}
+			k.Gaps = k.Gaps || batch.NextOffset() > k.next
 		}
 		k.next = batch.NextOffset()
 	}
@@ -148,6 +151,7 @@ func (k *walk) hand(r *record.Record) error {
 		k.giver.GiveWay()
 	}
 	k.Meter.Read++
+	k.Gaps = k.Gaps || r.Offset > k.next
 	k.current.Record, k.next = *r, r.Offset+1
 	if !k.do(&k.current) {
 		return errEnough

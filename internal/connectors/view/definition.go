@@ -42,7 +42,7 @@ var (
 	keyEvery = connect.Optional("refresh.interval.ms", DefaultEvery, "The time from the start of one refresh to the start of the next.",
 		connect.AtLeast(100))
 	keyTimeout = connect.Optional("refresh.timeout.ms", 5*time.Minute,
-		"The time after which a refresh gives up. A compacted source needs a min.compaction.lag.ms above it.", connect.AtLeast(1))
+		"The time after which a refresh gives up. A compacted source needs a delete.retention.ms above it.", connect.AtLeast(1))
 	keyAdopt    = connect.Optional("topic.adopt", false, "Whether the view may write to an existing topic of its name that has no rows.")
 	keyRegistry = connect.Optional(RegistryKey, "", "The addresses of the schema registry, for sources whose records have a schema id.",
 		connect.NullDefault())

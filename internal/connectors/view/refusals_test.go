@@ -53,6 +53,7 @@ func TestAStreamNeedsAllRecordsWithinItsBounds(t *testing.T) {
 	s.cluster.CreateTopic("t", 1, "retention.ms", "86400000")
 	s.cluster.CreateTopic("sized", 1, "retention.bytes", "1000000")
 	s.cluster.CreateTopic("compacted", 1, "cleanup.policy", "compact")
+	s.cluster.CreateTopic("hasty", 1, "cleanup.policy", "compact", "delete.retention.ms", "1000")
 	s.cluster.CreateTopic("lagging", 1, "cleanup.policy", "compact", "min.compaction.lag.ms", "3600000")
 	s.cluster.CreateTopic("v", 1)
 	for _, topic := range []string{"t", "sized"} {
@@ -65,7 +66,7 @@ func TestAStreamNeedsAllRecordsWithinItsBounds(t *testing.T) {
 		"stream(t) where rowtime > now() - interval '2 days'":     "the first records of t were deleted",
 		"stream(sized) where rowtime > now() - interval '1 hour'": "the first records of sized were deleted",
 		"table(t)": "The records before offset 1", "table(t) with (history = 'partial')": "",
-		"stream(compacted)": "loses records", "table(compacted)": "raise its min.compaction.lag.ms", "table(lagging)": "",
+		"stream(compacted)": "loses records", "table(compacted)": "", "table(lagging)": "", "table(hasty)": "raise its delete.retention.ms",
 		"stream(lagging) where rowtime > now() - interval '1 minute'": "loses records",
 	} {
 		v := must(view.Parse(s.spec("v", "select count(*) as n from "+from, "n int").Props()))

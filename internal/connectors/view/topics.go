@@ -84,10 +84,10 @@ func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note stri
 		lacks = false
 	}
 	switch {
-	case s.Latest && rules.Compacts && min(rules.MinCompactionLagMs, rules.DeleteRetentionMs) <= timeout.Milliseconds():
-		// The cleaner could remove a row whose replacement lies beyond the end of the scan, or a tombstone that the scan has not reached.
-		return "", fmt.Errorf("compaction could remove rows of %s during a refresh; raise its min.compaction.lag.ms and "+
-			"delete.retention.ms above refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config min.compaction.lag.ms=%[3]d`",
+	case s.Latest && rules.Compacts && rules.DeleteRetentionMs <= timeout.Milliseconds():
+		// The cleaner could remove a row that the scan has read, and then its tombstone, which the scan has not reached.
+		return "", fmt.Errorf("compaction could remove tombstones of %s during a refresh; raise its delete.retention.ms above "+
+			"refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config delete.retention.ms=%[3]d`",
 			s.Topic, timeout.Milliseconds(), compactionLag(timeout).Milliseconds())
 	case !s.Latest && rules.Compacts:
 		return "", fmt.Errorf("%s is compacted, so stream(%[1]s) loses records; read it as table(%[1]s)", s.Topic)
@@ -104,7 +104,7 @@ func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note stri
 	return "", nil
 }
 
-// compactionLag is a min.compaction.lag.ms with which a view can read a topic.
+// compactionLag is a time for which compaction must spare a record, so that any refresh finds it.
 func compactionLag(timeout time.Duration) time.Duration { return max(time.Hour, 2*timeout) }
 
 // resetCommands says how a user makes a view forget what it has seen of its sources.

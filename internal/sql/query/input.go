@@ -309,7 +309,7 @@ func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) err
 	}
 	var substituted substitutes
 	slots := len(in.Slots())
-	err := q.scan(ctx, in, func(r *scan.Record) error {
+	_, err := q.scan(ctx, in, in.ranges, func(r *scan.Record) error {
 		if r.Appended && r.Timestamp > in.Bounds.Time.Last { // the broker's times only rise
 			return scan.ErrSkipPartition
 		}
@@ -325,8 +325,9 @@ func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) err
 	return err
 }
 
-func (q *Query) scan(ctx context.Context, in *input, each func(*scan.Record) error) error {
-	s := in.topic.Scan(in.ranges, q.meter)
+// scan hands out the records of some ranges, and reports whether compaction has removed any.
+func (q *Query) scan(ctx context.Context, in *input, ranges []scan.Range, each func(*scan.Record) error) (gaps bool, _ error) {
+	s := in.topic.Scan(ranges, q.meter)
 	if q.cfg.Follow {
 		s.Added = in.endless
 	}
@@ -334,8 +335,8 @@ func (q *Query) scan(ctx context.Context, in *input, each func(*scan.Record) err
 		s.Fetched = func() error { return failure(in.flush()) }
 	}
 	err := s.Run(ctx, each)
-	in.lost = s.Problems
-	return err
+	in.lost = append(in.lost, s.Problems...)
+	return s.Gaps, err
 }
 
 func failure(err error) error {

@@ -30,7 +30,7 @@ type latest struct {
 // readLatest hands out the last record of each key, unless that removes the key.
 func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	l := &latest{Query: q, in: in, row: row, slots: in.Slots(), index: make(map[string]*kept), history: newHistory(in)}
-	err := q.scan(ctx, in, l.add)
+	err := q.scanTable(ctx, in, l.add)
 	l.report()
 	if err := q.stopped(ctx, err); err != nil {
 		return err
