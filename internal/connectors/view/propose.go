@@ -78,7 +78,8 @@ func (p *Proposal) Type() string {
 		}
 	case plan.TypeReal:
 		return "double precision"
-	case plan.TypeText, plan.TypeChar, plan.TypeCitext, plan.TypeUUID, plan.TypeEnum, plan.TypeString, plan.TypeTime, plan.TypeInterval:
+	case plan.TypeText, plan.TypeChar, plan.TypeCitext, plan.TypeCollated, plan.TypeUUID, plan.TypeEnum, plan.TypeString,
+		plan.TypeTime, plan.TypeInterval:
 		return "text"
 	case plan.TypeArray, plan.TypeRecord, plan.TypeMap:
 		return "jsonb"

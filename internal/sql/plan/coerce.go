@@ -142,6 +142,8 @@ func (s scope) operands(e *syntax.Expr, a, b node) (_, _ node, _ Type) {
 			return s.coerceTo(e, s.coerce(e, n, t), TypeText)
 		case t.ID == TypeCitext:
 			return s.strict(e, []node{n}, typed(func(v []Value) (Value, error) { return TextOf(strings.ToLower(v[0].s)), nil }, asText))
+		case t.ID == TypeCollated:
+			return s.strict(e, []node{n}, typed(asCollated, asText)).as(t)
 		}
 		return s.coerce(e, n, t)
 	}
@@ -178,9 +180,9 @@ func comparedAs(a, b node) (Type, bool) {
 		return as(TypeTimestampTZ)
 	case (x.isDuration() || x.isBytes()) && (y == TypeDynamic || y == TypeJSONB || y.isText() || y.isBytes() && x.isBytes()):
 		return as(min(x, TypeInterval))
-	case x == TypeCitext && y.isText() && y != TypeText, x == TypeCitext && y == TypeDynamic:
+	case x.ignoresCase() && (y.isText() && y != TypeText || y == TypeDynamic):
 		return as(x)
-	case x.isText() && y.isText() && y != TypeCitext, x == TypeCitext && y == TypeText:
+	case x.isText() && y.isText() && !y.ignoresCase(), x.ignoresCase() && y == TypeText:
 		if x == TypeText || y == TypeText {
 			return as(TypeText)
 		}

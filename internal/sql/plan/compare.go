@@ -76,6 +76,8 @@ func (v Value) AppendKey(b []byte) []byte {
 		v.s = strings.TrimRight(v.s, " ")
 	case keyAsCitext:
 		v.s = strings.ToLower(v.s)
+	case keyAsCollated:
+		v.s = collationKey(v.s)
 	}
 	switch v.Kind {
 	case Int, Decimal, Float:
@@ -102,6 +104,9 @@ func (v Value) AppendKey(b []byte) []byte {
 
 // AppendJoinKey appends bytes that are equal for values which Compare may find equal, such as the key "7" and the field 7.
 func (v Value) AppendJoinKey(b []byte) []byte {
+	if v.origin == keyAsCollated {
+		return v.AppendKey(b)
+	}
 	v.origin = 0
 	if v.Kind == Text {
 		if n, ok := numberOf(strings.TrimSpace(v.s)); ok {

@@ -110,6 +110,8 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		return strings.Compare(strings.TrimRight(a.s, " "), strings.TrimRight(b.s, " ")), nil
 	case id == TypeCitext:
 		return strings.Compare(strings.ToLower(a.s), strings.ToLower(b.s)), nil
+	case id == TypeCollated:
+		return c.compareCollated(a.s, b.s)
 	case id == TypeString && a.s != b.s:
 		if d := c.ambiguityOfStrings(a.s, b.s); d != "" && c.ambiguous(d) != nil {
 			return 0, d

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
@@ -148,7 +149,10 @@ type grouping struct {
 
 // grouped returns an eval whose values are the keys of groups. It marks the texts that equal others; see Value.AppendKey.
 func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
-	eval, mark := n.eval, map[TypeID]origin{TypeChar: keyAsChar, TypeCitext: keyAsCitext}[n.typ.ID]
+	eval, mark := n.eval, map[TypeID]origin{TypeChar: keyAsChar, TypeCitext: keyAsCitext, TypeCollated: keyAsCollated}[n.typ.ID]
+	if mark == keyAsCollated {
+		r.collatedKeys = r.comparer(e, forEquality, n.typ)
+	}
 	switch {
 	case n.typ.ID == TypeTimeTZ:
 		r.ambiguous(e, ambiguousTimeOffset)
@@ -195,18 +199,31 @@ const sameTimeNote = "different strings that are the same time of ISO 8601 count
 
 var spellingSeed = maphash.MakeSeed()
 
-// Spelling returns a hash of the strings among some values that look like times.
+// Spelling returns a hash of the strings among some values whose keys leave out a difference that may count: those that look like times,
+// and those with a collation.
 func Spelling(values ...Value) (hash uint64) {
 	for i := range values {
-		if hash *= 31; values[i].origin == keyAsTime {
+		switch hash *= 31; values[i].origin {
+		case keyAsTime:
 			hash += maphash.String(spellingSeed, values[i].s)
+		case keyAsCollated:
+			hash += maphash.String(spellingSeed, strings.ToLower(values[i].s))
 		}
 	}
 	return hash
 }
 
-// Merged takes the spellings of two rows that have the same key. If they differ, the plan gets a note.
-func (p *Plan) Merged(first, next uint64) { p.mergedTimes = p.mergedTimes || first != next }
+// Merged takes the spellings of two rows that have the same key. If they differ, the plan gets a note, or a strict plan may fail.
+func (p *Plan) Merged(first, next uint64) error {
+	switch c := p.collatedKeys; {
+	case first == next:
+	case c == nil:
+		p.mergedTimes = true
+	case c.ambiguous(ambiguousCollation) != nil:
+		return &evalError{c.expr, ambiguousCollation}
+	}
+	return nil
+}
 
 const smallEpochNote = "the number counts as milliseconds since 1970, and here it means a time before 1974. to_timestamp(n) reads seconds."
 

@@ -60,6 +60,8 @@ type Plan struct {
 	watchers    []watcher
 	mergedTimes bool
 
+	collatedKeys *comparer // of a key of groups or of distinct that has a collation; nil for none
+
 	nameFieldsOf func(column int) namedFields // for the select that has this one in FROM
 }
 

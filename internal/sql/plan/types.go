@@ -27,8 +27,10 @@ const (
 	TypeString
 	TypeChar   // Text, with its padding
 	TypeCitext // Text
-	TypeUUID   // Text in lower case
-	TypeEnum   // Text
+	// TypeCollated is a Text of MySQL whose collation ignores case; see collation.go.
+	TypeCollated
+	TypeUUID // Text in lower case
+	TypeEnum // Text
 	TypeBytea
 	TypeBits // Bytes
 	TypeDate
@@ -48,7 +50,7 @@ const (
 // String returns PostgreSQL's name of the type.
 func (t TypeID) String() string {
 	return [...]string{"a value without a schema", "unknown", "boolean", "integer", "bigint", "numeric", "real", "double precision", "text",
-		"text", "character", "citext", "uuid", "enum", "bytea", "bit", "date", "timestamp", "timestamptz", "time", "timetz", "interval",
+		"text", "character", "citext", "collated text", "uuid", "enum", "bytea", "bit", "date", "timestamp", "timestamptz", "time", "timetz", "interval",
 		"interval", "jsonb", "array", "record", "map"}[t]
 }
 
@@ -56,6 +58,7 @@ func (t TypeID) isNumber() bool    { return TypeInt <= t && t <= TypeDouble }
 func (t TypeID) isExact() bool     { return TypeInt <= t && t <= TypeNumeric }
 func (t TypeID) isFloat() bool     { return t == TypeReal || t == TypeDouble }
 func (t TypeID) isText() bool      { return TypeText <= t && t <= TypeEnum }
+func (t TypeID) ignoresCase() bool { return t == TypeCitext || t == TypeCollated }
 func (t TypeID) isBytes() bool     { return t == TypeBytea || t == TypeBits }
 func (t TypeID) isInstant() bool   { return TypeDate <= t && t <= TypeTimestampTZ }
 func (t TypeID) isDuration() bool  { return TypeTime <= t && t <= TypeMicroseconds }

@@ -70,6 +70,7 @@ const (
 	keyAsTime
 	keyAsChar
 	keyAsCitext
+	keyAsCollated
 )
 
 // ValueSize is the memory of a Value in bytes, without what it points to.

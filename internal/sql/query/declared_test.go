@@ -237,6 +237,45 @@ func TestStringsAreComparedAsTheirDeclaredTypes(t *testing.T) {
 	}
 }
 
+func TestStringsOfMySQLAreComparedByTheirCollation(t *testing.T) {
+	m := start(t)
+	write := func(topic, collation string, texts ...string) {
+		var records []string
+		for i, text := range texts {
+			declared := `"type":"string","parameters":{"io.millrace.collation":"` + collation + `"}`
+			records = append(records, typedRecord(fmt.Sprint(i), declared, `"`+text+`"`))
+		}
+		m.write(topic, records...)
+	}
+	write("codes", "utf8mb4_general_ci", "DE", "de", "at")
+	write("tokens", "utf8mb4_bin", "DE", "de")
+	write("names", "utf8mb4_0900_ai_ci", "René", "rene")
+	const stops = "differ only in accents or trailing spaces"
+	for _, c := range []struct{ statement, want, strict string }{
+		{"select count(*) from table(codes) a join table(codes) b on a.v = b.v", "[[5]]", ""},
+		{"select count(*), count(distinct v) from table(codes) where v in ('De', 'a', 'b', 'c') and v like 'd%'", "[[2 1]]", ""},
+		{"select count(*) from table(codes) where 'AT' in (select v from table(codes))", "[[3]]", ""},
+		{"select min(v), count(*) filter (where v::text = 'de') from table(codes)", "[[at 1]]", ""},
+		{"select count(distinct v), count(*) filter (where v = 'de') from table(tokens)", "[[2 1]]", ""},
+		{"select count(distinct lower(v)) from table(names)", "[[2]]", ""},
+		{"select count(*) from table(codes) where v = 'at '", "[[1]]", stops},
+		{"select count(*) from table(names) a join table(names) b on a.v = b.v", "[[4]]", stops},
+		{"select count(*) from table(names) group by v", "[[2]]", stops},
+		{"select count(distinct v) from table(names)", "[[1]]", stops},
+		{"select distinct v from table(names)", "[[René]]", stops},
+	} {
+		for _, m.Strict = range []bool{false, true} {
+			want := c.want
+			if m.Strict && c.strict != "" {
+				want = c.strict
+			}
+			if got := m.outcome(c.statement); !strings.Contains(got, want) {
+				t.Errorf("%s, strict %t: got %s, want %s", c.statement, m.Strict, got, want)
+			}
+		}
+	}
+}
+
 func TestAStrictQueryTakesTheNamesOfASchema(t *testing.T) {
 	m := start(t)
 	m.writeTypedTable()

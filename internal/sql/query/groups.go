@@ -66,7 +66,7 @@ func (g *groups) find(row Row) (n int, err error) {
 	if n, known := g.index[string(g.key)]; known {
 		if spelling := plan.Spelling(g.values...); spelling != 0 {
 			_, keys, _ := g.group(n)
-			g.plan.Merged(plan.Spelling(keys...), spelling)
+			return n, g.fail(g.plan.Merged(plan.Spelling(keys...), spelling))
 		}
 		return n, nil
 	}
@@ -149,8 +149,7 @@ func (g *groups) argument(group, aggregate int, row Row) (_ plan.Value, counts b
 	}
 	g.key = v.AppendKey(binary.AppendUvarint(binary.AppendUvarint(g.key[:0], uint64(group)), uint64(aggregate)))
 	if first, seen := g.seen[string(g.key)]; seen {
-		g.plan.Merged(first, plan.Spelling(v))
-		return plan.Value{}, false, nil
+		return plan.Value{}, false, g.fail(g.plan.Merged(first, plan.Spelling(v)))
 	}
 	g.seen[string(g.key)] = plan.Spelling(v)
 	return v, true, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))

@@ -73,7 +73,9 @@ func (o *output) add(row Row) (err error) {
 			o.key, spelling = o.row[i].AppendKey(o.key), 31*spelling+plan.Spelling(o.row[i])
 		}
 		if first, seen := o.seen[string(o.key)]; seen {
-			o.plan.Merged(first.spelling, spelling)
+			if err := o.plan.Merged(first.spelling, spelling); err != nil {
+				return o.fail(err)
+			}
 			return o.replace(first.index)
 		}
 		if err := o.keepIn(&o.seenBytes, seenSize+plan.Allocated(len(o.key))); err != nil {

@@ -42,6 +42,8 @@ var (
 		"Regular expressions for columns, as schema.table.column, whose schemas name their type in the database.", CheckPatterns)
 	typedTypes = connect.Optional("datatype.propagate.source.type", "",
 		"Regular expressions for types, as schema.table.type, that the schemas of their columns name.", CheckPatterns)
+	collations = connect.Optional("collation.propagate.enabled", false,
+		"Name the collation of each text column in the schema of the value, so that SQL and views compare its strings as the database does.")
 
 	tombstones = connect.Optional("tombstones.on.delete", true, "Write a tombstone after each deletion.")
 	skippedOps = connect.Optional("skipped.operations", []string{opTruncate},
@@ -74,7 +76,7 @@ type Dialect struct {
 var (
 	PostgreSQL = Dialect{Name: "postgresql", loosensKeys: true}.
 			withKeys("schema", "SchemaTopicNamingStrategy", messageLists.include, messageLists.exclude)
-	MySQL   = Dialect{Name: "mysql"}.withKeys("database", "DefaultTopicNamingStrategy")
+	MySQL   = Dialect{Name: "mysql"}.withKeys("database", "DefaultTopicNamingStrategy", collations)
 	MariaDB = &Dialect{Name: "mariadb", Config: MySQL.Config, schemas: MySQL.schemas}
 )
 

@@ -413,3 +413,14 @@ func TestAValueOfAnUnknownTypeIsLostUnlessTheUserHasChosenThat(t *testing.T) {
 		expect(t, fmt.Sprint(c, " has a finding"), fmt.Sprint(w.LacksValues()), fmt.Sprint(c.header != ""))
 	}
 }
+
+func TestOnlyTheValueNamesACollationAndOnlyOnRequest(t *testing.T) {
+	table := orders()
+	table.Columns[1].Collation, table.Key = "utf8mb4_general_ci", []string{"v"}
+	for setting, want := range map[string]string{"": "", "collation.propagate.enabled=true": "utf8mb4_general_ci"} {
+		f := must(New(must(MySQL.Config.Parse(settings(setting))), MySQL, connect.StringSchema, slog.New(slog.DiscardHandler)))
+		w := must(f.Table(table))
+		expect(t, "the value", w.value.schema.Fields()[1].Schema.Param("io.millrace.collation"), want)
+		expect(t, "the key", w.key.schema.Fields()[0].Schema.Param("io.millrace.collation"), "")
+	}
+}

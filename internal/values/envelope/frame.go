@@ -73,6 +73,7 @@ type Frame struct {
 	included, published       Patterns // columns
 	excluded                  columnPatterns
 	typedColumns, typedTypes  Patterns
+	collations                bool
 	keyRules                  []keyRule
 	masks                     []mask
 	schemaNames, fieldNames   adjustment
@@ -93,7 +94,7 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 		schemas: r.filter(d.schemas), tables: r.filter(tableLists), messages: r.filter(messageLists),
 		included: r.patterns(columnLists.include), excluded: columnPatterns{Patterns: r.patterns(columnLists.exclude)},
 		published:    r.patterns(PublishedColumns),
-		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
+		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes), collations: collations.Get(c),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
 		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail", placeholder: placeholderHeader(c),

@@ -40,6 +40,7 @@ type Column struct {
 
 	TypeName      string // as the database declares it
 	Length, Scale int    // or Undeclared
+	Collation     string // of a text in MySQL; otherwise ""
 }
 
 // Undeclared is the length or the scale of a column that has none.
@@ -156,6 +157,9 @@ func (w *Writer) projectValue(t Table) error {
 			f := field{Column: &w.columns[at], at: at, schema: c.Schema}
 			if err := errors.Join(w.addMask(&f), w.addType(&f)); err != nil {
 				return err
+			}
+			if w.frame.collations && c.Collation != "" { // The key lacks it, because compaction compares the id of the key's schema too.
+				f.schema = f.schema.WithParam("io.millrace.collation", c.Collation)
 			}
 			w.value.fields = append(w.value.fields, f)
 		case ok && c.TypeName != "":

@@ -44,7 +44,9 @@ func binlogProduct(class string) *product {
 		parameters: map[string]string{
 			"user": "user", "password": "password", "ssl-mode": "ssl.mode", "sslMode": "ssl.mode", "ssl-ca": "ssl.truststore",
 		},
-		exactValues: map[string]string{"enable.time.adjuster": "false", "bigint.unsigned.handling.mode": "precise"},
+		exactValues: map[string]string{
+			"enable.time.adjuster": "false", "bigint.unsigned.handling.mode": "precise", "collation.propagate.enabled": "true",
+		},
 		readsBinlog: true,
 	}
 }

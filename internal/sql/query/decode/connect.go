@@ -33,6 +33,7 @@ type connectType struct {
 	Parameters          struct {
 		Scale      json.Number
 		SourceType string `json:"__debezium.source.column.type"`
+		Collation  string `json:"io.millrace.collation"`
 	}
 
 	byName  map[string]*connectType // of Fields; nil before the first use

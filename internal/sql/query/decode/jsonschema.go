@@ -59,6 +59,7 @@ func (j *jsonTypes) of(n *format.Node) *connectType {
 	t := &connectType{Type: jsonConnectTypes[textOf(n.Get("connect.type"))], Name: textOf(n.Get("title"))}
 	t.Parameters.Scale = json.Number(textOf(n.Get("connect.parameters").Get("scale")))
 	t.Parameters.SourceType = textOf(n.Get("connect.parameters").Get(sourceTypeParam))
+	t.Parameters.Collation = textOf(n.Get("connect.parameters").Get(collationParam))
 	t.plain = plainTypes[textOf(n.Get("connect.type"))]
 	j.known[n], j.converts = t, j.converts || t.Type != "" || t.plain != plan.TypeDynamic || t.meaning() != logical.Plain
 	if items := n.Get("items"); items != nil {

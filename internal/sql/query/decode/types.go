@@ -28,22 +28,28 @@ var plainTypes = map[string]plan.TypeID{
 // sourceTypeParam names the type of a column in its database, if the connector's datatype.propagate.source.type asks for that.
 const sourceTypeParam = "__debezium.source.column.type"
 
+// collationParam names the collation of a column in MySQL, if the connector's collation.propagate.enabled asks for that.
+const collationParam = "io.millrace.collation"
+
 var sourceTypes = map[string]plan.TypeID{"BPCHAR": plan.TypeChar, "CITEXT": plan.TypeCitext, "TEXT": plan.TypeText, "VARCHAR": plan.TypeText}
 
 // plainType returns the type of a value without a logical type.
-func plainType(name, sourceType string) plan.TypeID {
-	if name == "string" {
-		return cmp.Or(sourceTypes[sourceType], plan.TypeString)
+func plainType(name, sourceType, collation string) plan.TypeID {
+	switch {
+	case name != "string":
+		return plainTypes[name]
+	case strings.HasSuffix(collation, "_ci"):
+		return plan.TypeCollated
 	}
-	return plainTypes[name]
+	return cmp.Or(sourceTypes[sourceType], plan.TypeString)
 }
 
 // Meaning implements plan.Declaration.
 func (t *connectType) Meaning() (*logical.Type, plan.TypeID) {
 	if t.plain == plan.TypeString {
-		return t.meaning(), plainType("string", t.Parameters.SourceType)
+		return t.meaning(), plainType("string", t.Parameters.SourceType, t.Parameters.Collation)
 	}
-	return t.meaning(), cmp.Or(plainType(t.Type, t.Parameters.SourceType), t.plain)
+	return t.meaning(), cmp.Or(plainType(t.Type, t.Parameters.SourceType, t.Parameters.Collation), t.plain)
 }
 
 // Members implements plan.Declaration.
@@ -86,7 +92,7 @@ func (t avroType) Meaning() (*logical.Type, plan.TypeID) {
 	if count > 1 {
 		return logical.Plain, plan.TypeDynamic
 	}
-	return only.Meaning().Type, plainType(only.Kind(), only.Parameter(sourceTypeParam))
+	return only.Meaning().Type, plainType(only.Kind(), only.Parameter(sourceTypeParam), only.Parameter(collationParam))
 }
 
 // Members implements plan.Declaration.
@@ -206,7 +212,8 @@ func (t schemaType) Meaning() (*logical.Type, plan.TypeID) {
 	if slices.ContainsFunc(enumParams, func(key string) bool { return t.schema.Param(key) != "" }) {
 		return logical.DebeziumEnum, plan.TypeDynamic
 	}
-	return logical.Of(t.schema), plainType(strings.ToLower(t.schema.Type().String()), t.schema.Param(sourceTypeParam))
+	name := strings.ToLower(t.schema.Type().String())
+	return logical.Of(t.schema), plainType(name, t.schema.Param(sourceTypeParam), t.schema.Param(collationParam))
 }
 
 // Element implements plan.Declaration.
