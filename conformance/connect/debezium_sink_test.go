@@ -32,8 +32,9 @@ var commonCases = map[string]func(*testing.T, anyDatabase){
 	"ReplayWithASecondKey":       testReplayWithASecondKey,
 	"ProgressThatCannotBeStored": testProgressThatCannotBeStored, "UnchangedWithoutAPlaceholder": testUnchangedWithoutAPlaceholder,
 	"ReplayWithForeignKeys": testReplayWithForeignKeys, "FineTimes": testFineTimes, "AvroTimes": testAvroTimes,
-	"ReplayBeforeTheFirstCommit": testReplayBeforeTheFirstCommit,
-	"KeysOfExistingRows":         testKeysOfExistingRows, "NanosecondsInKeys": testNanosecondsInKeys,
+	"ReplayBeforeTheFirstCommit":  testReplayBeforeTheFirstCommit,
+	"PositionsStayWithTheirTable": testPositionsStayWithTheirTable, "PositionsKeepTheirLocalTime": testPositionsKeepTheirLocalTime,
+	"KeysOfExistingRows": testKeysOfExistingRows, "NanosecondsInKeys": testNanosecondsInKeys,
 	"LongNumbers": testLongNumbers, "RoundedDecimals": testRoundedDecimals, "DefaultBeyondADay": testDefaultBeyondADay,
 }
 

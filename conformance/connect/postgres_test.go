@@ -196,10 +196,17 @@ func (db *database) sourceOf(class sdk.Source, text string) *sourceTask {
 func (s *sourceTask) expect(want string) {
 	s.log.Helper()
 	var got []string
-	for _, r := range append(s.Poll(len(strings.Fields(want))), s.Quiet()...) {
-		v, _ := r.Value.Field("v")
-		got = append(got, v.String())
+	take := func(records []sdk.SourceRecord) {
+		for _, r := range records {
+			if v, _ := r.Value.Field("v"); r.Topic != "" { // a record without a topic only stores a position
+				got = append(got, v.String())
+			}
+		}
 	}
+	for len(got) < len(strings.Fields(want)) {
+		take(s.Poll(1))
+	}
+	take(s.Quiet())
 	if strings.Join(got, " ") != want {
 		s.log.Errorf("%s: the source sent %v, want [%s]", s.settings, got, want)
 	}

@@ -38,6 +38,8 @@ type reader interface {
 	session
 	// inspect returns the columns of l.from, and sets l.notNull, l.key and l.constrained.
 	inspect(t *table, l *layout) ([]resultColumn, error)
+	// origin identifies the table that has the first ordering column of a layout. It changes if that table is created again.
+	origin(t *table, l *layout) (string, error)
 	// spellings returns the names that a configured column may have among these, the preferred first.
 	spellings(name string, among []resultColumn) []string
 	// serialColumn finds the column that the database numbers.
@@ -51,6 +53,8 @@ type reader interface {
 	// idTerm and timeTerm return the SQL for a value of a position.
 	idTerm(q *selection, text string) string
 	timeTerm(q *selection, text string) string
+	// textTerm returns the SQL for some text that a column of any type determines.
+	textTerm(column string) string
 	// query sends a statement that may have text of the user.
 	query(t *table, sql string, args [][]byte) (cursor, error)
 	now() (time.Time, error)

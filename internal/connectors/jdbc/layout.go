@@ -13,9 +13,11 @@ type layout struct {
 	from    string          // what follows FROM
 	columns string          // the select list: * lacks the invisible columns of MySQL
 	notNull map[string]bool // by column
+	fields  []resultColumn
 	zone    zone
 	db      reader
 
+	origin      string   // see origin.go; "" in bulk mode
 	key         []string // the primary key, for errors
 	constrained bool     // false for views and queries, which have no NOT NULL
 
@@ -64,6 +66,11 @@ func (s *source) describe(t *table) (*layout, error) {
 	if err := s.db.checkOrder(t, l); err != nil {
 		return nil, err
 	}
+	if t.from != nil {
+		if l.origin, err = s.db.origin(t, l); err != nil {
+			return nil, err
+		}
+	}
 	if l.constrained {
 		if err := s.checkNulls(t, l); err != nil {
 			return nil, err
@@ -85,6 +92,7 @@ func (s *source) orderedLayout(t *table) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.fields = columns
 	if usesID(s.c) {
 		if err := s.describeID(t, l, columns); err != nil {
 			return nil, err

@@ -113,6 +113,19 @@ func (s *mysqlReader) inspect(t *table, l *layout) (_ []resultColumn, err error)
 	return rows.columns(), err
 }
 
+// origin is the time of a table's creation, which each ALTER TABLE may renew, and TRUNCATE does not. A view has none.
+func (s *mysqlReader) origin(t *table, l *layout) (string, error) {
+	if t.isQuery() {
+		return queryOrigin(l), nil
+	}
+	row, err := s.conn.One(s.ctx, "SELECT CONCAT('created ', COALESCE(MAX(UNIX_TIMESTAMP(CREATE_TIME)), 0)) FROM information_schema.TABLES "+
+		"WHERE TABLE_SCHEMA = "+mywire.String(t.Schema)+" AND TABLE_NAME = "+mywire.String(t.Name))
+	if err != nil {
+		return "", err
+	}
+	return row[0], nil
+}
+
 // orders reports whether a column gives the position of a row.
 func (s *mysqlReader) orders(t *table, c mysqlColumn) bool {
 	named := func(name string) bool { return strings.EqualFold(name, c.name) }
@@ -190,6 +203,8 @@ func (s *mysqlReader) timeTerm(q *selection, text string) string {
 	}
 	return mywire.String(text)
 }
+
+func (s *mysqlReader) textTerm(column string) string { return "HEX(" + s.quote(column) + ")" }
 
 // query prepares its statement, because only the binary protocol has all digits of a FLOAT.
 func (s *mysqlReader) query(t *table, sql string, _ [][]byte) (cursor, error) {

@@ -31,11 +31,16 @@ const (
 	offsetNanos  = "timestamp_nanos"   // of that second
 	offsetLocal  = "timestamp_local"   // the column's text, where the moment does not determine it
 	offsetNullID = "incrementing_null" // true: the row had no id
+	offsetZone   = "timestamp_zone"    // the db.timezone in which a local time became that moment
+	offsetOrigin = "origin"            // see origin.go
 )
 
 // offset returns the stored form of a position.
 func (l *layout) offset(p position) (connect.Fields, error) {
 	at := connect.Fields{}
+	if l.origin != "" {
+		at[offsetOrigin] = l.origin
+	}
 	switch p.idBound {
 	case atID:
 		at[offsetID] = p.id
@@ -58,6 +63,7 @@ func (l *layout) offset(p position) (connect.Fields, error) {
 	}
 	at[offsetMillis], at[offsetNanos] = t.UnixMilli(), int64(t.Nanosecond())
 	if l.localTimes {
+		at[offsetZone] = l.zone.String()
 		// A local time that the clocks skip has no moment. One that they repeat has two, and PostgreSQL picks one to compare it with a TIMESTAMPTZ.
 		if wall, _ := parseTime(p.time, time.UTC); l.zonedTimes || wall.Format(time.DateTime) != t.Format(time.DateTime) && !isInfinite(t) {
 			at[offsetLocal] = p.time
@@ -73,8 +79,12 @@ func (l *layout) position(at connect.Fields) (p position) {
 		if nanos, ok := at[offsetNanos].(int64); ok {
 			t = time.Unix(floorDiv(ms, 1000), nanos)
 		}
+		in := l.zone
+		if former, err := loadZone(at.Text(offsetZone)); err == nil && at[offsetZone] != nil && !l.zonedTimes {
+			in = former // the position is the same local time in any zone
+		}
 		if p.time = at.Text(offsetLocal); p.time == "" {
-			p.time = formatTimestamp(t.In(l.zone.Location))
+			p.time = formatTimestamp(t.In(in.Location))
 		}
 	}
 	if l.id == "" {

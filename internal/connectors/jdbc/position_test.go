@@ -24,9 +24,9 @@ func TestOffsets(t *testing.T) {
 		{texts, position{id: "007", idBound: atID}, `{"incrementing":"007"}`, ""},
 		{zoned, position{"2024-10-27 02:30:00.000001+02", "7", atID}, `{"incrementing":7,"timestamp":1729989000000,"timestamp_nanos":1000}`, "2024-10-27 02:30:00.000001+02:00:00"},
 		{zoned, position{"2024-10-27 02:30:00+01", "", atNullID}, `{"incrementing_null":true,"timestamp":1729992600000,"timestamp_nanos":0}`, "2024-10-27 02:30:00.000+01:00:00"},
-		{local, position{time: "1970-01-01 00:59:59.9995"}, `{"timestamp":-1,"timestamp_nanos":999500000}`, "1970-01-01 00:59:59.999500+01:00:00"},
-		{local, position{time: "-infinity"}, `{"timestamp":-9223372036832400000,"timestamp_nanos":0}`, "-infinity"},
-		{local, position{time: "2024-03-31 02:30:00"}, `{"timestamp":1711848600000,"timestamp_local":"2024-03-31 02:30:00","timestamp_nanos":0}`, "2024-03-31 02:30:00"}, // the clocks skip it
+		{local, position{time: "1970-01-01 00:59:59.9995"}, `{"timestamp":-1,"timestamp_nanos":999500000,"timestamp_zone":"Europe/Berlin"}`, "1970-01-01 00:59:59.999500+01:00:00"},
+		{local, position{time: "-infinity"}, `{"timestamp":-9223372036832400000,"timestamp_nanos":0,"timestamp_zone":"Europe/Berlin"}`, "-infinity"},
+		{local, position{time: "2024-03-31 02:30:00"}, `{"timestamp":1711848600000,"timestamp_local":"2024-03-31 02:30:00","timestamp_nanos":0,"timestamp_zone":"Europe/Berlin"}`, "2024-03-31 02:30:00"}, // the clocks skip it
 	} {
 		want, err := connect.ParseFields([]byte(test.stored))
 		if err != nil {

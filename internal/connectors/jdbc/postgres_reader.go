@@ -129,6 +129,26 @@ func (s *postgresReader) inspect(t *table, l *layout) ([]resultColumn, error) {
 	return s.resultColumns(described.Fields), err
 }
 
+// origin includes the file of the column's sequence, which changes at TRUNCATE … RESTART IDENTITY.
+func (s *postgresReader) origin(_ *table, l *layout) (origin string, _ error) {
+	column := l.id
+	if len(l.times) > 0 {
+		column = l.times[0]
+	}
+	described, err := s.conn.PgConn().Prepare(s.ctx, "", "SELECT "+s.quote(column)+" FROM "+l.from, nil)
+	if err != nil {
+		return "", err
+	}
+	f := described.Fields[0]
+	if f.TableOID == 0 {
+		return queryOrigin(l), nil
+	}
+	err = s.conn.QueryRow(s.ctx, `SELECT concat_ws(' ', current_database(), $1::oid, (SELECT max(relfilenode) FROM pg_depend JOIN pg_class c ON c.oid = objid
+		WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid = $1 AND refobjsubid = $2 AND relkind = 'S'))`,
+		f.TableOID, int32(f.TableAttributeNumber)).Scan(&origin)
+	return origin, err
+}
+
 var postgresOrders = map[uint32]orderKind{
 	pgtype.NumericOID: byFloat, pgtype.Float4OID: byFloat, pgtype.Float8OID: byFloat,
 	pgtype.Int2OID: byNumber, pgtype.Int4OID: byNumber, pgtype.Int8OID: byNumber, pgtype.OIDOID: byNumber,
@@ -225,6 +245,8 @@ func (s *postgresReader) idTerm(q *selection, text string) string {
 }
 
 func (s *postgresReader) timeTerm(q *selection, text string) string { return s.idTerm(q, text) }
+
+func (s *postgresReader) textTerm(column string) string { return s.quote(column) + "::text" }
 
 // query begins a read-only transaction if the address has readOnly. The cursor ends it.
 func (s *postgresReader) query(_ *table, sql string, args [][]byte) (cursor, error) {

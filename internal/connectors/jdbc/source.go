@@ -43,6 +43,7 @@ type table struct {
 	fence    *fence   // nil: no rows are held back
 	next     time.Time
 	failures int // in a row
+	originWatch
 
 	nullsChecked time.Time // see checkNullRows
 }
@@ -190,8 +191,8 @@ func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if t.layout == nil && t.from != nil {
-			if out, err = s.resume(t, l); err != nil {
+		if t.from != nil {
+			if out, err = s.place(t, l); err != nil {
 				return nil, err
 			}
 		}
@@ -219,22 +220,49 @@ func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
 	return out, nil
 }
 
-// resume sets the first position of a table. For timestamp.initial=-1 it returns a record that only stores that position: a restart would take a
-// later "now", and skip the rows in between.
-func (s *source) resume(t *table, l *layout) (_ []connect.SourceRecord, err error) {
-	t.position = l.position(t.from.Stored())
-	if t.position.time != "" || len(l.times) == 0 || !initial.IsSet(s.c) {
-		return nil, nil
+// place sets the position from which a poll reads. If the offset changes without a row, it returns a record that only stores it.
+func (s *source) place(t *table, l *layout) (_ []connect.SourceRecord, err error) {
+	var isNow bool
+	if t.layout == nil {
+		if isNow, err = s.resume(t, l); err != nil {
+			return nil, err
+		}
 	}
-	if ms := initial.Get(s.c); ms >= 0 {
-		t.position.time = formatTimestamp(time.UnixMilli(ms).In(s.zone.Location))
-		return nil, nil
-	}
-	if t.position.time, err = s.clock(l, 0); err != nil {
+	moved, err := s.followOrigin(t, l)
+	if err != nil || !isNow && (!moved || t.layout == nil && t.from.Stored() == nil) {
 		return nil, err
 	}
 	at, err := l.offset(t.position)
 	return []connect.SourceRecord{{From: t.from, At: at}}, err
+}
+
+// resume sets the first position of a table. isNow says that it is that of timestamp.initial=-1, which must be stored: a restart would
+// take a later "now", and skip the rows in between.
+func (s *source) resume(t *table, l *layout) (isNow bool, err error) {
+	stored := t.from.Stored()
+	t.position, t.origin = l.position(stored), stored.Text(offsetOrigin)
+	if t.origin != "" {
+		if t.witnesses, _, err = witnessFacts.Load(s.ctx, t.String()); err != nil {
+			return false, err
+		}
+	}
+	switch {
+	case t.position.time != "" || len(l.times) == 0 || !initial.IsSet(s.c):
+	case initial.Get(s.c) >= 0:
+		t.position.time = s.firstPosition(l).time
+	default:
+		t.position.time, err = s.clock(l, 0)
+		isNow = true
+	}
+	return isNow, err
+}
+
+// firstPosition is before all rows, or at the time of timestamp.initial.
+func (s *source) firstPosition(l *layout) (p position) {
+	if len(l.times) > 0 && initial.IsSet(s.c) && initial.Get(s.c) >= 0 {
+		p.time = formatTimestamp(time.UnixMilli(initial.Get(s.c)).In(s.zone.Location))
+	}
+	return p
 }
 
 // begin sends the query for the new rows of a table. It returns nil if there are none, or if the table's fence holds them back.

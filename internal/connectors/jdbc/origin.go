@@ -1,0 +1,144 @@
+package jdbc
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// A position counts the rows of one table. So an offset names its origin: the identity of the table that has the ordering column. That
+// identity also changes at harmless events, such as an online migration or the restore of a dump. The source therefore keeps checksums of
+// some rows that it has read, its witnesses. It continues in a table that has one of them, and reads any other from the start.
+
+const (
+	witnessRows, witnessColumns, witnessCharacters = 10, 32, 256
+	// witnessInterval is how often the witnesses are read again, because rows change. A slow query makes it longer.
+	witnessInterval = time.Minute
+)
+
+// witnesses describes the last rows up to a position. It is a fact and no part of the offset, which the REST API shows, because a checksum
+// can betray its value. Its JSON is a stored format.
+type witnesses struct {
+	Time    string     `json:"time,omitempty"`
+	ID      string     `json:"id,omitempty"`
+	Columns []string   `json:"columns,omitempty"`
+	Rows    [][]uint32 `json:"rows,omitempty"` // a checksum for each column
+}
+
+var witnessFacts = connect.Facts[witnesses]{Kind: "witnesses"}
+
+func (w witnesses) equal(other witnesses) bool {
+	return w.Time == other.Time && w.ID == other.ID && slices.Equal(w.Columns, other.Columns) && slices.EqualFunc(w.Rows, other.Rows, slices.Equal)
+}
+
+// sharesRow reports whether a row is equal in all the columns that both have. Those must be most of its former columns.
+func (w witnesses) sharesRow(now witnesses) bool {
+	var pairs [][2]int
+	for i, name := range w.Columns {
+		if j := slices.Index(now.Columns, name); j >= 0 {
+			pairs = append(pairs, [2]int{i, j})
+		}
+	}
+	return 2*len(pairs) > len(w.Columns) && slices.ContainsFunc(w.Rows, func(former []uint32) bool {
+		return slices.ContainsFunc(now.Rows, func(row []uint32) bool {
+			return !slices.ContainsFunc(pairs, func(at [2]int) bool { return former[at[0]] != row[at[1]] })
+		})
+	})
+}
+
+// originWatch is what a task knows about the origin of a table's position.
+type originWatch struct {
+	origin    string // "" in an offset that a user, Confluent's source or release 0.10.0 has written
+	witnesses witnesses
+	nextRead  time.Time
+}
+
+// queryOrigin identifies a query whose ordering column the database does not trace to a table.
+func queryOrigin(l *layout) string {
+	return fmt.Sprintf("query %08x", crc32.ChecksumIEEE([]byte(l.from)))
+}
+
+// followOrigin makes the position of a table one of the table that the database has now. It reports whether the offset has changed.
+func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
+	if t.origin == l.origin {
+		return false, s.renewWitnesses(t, l)
+	}
+	startsNow := initial.IsSet(s.c) && initial.Get(s.c) < 0 && len(l.times) > 0 // the user wants no earlier rows
+	if t.origin != "" && t.position != (position{}) && !startsNow {
+		now, err := s.readWitnesses(t, l, t.witnesses.Time, t.witnesses.ID)
+		if err != nil {
+			return false, err
+		}
+		if !t.witnesses.sharesRow(now) {
+			if err := witnessFacts.Forget(s.ctx, t.String()); err != nil {
+				return false, err
+			}
+			// Verdict: harmless.
+			s.warn(t, "the stored offset counts the rows of another table, and this one lacks the last rows that were read, so it is read from the start")
+			t.position, t.witnesses = s.firstPosition(l), witnesses{}
+		}
+	}
+	t.origin, t.nextRead = l.origin, time.Time{}
+	return true, nil
+}
+
+func (s *source) renewWitnesses(t *table, l *layout) error {
+	began := time.Now()
+	if began.Before(t.nextRead) || t.position == (position{}) {
+		return nil
+	}
+	now, err := s.readWitnesses(t, l, t.position.time, t.position.id)
+	if err != nil {
+		return err
+	}
+	if origin, err := s.db.origin(t, l); err != nil || origin != t.origin { // the rows may be those of its successor
+		return err
+	}
+	if !now.equal(t.witnesses) {
+		if err := witnessFacts.Store(s.ctx, t.String(), now); err != nil {
+			return err
+		}
+	}
+	t.witnesses, t.nextRead = now, time.Now().Add(100*time.Since(began))
+	if len(now.Rows) > 0 {
+		t.nextRead = t.nextRead.Add(witnessInterval)
+	}
+	return nil
+}
+
+// readWitnesses returns no rows if the position lacks the value by which the layout orders them.
+func (s *source) readWitnesses(t *table, l *layout, changed, id string) (w witnesses, _ error) {
+	w.Time, w.ID = changed, id
+	p := position{time: changed}
+	if id != "" && l.id != "" {
+		p.id, p.idBound = id, atID
+	}
+	if len(l.times) > 0 && changed == "" || len(l.times) == 0 && p.idBound != atID {
+		return w, nil
+	}
+	var terms []string
+	for i, c := range l.fields[:min(len(l.fields), witnessColumns)] {
+		w.Columns = append(w.Columns, c.name)
+		terms = append(terms, fmt.Sprintf("LEFT(%s, %d) AS witness_%d", s.db.textTerm(c.name), witnessCharacters, i))
+	}
+	q := (&selection{layout: l}).through(p)
+	rows, err := s.db.query(t, fmt.Sprintf("%s LIMIT %d", q.sql(strings.Join(terms, ", "), " DESC"), witnessRows), q.args)
+	if err != nil {
+		return w, err
+	}
+	for {
+		row, err := rows.next()
+		if row == nil {
+			return w, err
+		}
+		sums := make([]uint32, len(w.Columns))
+		for i := range sums {
+			sums[i] = crc32.ChecksumIEEE(row[i])
+		}
+		w.Rows = append(w.Rows, sums)
+	}
+}
