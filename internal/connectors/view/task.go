@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/system/retry"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
@@ -92,6 +93,7 @@ func dialRegistry(c connect.Config, cfg *query.Config) error {
 		return err
 	}
 	cfg.Schemas, cfg.SchemaByGUID = registry.ParseID, registry.ParseGUID
+	cfg.SchemaHistory = decode.HistoryOf(registry)
 	cfg.SchemaByName = func(ctx context.Context, subject string) (format.Parsed, error) {
 		schema, _, err := registry.Version(ctx, subject)
 		if err != nil {

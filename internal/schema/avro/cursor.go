@@ -210,7 +210,9 @@ func (c *Cursor) skip(n *node) {
 	default:
 		if c.Enter(len(n.fields)) {
 			for _, f := range n.fields {
-				c.skip(f.schema)
+				if !f.added {
+					c.skip(f.schema)
+				}
 			}
 			c.Leave()
 		}

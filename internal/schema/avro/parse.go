@@ -51,6 +51,9 @@ type field struct {
 	order   string
 	aliases []string
 	props   attributes
+
+	added   bool   // see Field.Added
+	encoded []byte // the default of an added field; nil if it has the value of the next field
 }
 
 // attributes are the custom properties of a type or a field, in the order in which they were written.

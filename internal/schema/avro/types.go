@@ -68,6 +68,9 @@ func (t Type) Parameter(key string) string {
 	return ""
 }
 
+// ConnectName returns the name of the Connect schema from which a converter has made the type, or "".
+func (t Type) ConnectName() string { return t.n.props.text("connect.name") }
+
 // Meaning returns what the properties logicalType and connect.name say of a type.
 func (t Type) Meaning() Meaning { return t.n.meaning() }
 

@@ -27,8 +27,6 @@ type Form struct {
 	Value func(t avroformat.Type) Value
 	// SortQuoted orders a map by its keys as they are written, instead of their bytes.
 	SortQuoted bool
-	// Wanted says which fields of the outermost record are written; nil for all. The others are skipped.
-	Wanted func(field string) bool
 
 	// branch returns the writer of a branch of a union, given that of its bare value. If it is nil, unions have no tags.
 	branch func(union, branch avroformat.Type, bare Value) Value
@@ -39,8 +37,7 @@ type Decoder struct{ root Value }
 
 // NewDecoder does all the work that depends only on the schema.
 func NewDecoder(schema *avroformat.Schema, form Form) *Decoder {
-	c := compiler{form, make(map[avroformat.Type]*Value)}
-	return &Decoder{c.compile(schema.Root(), form.Wanted)}
+	return &Decoder{NewCompiler(form).Compile(schema.Root(), nil)}
 }
 
 var writers = sync.Pool{New: func() any { return new(Writer) }}
@@ -56,6 +53,20 @@ func (d *Decoder) JSON(record []byte, account *work.Account) ([]byte, error) {
 	})
 }
 
+// JSON returns the JSON of the value at the cursor, and charges the account for it. It is not valid if the cursor has failed.
+func (w *Writer) JSON(value Value, account *work.Account) []byte {
+	start := w.Cursor
+	json, err := w.Write(account, func() error {
+		w.Cursor = start
+		value(w)
+		return nil
+	})
+	if err != nil {
+		w.Fail(err)
+	}
+	return json
+}
+
 // proceeds charges the JSON so far, and reports whether the cursor may read another value.
 func (w *Writer) proceeds() bool {
 	if !w.Charge() {
@@ -64,13 +75,18 @@ func (w *Writer) proceeds() bool {
 	return !w.Failed()
 }
 
-type compiler struct {
+// Compiler makes the writers of the types of one schema.
+type Compiler struct {
 	Form
 	named map[avroformat.Type]*Value // records, which may contain themselves, and enums
 }
 
-// compile returns the writer of a type. wanted is nil except for the outermost type.
-func (c compiler) compile(t avroformat.Type, wanted func(string) bool) Value {
+// NewCompiler returns a compiler for a form.
+func NewCompiler(form Form) Compiler { return Compiler{form, make(map[avroformat.Type]*Value)} }
+
+// Compile returns the writer of a type. If that is a record, or a union with records, wanted says which of their fields are written, and
+// the others are skipped. It is nil for all.
+func (c Compiler) Compile(t avroformat.Type, wanted func(string) bool) Value {
 	if known := c.named[t]; known != nil && wanted == nil {
 		return func(w *Writer) { (*known)(w) }
 	}
@@ -107,7 +123,7 @@ func (c compiler) compile(t avroformat.Type, wanted func(string) bool) Value {
 	return *value
 }
 
-func (c compiler) enum(t avroformat.Type) Value {
+func (c Compiler) enum(t avroformat.Type) Value {
 	quoted := make([]string, len(t.Symbols()))
 	for i, symbol := range t.Symbols() {
 		quoted[i] = string(c.Quote(nil, symbol))
@@ -119,10 +135,10 @@ func (c compiler) enum(t avroformat.Type) Value {
 	}
 }
 
-func (c compiler) union(t avroformat.Type, wanted func(string) bool) Value {
+func (c Compiler) union(t avroformat.Type, wanted func(string) bool) Value {
 	var branches []Value
 	for _, branch := range t.Branches() {
-		value := c.compile(branch, wanted)
+		value := c.Compile(branch, wanted)
 		if c.branch != nil && branch.Kind() != "null" {
 			value = c.branch(t, branch, value)
 		}
@@ -135,8 +151,8 @@ func (c compiler) union(t avroformat.Type, wanted func(string) bool) Value {
 	}
 }
 
-func (c compiler) array(t avroformat.Type) Value {
-	item := c.compile(t.Items(), nil)
+func (c Compiler) array(t avroformat.Type) Value {
+	item := c.Compile(t.Items(), nil)
 	return func(w *Writer) {
 		if !w.Enter(0) {
 			return
@@ -153,8 +169,8 @@ func (c compiler) array(t avroformat.Type) Value {
 	}
 }
 
-func (c compiler) members(t avroformat.Type) Value {
-	value, quote, sortQuoted := c.compile(t.Items(), nil), c.Quote, c.SortQuoted
+func (c Compiler) members(t avroformat.Type) Value {
+	value, quote, sortQuoted := c.Compile(t.Items(), nil), c.Quote, c.SortQuoted
 	return func(w *Writer) {
 		if !w.Enter(0) {
 			return
@@ -179,19 +195,21 @@ func (c compiler) members(t avroformat.Type) Value {
 	}
 }
 
-func (c compiler) record(t avroformat.Type, wanted func(string) bool) Value {
+func (c Compiler) record(t avroformat.Type, wanted func(string) bool) Value {
 	type field struct {
-		name, label string // the label has the comma before it
-		of          avroformat.Type
-		value       Value // nil if the field is skipped
+		avroformat.Field
+		label string // has the comma before it
+		value Value  // nil if the field is skipped
 	}
 	var fields []field
 	comma := ""
-	for name, of := range t.Fields() {
-		f := field{name: name, of: of}
-		if wanted == nil || wanted(name) {
-			f.label, f.value = comma+c.Quote.Label(name), c.compile(of, nil)
+	for _, of := range t.FieldList() {
+		f := field{Field: of}
+		if wanted == nil || wanted(f.Name) {
+			f.label, f.value = comma+c.Quote.Label(f.Name), c.Compile(f.Type, nil)
 			comma = ","
+		} else if f.Added {
+			continue
 		}
 		fields = append(fields, f)
 	}
@@ -203,13 +221,16 @@ func (c compiler) record(t avroformat.Type, wanted func(string) bool) Value {
 		for i := range fields {
 			f := &fields[i]
 			if f.value == nil {
-				w.Skip(f.of)
+				w.Skip(f.Type)
 			} else if w.proceeds() {
 				w.Raw(f.label)
-				f.value(w)
+				position := w.Detour(&f.Field)
+				if f.value(w); f.Added {
+					w.Return(position)
+				}
 			}
 			if w.Failed() {
-				w.InField(f.name)
+				w.InField(f.Name)
 				return
 			}
 		}

@@ -47,10 +47,7 @@ type Form struct {
 	Special func(m *protoread.Message, fields []Member) Special
 	// SortQuoted orders a map by its keys as they are written, instead of their values.
 	SortQuoted bool
-	// Wanted says which fields of the outermost message are written; nil for all. The others are skipped.
-	Wanted func(field string) bool
-	// Lossless makes it an error if a declared value cannot be written: an extension, or a field with another wire type. That does not
-	// hold for those of the outermost message that are not wanted.
+	// Lossless makes it an error if a declared value cannot be written: an extension, or a field with another wire type.
 	Lossless bool
 }
 
@@ -63,8 +60,8 @@ type Decoder struct {
 
 type message struct {
 	*protoread.Message
-	fields, wanted []Member
-	special        Special
+	fields  []Member
+	special Special
 }
 
 // Member writes a field.
@@ -82,20 +79,12 @@ type Member struct {
 func NewDecoder(schema *protoread.Schema, form Form) *Decoder {
 	d := &Decoder{form: form, messages: make([]message, len(schema.Messages))}
 	if form.Lossless {
-		d.needs = func(f protoreflect.FieldDescriptor, outermost bool) bool {
-			return !outermost || form.Wanted == nil || form.Wanted(string(f.Name()))
-		}
+		d.needs = func(protoreflect.FieldDescriptor, bool) bool { return true }
 	}
 	for i, of := range schema.Messages {
 		m := message{Message: of, fields: make([]Member, len(of.Fields))}
 		for k := range of.Fields {
 			m.fields[k] = d.member(&of.Fields[k])
-			if form.Wanted != nil && form.Wanted(string(of.Fields[k].Descriptor.Name())) {
-				m.wanted = append(m.wanted, m.fields[k])
-			}
-		}
-		if form.Wanted == nil {
-			m.wanted = m.fields
 		}
 		m.special = form.Special(of, m.fields)
 		d.messages[i] = m
@@ -113,7 +102,7 @@ func (d *Decoder) member(f *protoread.Field) Member {
 		m.value = d.form.Scalar(f)
 	} else {
 		inner := &d.messages[f.Message.Index] // it may not be compiled yet
-		m.value = func(w *Writer, v protoread.Value) { inner.write(w, v, inner.fields) }
+		m.value = func(w *Writer, v protoread.Value) { inner.write(w, v) }
 	}
 	return m
 }
@@ -154,9 +143,27 @@ func (d *Decoder) JSON(of *protoread.Message, record []byte, account *work.Accou
 	return w.Write(account, func() error {
 		w.Begin(account, d.form.MaxDepth)
 		w.Needs = d.needs
-		m.write(w, protoread.Value{Bytes: record}, m.wanted)
+		m.write(w, protoread.Value{Bytes: record})
 		return w.Finish()
 	})
+}
+
+// Members returns the writers of the fields of a message. It returns nil if the message has a Special.
+func (d *Decoder) Members(of *protoread.Message) []Member {
+	if m := &d.messages[of.Index]; m.special == nil {
+		return m.fields
+	}
+	return nil
+}
+
+// JSON returns the JSON of one field of a message, and charges the account for it. It is not valid if the reader has failed.
+func (w *Writer) JSON(m *Member, o *protoread.Opened, account *work.Account) []byte {
+	json, err := w.Write(account, func() error {
+		m.write(w, o, false)
+		return nil
+	})
+	w.Fail(err)
+	return json
 }
 
 // proceeds charges the JSON so far, and reports whether another value may be read.
@@ -167,12 +174,12 @@ func (w *Writer) proceeds() bool {
 	return !w.Failed()
 }
 
-func (m *message) write(w *Writer, v protoread.Value, fields []Member) {
+func (m *message) write(w *Writer, v protoread.Value) {
 	o := w.Open(m.Message, v)
 	if !w.Failed() && (m.special == nil || !m.special(w, o)) {
 		w.Byte('{')
-		for i := 0; i < len(fields) && w.proceeds(); i++ {
-			fields[i].write(w, &o, true)
+		for i := 0; i < len(m.fields) && w.proceeds(); i++ {
+			m.fields[i].write(w, &o, true)
 		}
 		w.Byte('}')
 	}

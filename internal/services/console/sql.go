@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/schema/footprint"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 	"github.com/millrace-io/millrace/internal/system/amount"
 	"github.com/millrace-io/millrace/internal/system/work"
@@ -100,6 +101,7 @@ func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {
 	cfg := query.Config{Client: c.client, Budget: scan.Budget{Time: searchTime, Bytes: searchBytes, Memory: sqlMemory}, Rows: sqlRows}
 	if schemas := c.decoder(); schemas != nil {
 		cfg.Schemas, cfg.SchemaByGUID = schemas.ParseID, schemas.ParseGUID
+		cfg.SchemaHistory = decode.HistoryOf(schemas)
 	}
 	cfg.SchemaByName = c.subjectFinder(r)
 	cfg.Admit = func(topic string) (func(*record.Record), error) {

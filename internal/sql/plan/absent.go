@@ -138,7 +138,9 @@ func (s *Source) NamesNested() bool {
 // Fields visits the fields of a value, and of the objects in it whose fields the statement names, down to a depth; the top has the depth 1.
 // The names point into the value.
 func (s *Source) Fields(d Datum, depth int, visit func(Field)) {
-	if text := view(d.Bytes); len(s.named.members) > 0 {
+	if d.Form == Filled {
+		d.Targets.walk(depth, visit)
+	} else if text := view(d.Bytes); len(s.named.members) > 0 {
 		s.named.walk(text[begin(text):], d.Payload, depth, visit)
 	}
 }

@@ -16,19 +16,29 @@ func (d Datum) After() Datum {
 	text, op, after, end := view(d.Bytes), "", Datum{Form: Schema}, -1
 	if from := begin(text); d.Form < Guessed && from < len(text) && text[from] == '{' {
 		end = skipObject(text, from, 0, func(member string, from, to int) {
-			if member == "op" {
-				op = text[from:to]
+			if member == "op" && text[from] == '"' {
+				op = text[from+1 : to-1]
 			} else if member == "after" && text[from] == '{' {
 				after.Bytes = d.Bytes[from:to]
 			}
 		})
 	}
+	if end < 0 {
+		op = ""
+	}
+	if after = after.LeftBy(op, after.Bytes != nil); after.Err != nil {
+		after.Bytes = d.Bytes
+	}
+	return after
+}
+
+// LeftBy is After for an event that is taken apart: d is its field after, unless that is no record.
+func (d Datum) LeftBy(op string, hasAfter bool) Datum {
 	switch {
-	case end < 0:
-	case op == `"d"`, op == `"t"`, op == `"m"`:
+	case op == "d", op == "t", op == "m":
 		return Datum{}
-	case after.Bytes != nil && (op == `"c"` || op == `"r"` || op == `"u"`):
-		return after
+	case hasAfter && (op == "c" || op == "r" || op == "u"):
+		return d
 	}
 	return Datum{Bytes: d.Bytes, Form: Binary, Err: errNoChange}
 }

@@ -193,6 +193,7 @@ func (r *resolver) column(ref reference) *column {
 	}
 	c.typ = r.typeOf(c)
 	s.Key, s.Value = s.Key || c.part == partKey, s.Value || c.part == partValue || c.part == partField
+	s.NeedsWhole = s.NeedsWhole || c.part == partValue
 	return c
 }
 

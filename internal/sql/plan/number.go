@@ -1,11 +1,13 @@
 package plan
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"math"
 	"math/big"
 	"math/bits"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -86,20 +88,32 @@ func (v Value) small(scale int32) (n int64, fits bool) {
 }
 
 func (v Value) exactText() string {
-	text := strconv.FormatInt(v.n, 10)
-	if v.big != nil {
-		text = v.big.String()
-	} else if v.origin == fromNegativeZero {
-		text = "-0"
+	switch {
+	case v.big != nil:
+		return view(insertPoint(v.big.Append(nil, 10), 0, int(v.scale)))
+	case v.origin == fromNegativeZero:
+		return view(insertPoint([]byte("-0"), 0, int(v.scale)))
 	}
-	if v.scale == 0 {
-		return text
+	return view(AppendExact(make([]byte, 0, 24), v.n, int(v.scale)))
+}
+
+// AppendExact appends an integer divided by 10 to the power of scale, which is not negative.
+func AppendExact(b []byte, n int64, scale int) []byte {
+	return insertPoint(strconv.AppendInt(b, n, 10), len(b), scale)
+}
+
+// insertPoint puts the decimal point into the integer that b has from an index on.
+func insertPoint(b []byte, first, scale int) []byte {
+	if scale == 0 {
+		return b
 	}
-	digits := strings.TrimPrefix(text, "-")
-	sign := text[:len(text)-len(digits)]
-	digits = strings.Repeat("0", max(0, int(v.scale)+1-len(digits))) + digits
-	point := len(digits) - int(v.scale)
-	return sign + digits[:point] + "." + digits[point:]
+	if b[first] == '-' {
+		first++
+	}
+	if zeros := scale + 1 - (len(b) - first); zeros > 0 {
+		b = slices.Insert(b, first, bytes.Repeat([]byte{'0'}, zeros)...)
+	}
+	return slices.Insert(b, len(b)-scale, '.')
 }
 
 // float returns a number as the nearest float.

@@ -18,6 +18,7 @@ const (
 	Schema              // JSON that was decoded from the bytes with a schema
 	Guessed             // the digits of the integer that 4 or 8 bytes seem to be
 	Binary
+	Filled // a decoder has written its fields into the row; see Targets
 )
 
 // Datum is a decoded key or value.
@@ -29,6 +30,7 @@ type Datum struct {
 	Payload bool
 	// Declared is what the schema of the bytes says about their JSON, or nil.
 	Declared Declaration
+	Targets  *Targets // of the form Filled
 }
 
 // Record is a decoded record.
@@ -91,6 +93,8 @@ type Source struct {
 	Bounds   Bounds  // a part of the filter that shortens what is read
 	// Key and Value say what Fill needs decoded.
 	Key, Value bool
+	// NeedsWhole says that the statement reads the value itself, so that its fields are not enough.
+	NeedsWhole bool
 
 	table    syntax.Table
 	alias    string
@@ -106,6 +110,7 @@ type Source struct {
 	named    namedField
 	key      namedField  // the root of the fields of the key
 	elements namedFields // of an unnest
+	targets  int         // how many Targets it has
 	// What the records have shown so far.
 	records, texts int64
 	extra          string // a field that the star lacks
@@ -120,16 +125,12 @@ var (
 // WantsValue reports whether Fill needs the value of the next record decoded.
 func (s *Source) WantsValue() bool { return s.Value || s.Captured || s.peeks() }
 
-// Reads reports whether the statement needs a field of the value.
+// Reads reports whether the statement needs a field of the value, unless NeedsWhole is set.
 func (s *Source) Reads(field string) bool {
 	if s.Captured {
 		return field == "op" || field == "after"
 	}
-	needs := func(c *column) bool {
-		return c.part == partValue || c.part == partField && c.name.fits(field) != fitsNot
-	}
-	hides := func(c *column) bool { return c.name.fits(field) != fitsNot }
-	return s.star || slices.ContainsFunc(s.columns, needs) || slices.ContainsFunc(s.hiding, hides)
+	return s.star || slices.ContainsFunc(s.fields, func(c *column) bool { return c.name.fits(field) != fitsNot })
 }
 
 // peeks reports whether Fill looks for hidden fields in the next record. A sample keeps a statement fast that reads only keys.
@@ -143,12 +144,15 @@ func (s *Source) Fill(row []Value, r *Record) error {
 	if (s.Value || s.Captured) && r.Value.Err != nil {
 		return r.Value.Err
 	}
-	if len(s.fields) > 0 {
+	isFilled := r.Value.Form == Filled
+	if isFilled {
+		r.Value.Targets.complete()
+	} else if len(s.fields) > 0 {
 		if err := s.split(r.Value); err != nil {
 			return err
 		}
 	}
-	if s.peeks() {
+	if !isFilled && s.peeks() {
 		for _, c := range s.hiding {
 			c.seen = c.seen || r.Value.value().member(c.name) != ""
 		}
@@ -157,7 +161,9 @@ func (s *Source) Fill(row []Value, r *Record) error {
 	for _, c := range s.columns {
 		switch v := &row[c.slot]; c.part {
 		case partField:
-			*v = c.typ.read(c.json)
+			if !isFilled {
+				*v = c.typ.read(c.json)
+			}
 		case partHeader:
 			*v = c.header(r.Headers)
 		case partKey:

@@ -30,6 +30,8 @@ var (
 
 	placeholders = []string{fmt.Sprintf("%q", placeholderText), fmt.Sprintf(`"\\x%s"`, placeholderHex),
 		fmt.Sprintf("[%q]", placeholderText), fmt.Sprintf(`["\\x%s"]`, placeholderHex), fmt.Sprintf("{%q:%[1]q}", placeholderText)}
+	// placeholderContents has the first two as a row has them.
+	placeholderContents = []string{unavailable.Default, `\x` + string(placeholderHex)}
 )
 
 // namesIn returns the fields that a header names.
@@ -49,8 +51,17 @@ func (in *input) readingOf(index int, entry string, lost []string) plan.Reading 
 }
 
 // withPlaceholder returns the fields of a row that have the placeholder.
-func withPlaceholder(row []byte) (names []string) {
+func withPlaceholder(value *plan.Datum) (names []string) {
+	if value.Form == plan.Filled {
+		for name, content := range value.Targets.Contents() {
+			if len(content) >= len(placeholderText) && (slices.Contains(placeholderContents, content) || slices.Contains(placeholders, content)) {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
 	var fields map[string]json.RawMessage
+	row := value.Bytes
 	if !bytes.Contains(row, placeholderText) && !bytes.Contains(row, placeholderHex) || json.Unmarshal(row, &fields) != nil {
 		return nil
 	}
@@ -65,9 +76,10 @@ func withPlaceholder(row []byte) (names []string) {
 // complete takes the row of the record that was decoded last, before it replaces the values of k. It fills in unchanged values, and
 // makes the other absent ones null.
 func (a *absences) complete(q *Query, in *input, r *scan.Record, k *kept, row Row, slots []int) error {
-	unchanged, lost := append(namesIn(r, envelope.UnchangedHeader), withPlaceholder(in.decoded.Value.Bytes)...), namesIn(r, envelope.LostHeader)
+	unchanged, lost := append(namesIn(r, envelope.UnchangedHeader), withPlaceholder(&in.decoded.Value)...), namesIn(r, envelope.LostHeader)
 	before := a.forget(q, k)
 	var lacking []string
+	var previous Row
 	for _, field := range slices.Concat(unchanged, lost) {
 		for i, slot := range slots {
 			reading := in.readingOf(i, field, lost)
@@ -75,7 +87,11 @@ func (a *absences) complete(q *Query, in *input, r *scan.Record, k *kept, row Ro
 			case reading == plan.NotRead:
 			case reading == plan.ReadInWhole && !in.captured && !q.cfg.Strict: // an ad-hoc table() shows a whole record as it is
 			case isField && slices.Contains(unchanged, field) && k.values != nil && (before == nil || before[i] == ""):
-				row[slot] = k.values[i]
+				if previous == nil {
+					previous = make(Row, len(row))
+					plan.Unpack(k.values, previous, slots)
+				}
+				row[slot] = previous[slot]
 			default:
 				if lacking == nil {
 					lacking = make([]string, len(slots))

@@ -48,7 +48,7 @@ func (f *Filter) Bounds() *plan.Bounds { return &f.in.Bounds }
 // does not match, and Problems says so.
 func (f *Filter) Match(partition int32, r *record.Record) bool {
 	in, holds := f.in, false
-	err := in.Fill(f.row, in.decodeColumns(partition, r))
+	err := in.Fill(f.row, in.decodeColumns(partition, r, f.row))
 	if err == nil {
 		holds, err = in.Filter.Holds(f.row)
 	}

@@ -61,7 +61,7 @@ func (q *Query) bind(p *plan.Plan) {
 	for i, in := range q.inputs {
 		in.Source = p.Sources[i]
 		if in.inner == nil {
-			in.decoder.Wanted = in.Reads
+			in.decoder.Source = in.Source
 		}
 		for k, inner := range in.Selects() {
 			in.inner[k].bind(inner)

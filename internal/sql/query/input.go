@@ -101,6 +101,7 @@ func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error
 	in = &input{table: t, name: t.Topic, captured: t.Captured, partial: t.PartialHistory, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Timeout: cfg.LeaderTimeout}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
+	in.decoder.History, in.decoder.Topic = cfg.SchemaHistory, t.Topic
 	if cfg.Strict {
 		in.layouts = newLayouts()
 	}
@@ -154,11 +155,11 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	return d
 }
 
-// decodeColumns is decode for what Fill reads.
-func (in *input) decodeColumns(partition int32, r *record.Record) *plan.Record {
+// decodeColumns is decode for what Fill reads. It may write the fields into the row already.
+func (in *input) decodeColumns(partition int32, r *record.Record, row Row) *plan.Record {
 	d := in.decode(partition, r, in.Key, false)
 	if in.WantsValue() {
-		value := in.decoder.ReadFields(r.Value, r.Headers)
+		value := in.decoder.ReadRow(r.Value, r.Headers, row)
 		d.Value, in.language, in.schemaID = value.Datum, value.Language, value.ID
 		in.missedSchema = in.missedSchema || in.MissedSchema(value.Datum)
 	}
@@ -167,7 +168,7 @@ func (in *input) decodeColumns(partition int32, r *record.Record) *plan.Record {
 
 // unwrapped replaces the value of a record of captured() by its row.
 func (in *input) unwrapped(r *plan.Record) *plan.Record {
-	if in.captured {
+	if in.captured && r.Value.Form != plan.Filled {
 		r.Value = r.Value.After()
 	}
 	return r
@@ -350,7 +351,7 @@ func failure(err error) error {
 func (q *Query) fill(in *input, r *scan.Record, row Row) bool {
 	q.at = recordPosition{in, r.Partition, r.Offset}
 	visible := in.visible(r)
-	decoded := in.decodeColumns(r.Partition, visible)
+	decoded := in.decodeColumns(r.Partition, visible, row)
 	if in.captured && decoded.Value.Bytes == nil {
 		return false
 	}

@@ -1,9 +1,11 @@
 package query
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
+	"hash/maphash"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/plan"
@@ -20,10 +22,10 @@ type joiner struct {
 
 	dropsRepeats bool // a row is not kept if it equals the last one with its key
 
-	all     []*kept
-	byKey   map[string]*kept
-	bytes   int // the memory of all and byKey
-	visited int // rows that were compared
+	kept    heldRows
+	seed    maphash.Seed
+	packed  []byte // reused
+	visited int    // rows that were compared
 	key     []byte
 	values  Row  // of the key
 	example Row  // the first key that was kept
@@ -32,8 +34,8 @@ type joiner struct {
 }
 
 func (q *Query) newJoiner(ctx context.Context, join *plan.Join, held int, slots []int) *joiner {
-	return &joiner{Query: q, Join: join, ctx: ctx, held: held, slots: slots, byKey: make(map[string]*kept),
-		values: make(Row, len(join.Keys[0]))}
+	return &joiner{Query: q, Join: join, ctx: ctx, held: held, slots: slots, kept: heldRows{last: make(map[uint64]rowAddress)},
+		seed: maphash.MakeSeed(), values: make(Row, len(join.Keys[0]))}
 }
 
 // sidesOf returns the two sides of the last join of some inputs, and the index of the side that has fewer rows.
@@ -67,7 +69,7 @@ func (q *Query) readAll(ctx context.Context, inputs []*input, row Row, next func
 	}
 	j := q.newJoiner(ctx, q.plan.Joins()[len(inputs)-2], held, slots)
 	j.next = next
-	defer func() { q.release(j.bytes) }()
+	defer func() { q.release(j.kept.bytes) }()
 	// If a topic is read only in part, a row without a partner may have one. So the join stops there.
 	if err := q.readAll(ctx, sides[held], row, j.keep); err != nil || len(q.result.Incomplete) > 0 {
 		return err
@@ -84,11 +86,11 @@ func (q *Query) readAll(ctx context.Context, inputs []*input, row Row, next func
 		return nil
 	}
 	clear(row)
-	for _, k := range j.all {
-		if k.matched {
+	for k := range j.kept.all() {
+		if *k.matched != 0 {
 			continue
 		}
-		k.load(row, j.slots)
+		plan.Unpack(k.values, row, j.slots)
 		q.at = recordPosition{}
 		if len(sides[held]) == 1 {
 			q.at = recordPosition{sides[held][0], k.partition, k.offset}
@@ -119,21 +121,17 @@ func (j *joiner) keep(row Row) error {
 	if err != nil || !has && !j.Outer[j.held] {
 		return err
 	}
-	if j.dropsRepeats && j.byKey[string(j.key)].has(row, j.slots) {
-		return nil
-	}
-	k, size := &kept{partition: j.at.partition, offset: j.at.offset}, keptSize+entrySize+plan.Allocated(len(j.key))
-	if err := cmp.Or(j.meter.Keep(size), j.store(k, row, j.slots)); err != nil {
-		return err
-	}
-	j.bytes += size + rowSize(k.values)
-	if j.all = append(j.all, k); has {
-		k.next = j.byKey[string(j.key)]
-		if j.byKey[string(j.key)] = k; j.example == nil {
-			j.example = Clone(j.values)
+	hash := maphash.Bytes(j.seed, j.key)
+	j.packed = plan.AppendPacked(j.packed[:0], row, j.slots)
+	if j.dropsRepeats {
+		if last := j.kept.last[hash]; last != 0 && bytes.Equal(j.kept.at(last).values, j.packed) {
+			return nil
 		}
 	}
-	return nil
+	if has && j.example == nil {
+		j.example = Clone(j.values)
+	}
+	return j.kept.add(j.Query, hash, has, j.packed)
 }
 
 func (j *joiner) probe(row Row) error {
@@ -141,9 +139,9 @@ func (j *joiner) probe(row Row) error {
 	if err != nil {
 		return err
 	}
-	var first *kept
+	var first rowAddress
 	if has {
-		if first = j.byKey[string(j.key)]; first == nil {
+		if first = j.kept.last[maphash.Bytes(j.seed, j.key)]; first == 0 {
 			if err := j.checkTypes(); err != nil {
 				return err
 			}
@@ -152,14 +150,16 @@ func (j *joiner) probe(row Row) error {
 			}
 		}
 	}
-	j.found = j.found || first != nil
+	j.found = j.found || first != 0
 	matched := false
-	for k := first; k != nil; k = k.next {
+	for at := first; at != 0; {
+		k := j.kept.at(at)
+		at = k.previous
 		j.visited++
-		k.load(row, j.slots)
+		plan.Unpack(k.values, row, j.slots)
 		holds, err := j.Condition.Holds(row)
 		if err = j.fail(err); holds {
-			k.matched, matched = true, true
+			*k.matched, matched = 1, true
 			err = j.next(row)
 		}
 		if err := cmp.Or(err, j.tickInTime(j.ctx)); err != nil {

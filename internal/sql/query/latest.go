@@ -13,9 +13,10 @@ import (
 // latest keeps the last record of each key, for table() and captured(). Where a key is in several partitions, the time decides.
 type latest struct {
 	*Query
-	in    *input
-	row   Row
-	slots []int
+	in     *input
+	row    Row
+	slots  []int
+	packed []byte // reused
 
 	all       []*kept
 	index     map[string]*kept
@@ -25,6 +26,16 @@ type latest struct {
 	changes  tableChanges
 	history  *history
 	absences absences
+}
+
+// kept is the last record of a key.
+type kept struct {
+	values    []byte // its packed columns; nil if the key is deleted
+	offset    int64
+	timestamp int64
+	partition int32
+	layout    uint16 // in a strict query: see layouts.last
+	tombstone bool   // the record has no value
 }
 
 // readLatest hands out the last record of each key, unless that removes the key.
@@ -41,7 +52,7 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 		if l.all[i] = nil; k.values == nil {
 			continue
 		}
-		k.load(row, l.slots)
+		plan.Unpack(k.values, row, l.slots)
 		l.remove(k)
 		q.at = recordPosition{in, k.partition, k.offset}
 		if err := next(row); err != nil {
@@ -87,7 +98,12 @@ func (l *latest) add(r *scan.Record) error {
 	if err := l.absences.complete(l.Query, l.in, r, k, l.row, l.slots); err != nil {
 		return err
 	}
-	return l.store(k, l.row, l.slots)
+	l.packed = plan.AppendPacked(l.packed[:0], l.row, l.slots)
+	if err := l.meter.Keep(plan.Allocated(len(l.packed)) - plan.Allocated(len(k.values))); err != nil {
+		return err
+	}
+	k.values = append([]byte{}, l.packed...)
+	return nil
 }
 
 func (l *latest) addKeyless(r *scan.Record) {
@@ -105,7 +121,7 @@ func (l *latest) addKeyless(r *scan.Record) {
 }
 
 func (l *latest) remove(k *kept) {
-	l.release(rowSize(k.values))
+	l.release(plan.Allocated(len(k.values)))
 	l.absences.forget(l.Query, k)
 	k.values = nil
 }

@@ -59,7 +59,7 @@ func checkedDepth(in *input, value plan.Datum) int {
 		return 1
 	case in.NamesNested() && value.After().Err == nil:
 		return 2
-	case value.Form == plan.Schema && in.language != format.JSON:
+	case value.Form == plan.Filled, value.Form == plan.Schema && in.language != format.JSON:
 		return math.MaxInt
 	}
 	return 0
@@ -73,6 +73,9 @@ func (l *layouts) add(in *input, raw *record.Record, r *plan.Record) error {
 		return nil
 	}
 	l.signature = binary.AppendVarint(l.signature[:0], int64(in.schemaID))
+	if r.Value.Form == plan.Filled { // it shows only the fields that the statement names
+		l.signature = binary.AppendVarint(l.signature, int64(r.Value.Targets.Number))
+	}
 	in.Fields(r.Value, depth, func(f plan.Field) {
 		if !f.Absent && (f.Named || in.schemaID == 0) {
 			l.signature = append(append(append(l.signature, f.Parent...), f.Name...), 0)

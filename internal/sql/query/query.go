@@ -52,6 +52,8 @@ type Config struct {
 
 	// SchemaByGUID finds a schema that a header names, and SchemaByName one that key_schema or value_schema names. Both may be nil.
 	SchemaByGUID, SchemaByName decode.Finder
+	// SchemaHistory finds the fields that older Avro records get. It may be nil.
+	SchemaHistory decode.History
 
 	// Reserve, unless nil, bounds the sum of several queries; see scan.Meter.
 	Reserve func(bytes int64) error

@@ -12,6 +12,8 @@ const (
 	// A result of a correlated subquery is cached if it has taken at least this many rows. Without the cache, the average of a row's
 	// region would be computed again for each row.
 	minCachedRows = 16
+	// The cache takes at most cacheFactor times the memory of the subquery's rows, which are packed.
+	cacheFactor = 4
 	// resultSize is what the runtime needs at most for a plan.Result without its values.
 	resultSize = 64
 )
@@ -26,7 +28,7 @@ type subquery struct {
 	lookup     *joiner // has the rows of its FROM clause
 	row        Row
 	cache      map[string]*plan.Result // by the outer columns
-	cacheBytes int                     // the memory of cache, which is at most that of lookup
+	cacheBytes int                     // the memory of cache
 	key        []byte
 }
 
@@ -112,7 +114,7 @@ func (s *subquery) resultForRow() (*plan.Result, error) {
 		return nil, err
 	}
 	entry := bytes + entrySize + plan.Allocated(len(s.key))
-	if s.lookup.visited-visited >= minCachedRows && s.cacheBytes+entry <= s.lookup.bytes && s.keepIn(&s.cacheBytes, entry) == nil {
+	if s.lookup.visited-visited >= minCachedRows && s.cacheBytes+entry <= cacheFactor*s.lookup.kept.bytes && s.keepIn(&s.cacheBytes, entry) == nil {
 		s.cache[string(s.key)], s.cached, bytes = r, s.cached+entry, 0
 	}
 	if err := s.tickInStep(); err != nil {

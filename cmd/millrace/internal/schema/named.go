@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/schema/jsonschema"
 	"github.com/millrace-io/millrace/internal/schema/protobuf"
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/system/smallfile"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
@@ -71,6 +72,9 @@ func (f *RegistryFlag) Lookups(cfg *query.Config) error {
 		}
 		cfg.Schemas = explained(registry.ParseID, unknown)
 		cfg.SchemaByGUID = explained(registry.ParseGUID, unknown)
+		if unknown == nil {
+			cfg.SchemaHistory = decode.HistoryOf(registry)
+		}
 	}
 	cfg.SchemaByName = func(ctx context.Context, name string) (format.Parsed, error) {
 		if isFile(name) {

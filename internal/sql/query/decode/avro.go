@@ -1,6 +1,8 @@
 package decode
 
 import (
+	"sync"
+
 	"github.com/twmb/avro"
 
 	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
@@ -10,10 +12,12 @@ import (
 )
 
 func (d *Decoder) avroCodec(schema *avroformat.Schema) codec {
-	decoder := projections(d, func(wanted func(string) bool) *avrojson.Decoder {
-		return avrojson.NewDecoder(schema, avrojson.Form{Quote: plan.AppendQuoted, Value: d.avroValue, SortQuoted: true, Wanted: wanted})
-	})
+	decoder := sync.OnceValue(func() *avrojson.Decoder { return avrojson.NewDecoder(schema, d.avroForm()) })
 	return func(_ []int, payload []byte) ([]byte, error) { return decoder().JSON(payload, &d.Account) }
+}
+
+func (d *Decoder) avroForm() avrojson.Form {
+	return avrojson.Form{Quote: plan.AppendQuoted, Value: d.avroValue, SortQuoted: true}
 }
 
 func (d *Decoder) avroValue(t avroformat.Type) avrojson.Value {

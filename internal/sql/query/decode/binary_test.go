@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -72,21 +73,11 @@ func TestProtobufValues(t *testing.T) {
 		{"f", "\x32\x02\x08\x07", `{"7":{"a":null,"b":null,"c":null,"d":null,"e":0,"f":{}}}`},
 	} {
 		d := decoderOf(t, schema, err)
-		d.Wanted = func(field string) bool { return field == c.field }
-		if got := d.ReadFields([]byte(protobufPrefix+c.record), nil); string(got.Bytes) != `{"`+c.field+`":`+c.want+`}` {
-			t.Errorf("%q is %s, %v; want %s", c.record, got.Bytes, got.Warning, c.want)
+		var fields map[string]json.RawMessage
+		got := d.Open([]byte(protobufPrefix + c.record))
+		if json.Unmarshal(got.Bytes, &fields) != nil || string(fields[c.field]) != c.want {
+			t.Errorf("%q is %s, %v; want %s", c.record, got.Bytes, got.Err, c.want)
 		}
-	}
-}
-
-func TestOnlyReadFieldsPassesOverFields(t *testing.T) {
-	schema, err := avroformat.Parse(`{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"map","values":"string"}},
-		{"name":"b","type":["null","R"]}]}`, nil, avroformat.Options{})
-	d, record := decoderOf(t, schema, err), []byte(avroPrefix+"\x02\x02k\x02v\x00\x02\x00\x00")
-	d.Wanted = func(field string) bool { return field == "b" }
-	some, all := d.ReadFields(record, nil), d.Open(record)
-	if string(some.Bytes) != `{"b":{"a":{},"b":null}}` || string(all.Bytes) != `{"a":{"k":"v"},"b":{"a":{},"b":null}}` {
-		t.Errorf("%s of %s", some.Bytes, all.Bytes)
 	}
 }
 
@@ -167,8 +158,8 @@ func TestADeclaredValueThatAStatementNeedsIsNotDropped(t *testing.T) {
 		{"weight", textAsWeight, "another wire type"},
 	} {
 		d := decoderOf(t, schema, err)
-		d.Wanted = func(field string) bool { return field == c.field }
-		got := d.ReadFields([]byte(protobufPrefix+"\x08\x01"+c.record), nil)
+		r := newRowReader(t, d, "select "+strconv.Quote(c.field)+" from t", plan.Datum{})
+		got := d.ReadRow([]byte(protobufPrefix+"\x08\x01"+c.record), nil, r.row)
 		if (got.Err == nil) != (c.fails == "") || got.Err != nil && !strings.Contains(got.Err.Error(), c.fails) {
 			t.Errorf("%s of %q is %s, %v", c.field, c.record, got.Bytes, got.Err)
 		}

@@ -181,29 +181,29 @@ func (d *Decoder) connectSchema(text []byte) *connectType {
 	return root
 }
 
-// unwrap returns the payload of Connect's JSON. For another text it returns neither bytes nor an error.
-func (d *Decoder) unwrap(b []byte) (Opened, error) {
+// unwrap decodes the payload of Connect's JSON. For another text it does nothing.
+func (d *Decoder) unwrap(o *Opened, b []byte) error {
 	e, is := splitEnvelope(b)
 	if !is {
-		return Opened{}, nil
+		return nil
 	}
 	defer d.Account.Reset()
 	root, payload := d.connectSchema(b[e.schema[0]:e.schema[1]]), b[e.payload[0]:e.payload[1]]
 	if root == nil || !json.Valid(payload) {
-		return Opened{}, d.Account.Err()
+		return d.Account.Err()
 	}
 	d.written = 0
 	w := payloadWriter{Decoder: d, in: payload}
 	w.value(root)
 	if !d.affords(w.out) {
-		return Opened{}, d.Account.Err()
+		return d.Account.Err()
 	}
-	opened := decoded(w.out, Connect, 0, root.Name)
+	o.Bytes, o.Form, o.Language, o.Name = w.out, plan.Schema, Connect, root.Name
 	if root.Type != "" {
-		opened.Declared = root
+		o.Declared = root
 	}
-	opened.Payload = root.field([]byte(`"payload"`)) == nil
-	return opened, nil
+	o.Payload = root.field([]byte(`"payload"`)) == nil
+	return nil
 }
 
 // payloadWriter copies valid JSON, and replaces the values that have a logical type. A value that does not fit its type stays as it is.

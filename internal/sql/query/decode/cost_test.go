@@ -7,7 +7,6 @@ import (
 	"github.com/millrace-io/millrace/internal/dev/testrun/samples"
 	avroformat "github.com/millrace-io/millrace/internal/schema/avro"
 	"github.com/millrace-io/millrace/internal/schema/protobuf"
-	"github.com/millrace-io/millrace/internal/sql/plan"
 )
 
 // readers calls visit with each way to read a usual record.
@@ -22,8 +21,9 @@ func readers(t testing.TB, visit func(name string, read func() Opened)) {
 			return decoderOf(t, schema, err)
 		}
 		sql, consume := decoder(), decoder()
-		sql.Wanted, consume.Style = func(field string) bool { return field == "country" || field == "amount" }, ForPeople
-		visit(order.Language+"/filter", func() Opened { return sql.ReadFields(order.Record, nil) })
+		consume.Style = ForPeople
+		r := newRowReader(t, sql, "select country, amount, created_at from t", sql.Open(order.Record))
+		visit(order.Language+"/filter", func() Opened { return *sql.ReadRow(order.Record, nil, r.row) })
 		visit(order.Language+"/all", func() Opened { return sql.Read(ValuePart, order.Record, nil) })
 		visit(order.Language+"/consume", func() Opened { return consume.Read(ValuePart, order.Record, nil) })
 	}
@@ -34,7 +34,7 @@ func BenchmarkRead(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if got := read(); got.Form != plan.Schema {
+				if got := read(); got.Language == "" {
 					b.Fatal(got.Warning)
 				}
 			}
@@ -47,7 +47,7 @@ func TestAllocationsPerRecord(t *testing.T) {
 	const limit = 3                                        // the JSON, the account of package serde, and Protobuf's index
 	readers(t, func(name string, read func() Opened) {
 		var got Opened
-		if count := samples.Allocations(func() { got = read() }); count > limit || got.Form != plan.Schema {
+		if count := samples.Allocations(func() { got = read() }); count > limit || got.Language == "" {
 			t.Errorf("%s: %v allocations, want at most %d; the error is %v", name, count, limit, got.Warning)
 		}
 	})

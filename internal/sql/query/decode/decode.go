@@ -55,15 +55,11 @@ const Connect format.Type = "CONNECT"
 // Opened is a decoded key or value.
 type Opened struct {
 	plan.Datum
-	Language format.Type // of the schema, in the form plan.Schema
+	Language format.Type // of the schema by which the bytes were decoded; otherwise ""
 	ID       int         // of that schema; 0 if the record has named none
 	Name     string      // the full name of the record, message or struct, or the title of a JSON Schema; it may be empty
 	// Warning says why bytes that may have a schema were not decoded. Unlike Err, it is also set if they can be text or a number.
 	Warning error
-}
-
-func decoded(json []byte, language format.Type, id int, name string) Opened {
-	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id, Name: name}
 }
 
 // NewAccount returns the account of a row or a record that may take this many bytes; 0 for no limit.
@@ -80,16 +76,25 @@ type Decoder struct {
 	KeepParts bool          // a decimal, a date or a time that is stored as a struct stays an object; see Parts
 	ByGUID    Finder        // the ParseGUID of a serde.Registry; nil for none
 	Timeout   time.Duration // of a request to the registry; 0 for a few seconds
-	// Wanted says which fields ReadFields needs; nil for all. It may also be set later, but must not change after its first use.
-	Wanted func(field string) bool
+	// Source is the source of a statement for which ReadRow decodes. It may also be set later, but must not change after its first use.
+	Source *plan.Source
+	// History, unless nil, finds the fields that the older Avro values of Topic get.
+	History History
+	Topic   string
+
+	row      []plan.Value // of ReadRow
+	opened   Opened       // its result
+	isForRow bool         // ReadRow is running
+	texts    []byte       // those of the row that the record does not have as they are
+	extends  bool         // the part that is being read gets the fields of History
 
 	supplement []byte // of the part that is being read; see supplementOf
-	projecting bool   // ReadFields is running
 	written    int    // bytes of the JSON that are charged
 	ctx        context.Context
 	lookup     Lookup
 	named      [2]*schema // by Part
 	schemas    map[reference]*schema
+	last       *schema // that find has returned
 	recent     []recentSchema
 	unknown    map[reference]error // the registry does not have them
 	away       error
@@ -107,41 +112,49 @@ func New(ctx context.Context, lookup Lookup) *Decoder {
 func (d *Decoder) Open(b []byte) plan.Datum { return d.Read(ValuePart, b, nil).Datum }
 
 // Read decodes the key or the value of a record with these headers. Text is not copied.
-func (d *Decoder) Read(part Part, b []byte, headers []record.RecordHeader) Opened {
-	d.supplement = supplementOf(part, headers)
-	opened := d.ReadStored(part, b, headers)
-	d.supplement = nil
-	return opened
+func (d *Decoder) Read(part Part, b []byte, headers []record.RecordHeader) (o Opened) {
+	d.read(&o, part, b, headers)
+	return o
+}
+
+// read and the functions below it write into an empty Opened, because returning one through each of them costs more than a short record.
+func (d *Decoder) read(o *Opened, part Part, b []byte, headers []record.RecordHeader) {
+	d.supplement, d.extends = supplementOf(part, headers), part == ValuePart && d.History != nil && !hasCDCHeader(headers)
+	d.readStored(o, part, b, headers)
+	d.supplement, d.extends = nil, false
 }
 
 // ReadStored is Read without the logical types and nulls that ProtobufConverter states in a header. So a key has the same text in records
 // with and without that header.
-func (d *Decoder) ReadStored(part Part, b []byte, headers []record.RecordHeader) Opened {
+func (d *Decoder) ReadStored(part Part, b []byte, headers []record.RecordHeader) (o Opened) {
+	d.readStored(&o, part, b, headers)
+	return o
+}
+
+func (d *Decoder) readStored(o *Opened, part Part, b []byte, headers []record.RecordHeader) {
 	if b == nil {
-		return Opened{}
+		return
 	}
-	opened, err := d.byDeclared(part, b, headers)
-	if opened.Form == plan.Schema {
-		return opened
+	err := d.byDeclared(o, part, b, headers)
+	if o.Language == "" {
+		d.guess(o, b)
 	}
-	opened = d.guess(b)
-	if err == nil || opened.Form == plan.Schema {
-		return opened
+	if err == nil || o.Language != "" {
+		return
 	}
-	if opened.Form != plan.Plain || !braced(b) {
-		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
+	if o.Form != plan.Plain || !braced(b) {
+		o.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
 	}
-	opened.Warning = err
-	return opened
+	o.Warning = err
 }
 
 // Notes returns sentences about guesses that may be wrong, and that no Err has reported.
 func (d *Decoder) Notes() []string {
 	if !d.unsure {
-		return nil
+		return d.missedDefaults()
 	}
-	return []string{"The schema registry cannot be asked, so keys or values of 8 bytes were read as integers. " +
-		"If they have a schema, the result is wrong."}
+	return append(d.missedDefaults(), "The schema registry cannot be asked, so keys or values of 8 bytes were read as integers. "+
+		"If they have a schema, the result is wrong.")
 }
 
 // ForgetGuesses drops what the records so far have shown of bytes that only look like the id of a schema. Those records then cause no
@@ -156,39 +169,35 @@ func (d *Decoder) ForgetGuesses() {
 func braced(b []byte) bool { return len(b) > 0 && b[0] == '{' && b[len(b)-1] == '}' }
 
 // guess decodes bytes that say by themselves what they are.
-func (d *Decoder) guess(b []byte) Opened {
+func (d *Decoder) guess(o *Opened, b []byte) {
 	if len(b) == 0 || d.Style == ForConditions && braced(b) && len(b) != 4 && len(b) != 8 || Textual(b) {
-		return d.text(b)
+		d.text(o, b)
+		return
 	}
-	opened, err := d.byPrefix(b)
+	err := d.byPrefix(o, b)
 	switch {
-	case opened.Form == plan.Schema:
+	case o.Language != "":
 	case len(b) == 4:
-		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Form: plan.Guessed}
+		o.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Form: plan.Guessed}
 	case len(b) == 8:
-		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(binary.BigEndian.Uint64(b)), 10), Form: plan.Guessed}
+		o.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(binary.BigEndian.Uint64(b)), 10), Form: plan.Guessed}
 		d.unsure = d.unsure || errors.Is(err, errAway)
 	case errors.Is(err, errUnknown):
-		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary}
+		o.Datum = plan.Datum{Bytes: b, Form: plan.Binary}
 	default:
-		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
+		o.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
 	}
-	opened.Warning = err
-	return opened
+	o.Warning = err
 }
 
-func (d *Decoder) text(b []byte) Opened {
-	if d.Envelopes == Wrapped {
-		return Opened{Datum: plan.Datum{Bytes: b}}
+func (d *Decoder) text(o *Opened, b []byte) {
+	if o.Bytes = b; d.Envelopes == Wrapped {
+		return
 	}
-	payload, err := d.unwrap(b)
-	if payload.Bytes != nil {
-		return payload
+	if err := d.unwrap(o, b); err != nil {
+		o.Err = fmt.Errorf("decoding it by the schema that it has: %w", err)
+		o.Warning = o.Err
 	}
-	if err != nil {
-		err = fmt.Errorf("decoding it by the schema that it has: %w", err)
-	}
-	return Opened{Datum: plan.Datum{Bytes: b, Err: err}, Warning: err}
 }
 
 // Textual reports whether bytes are text: they have no control characters but tabs and line ends, and most of them are UTF-8.

@@ -141,6 +141,10 @@ func TestOneTableHasOneJSONInEveryFormat(t *testing.T) {
 			if got := d.Read(ValuePart, data, headers); string(got.Bytes) != `{"v":`+c.want+`}` {
 				t.Errorf("%s: %s %v is %q, %v; want %s", class.Class, c.Schema.Name(), c.Value, got.Bytes, got.Err, c.want)
 			}
+			r := newRowReader(t, d, "select v from t", d.Read(ValuePart, data, headers).Datum)
+			if direct := r.compare(t, data, headers); direct != (class.Class == convert.Avro.Class || class.Class == convert.Protobuf.Class) {
+				t.Errorf("%s: %s %v: decoded into the row: %t", class.Class, c.Schema.Name(), c.Value, direct)
+			}
 		}
 	}
 }

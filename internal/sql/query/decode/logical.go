@@ -92,6 +92,9 @@ func appendText(b []byte, t *logical.Type, text string) []byte {
 
 // appendDecimal appends an integer in two's complement, divided by 10 to the power of scale.
 func appendDecimal(b, unscaled []byte, scale int) []byte {
+	if n, fits := smallUnscaled(unscaled); fits && 0 <= scale && scale < plan.MaxDigits {
+		return plan.AppendExact(b, n, scale)
+	}
 	if len(unscaled) > maxDecimalBytes {
 		return appendBytes(b, unscaled)
 	}

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"sync"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -11,22 +12,27 @@ import (
 	"github.com/millrace-io/millrace/registry/format"
 )
 
-func (d *Decoder) protobufCodec(schema *protoread.Schema) codec {
-	decoder := projections(d, func(wanted func(string) bool) *protobufjson.Decoder {
-		return protobufjson.NewDecoder(schema, protobufjson.Form{
-			Lossless: wanted != nil, // only a statement says what it needs; a sample of the records needs their schema in any case
-			Quote:    plan.AppendQuoted, MaxDepth: format.MaxDepth, SortQuoted: true, Wanted: wanted,
-			Name:  func(f *protoread.Field) string { return string(f.Descriptor.Name()) },
-			Unset: protobufUnset, Scalar: protobufScalar, Special: d.protobufSpecial,
+func (d *Decoder) protobufCodecs(s *schema) (codec, rowCodec) {
+	compile := func(lossless bool) func() *protobufjson.Decoder {
+		return sync.OnceValue(func() *protobufjson.Decoder {
+			return protobufjson.NewDecoder(s.file, protobufjson.Form{
+				Lossless: lossless, Quote: plan.AppendQuoted, MaxDepth: format.MaxDepth, SortQuoted: true,
+				Name:  func(f *protoread.Field) string { return string(f.Descriptor.Name()) },
+				Unset: protobufUnset, Scalar: protobufScalar, Special: d.protobufSpecial,
+			})
 		})
-	})
-	return func(index []int, payload []byte) ([]byte, error) {
-		message, err := schema.At(index)
-		if err != nil {
-			return nil, err
-		}
-		return decoder().JSON(message, payload, &d.Account)
 	}
+	lenient, lossless := compile(false), compile(true)
+	return func(index []int, payload []byte) ([]byte, error) {
+		message, err := s.file.At(index)
+		switch {
+		case err != nil:
+			return nil, err
+		case d.isForRow: // a sample of the records needs their schema in any case
+			return lossless().JSON(message, payload, &d.Account)
+		}
+		return lenient().JSON(message, payload, &d.Account)
+	}, d.protobufRowCodec(s, lenient)
 }
 
 func protobufUnset(f *protoread.Field) protobufjson.Unset {

@@ -32,26 +32,33 @@ func newSupplements(schema *protobuf.Schema) *supplements {
 	return &supplements{schema, map[string]*supplement.Reader{}}
 }
 
-// apply takes the JSON that the decoder has made of payload, which is a message with this name. It also returns the header's types.
-func (s *supplements) apply(d *Decoder, name string, payload, json []byte) ([]byte, *supplement.Mark) {
-	reader := s.readers[name]
-	if reader == nil {
+// read returns what the header says about payload, which is a message with this name.
+func (s *supplements) read(d *Decoder, name string, payload []byte) (m marks) {
+	if d.supplement == nil {
+		return m
+	}
+	if s.readers[name] == nil {
 		found, _ := s.schema.Files().FindDescriptorByName(protoreflect.FullName(name))
 		message, ok := found.(protoreflect.MessageDescriptor)
 		if !ok {
-			return json, nil
+			return m
 		}
-		reader = supplement.NewReader(message)
-		s.readers[name] = reader
+		s.readers[name] = supplement.NewReader(message)
 	}
-	types, nulls := reader.Read(d.supplement, payload)
-	if types == nil && nulls == nil {
+	m.types, m.nulls = s.readers[name].Read(d.supplement, payload)
+	return m
+}
+
+// apply takes the JSON that the decoder has made of such a payload. It also returns the header's types.
+func (s *supplements) apply(d *Decoder, name string, payload, json []byte) ([]byte, *supplement.Mark) {
+	m := s.read(d, name, payload)
+	if m == (marks{}) {
 		return json, nil
 	}
 	d.written = 0
 	w := markWriter{Decoder: d, text: json, out: make([]byte, 0, len(json)+len(json)/4)}
-	w.value(reader.Message(), types, nulls)
-	return w.out, types
+	w.value(s.readers[name].Message(), m.types, m.nulls)
+	return w.out, m.types
 }
 
 // markWriter copies JSON without white space, and rewrites its marked values.

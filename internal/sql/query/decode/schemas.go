@@ -31,7 +31,8 @@ type Lookup func(ctx context.Context, id int) (format.Parsed, error)
 type Finder func(ctx context.Context, name string) (format.Parsed, error)
 
 const (
-	lookupTimeout = 4 * time.Second
+	lookupTimeout  = 4 * time.Second
+	historyTimeout = 20 * time.Second // for all later versions of a schema
 	// maxUnknown is the number of unknown ids after which the registry is no longer asked, because binary data may only appear to have ids.
 	maxUnknown = 20
 	// maxSchemas is how many compiled schemas a decoder keeps.
@@ -51,8 +52,13 @@ type schema struct {
 	id       int    // 0 if it was not found by its id
 	language format.Type
 	codec    codec
+	row      rowCodec // of Avro and Protobuf, in the style ForConditions
 	root     plan.Declaration
 	index    []int // of the message that Use has named
+
+	avro      *avroformat.Schema // nil for other languages
+	extended  *schema            // see Decoder.extended; nil until a value has needed it
+	noHistory error              // why that lacks the fields of later versions
 
 	supplements *supplements // of Protobuf, in the style ForConditions
 
@@ -106,10 +112,10 @@ func (d *Decoder) Use(part Part, name string, find Finder) error {
 	return nil
 }
 
-// byDeclared decodes bytes by the schema that Use or a header names. If there is none, it returns neither JSON nor an error.
-func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader) (Opened, error) {
+// byDeclared decodes bytes by the schema that Use or a header names. If there is none, it does nothing.
+func (d *Decoder) byDeclared(o *Opened, part Part, b []byte, headers []record.RecordHeader) error {
 	if s := d.named[part]; s != nil {
-		return d.decodeBare(s, s.index, b)
+		return d.decodeBare(o, s, s.index, b)
 	}
 	var named []byte
 	for _, h := range headers {
@@ -118,52 +124,52 @@ func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader)
 		}
 	}
 	if named == nil {
-		return Opened{}, nil
+		return nil
 	}
 	id, guid, rest, err := wireFormat.DecodeIDOrGUID(named)
 	if err != nil {
-		return Opened{}, nil
+		return nil
 	}
 	s, err := d.find(reference{id, guid})
 	if s == nil {
-		return Opened{}, err
+		return err
 	}
 	index := []int{0}
 	if s.language == format.Protobuf && len(rest) > 0 {
 		if index, _, err = wireFormat.DecodeIndex(rest, format.MaxDepth); err != nil {
-			return Opened{}, fmt.Errorf("its header %s names no message: %w", part.Header(), err)
+			return fmt.Errorf("its header %s names no message: %w", part.Header(), err)
 		}
 		if index, err = s.resolve(index); err != nil {
-			return Opened{}, err
+			return err
 		}
 	}
-	return d.decodeBare(s, index, b)
+	return d.decodeBare(o, d.extended(s, reference{id, guid}), index, b)
 }
 
 // decodeBare is decode for bytes that should have no id in front. JSON with an id gets neither a result nor an error; the other languages
 // refuse an id themselves.
-func (d *Decoder) decodeBare(s *schema, index []int, b []byte) (Opened, error) {
+func (d *Decoder) decodeBare(o *Opened, s *schema, index []int, b []byte) error {
 	if s.language == format.JSON && len(b) > 0 && b[0] == 0 {
-		return Opened{}, nil
+		return nil
 	}
-	return d.decode(s, index, b)
+	return d.decode(o, s, index, b)
 }
 
-// byPrefix decodes bytes that begin with a zero and the id of a schema. Of other bytes it returns neither JSON nor an error.
-func (d *Decoder) byPrefix(b []byte) (Opened, error) {
+// byPrefix decodes bytes that begin with a zero and the id of a schema. For other bytes it does nothing.
+func (d *Decoder) byPrefix(o *Opened, b []byte) error {
 	id, payload, err := wireFormat.DecodeID(b)
 	switch {
 	case err != nil || id < 0 || id > math.MaxInt32:
-		return Opened{}, nil
+		return nil
 	case id == 0:
-		return Opened{}, errZero
+		return errZero
 	}
 	s, err := d.find(reference{id: id})
 	if s == nil {
 		if id > maxId {
 			err = nil
 		}
-		return Opened{}, err
+		return err
 	}
 	var index []int
 	switch {
@@ -173,44 +179,59 @@ func (d *Decoder) byPrefix(b []byte) (Opened, error) {
 		err = errors.New("it is not valid JSON")
 	}
 	if err != nil {
-		return Opened{}, fmt.Errorf("it does not fit its schema %d: %w", id, err)
+		return fmt.Errorf("it does not fit its schema %d: %w", id, err)
 	}
 	if s.language == format.Protobuf {
 		if index, err = s.resolve(index); err != nil {
-			return Opened{}, err
+			return err
 		}
 	}
-	return d.decode(s, index, payload)
+	return d.decode(o, d.extended(s, reference{id: id}), index, payload)
 }
 
-func (d *Decoder) decode(s *schema, index []int, payload []byte) (Opened, error) {
-	defer d.Account.Reset()
-	d.written = 0
+func (d *Decoder) decode(o *Opened, s *schema, index []int, payload []byte) error {
+	var err error
+	d.written, o.Language = 0, s.language
+	hasFields := d.isForRow && s.row != nil && !d.Source.NeedsWhole
+	if hasFields {
+		hasFields, err = s.row(&d.opened.Datum, index, payload) // That is o, which would otherwise escape to the heap in Read.
+	}
+	if !hasFields && err == nil {
+		o.Form = plan.Schema
+		o.Bytes, err = d.json(s, index, payload)
+	}
+	exhausted := d.Account.Err()
+	d.Account.Reset()
+	switch {
+	case exhausted != nil:
+		err = fmt.Errorf("decoding it by its schema %s: %w", s.name, exhausted)
+	case err != nil:
+		err = fmt.Errorf("it does not fit its schema %s: %w", s.name, err)
+	default:
+		o.Declared, o.ID, o.Name = s.root, s.id, s.typeNameAt(index)
+		return nil
+	}
+	*o = Opened{}
+	return err
+}
+
+func (d *Decoder) json(s *schema, index []int, payload []byte) ([]byte, error) {
 	json, err := s.codec(index, payload)
-	if d.Account.Err() != nil {
-		return Opened{}, fmt.Errorf("decoding it by its schema %s: %w", s.name, d.Account.Err())
-	}
-	if err != nil {
-		return Opened{}, fmt.Errorf("it does not fit its schema %s: %w", s.name, err)
-	}
-	var types *supplement.Mark
-	if s.supplements != nil && d.supplement != nil {
-		if json, types = s.supplements.apply(d, s.typeNameAt(index), payload, json); d.Account.Err() != nil {
-			return Opened{}, fmt.Errorf("applying the header of its schema %s: %w", s.name, d.Account.Err())
-		}
-	}
-	if s.supplements != nil {
+	if err == nil && s.supplements != nil {
+		var types *supplement.Mark
+		json, types = s.supplements.apply(d, s.typeNameAt(index), payload, json)
 		s.declareMessage(index, types, d.supplement != nil)
 	}
-	opened := decoded(json, s.language, s.id, s.typeNameAt(index))
-	opened.Declared = s.root
-	return opened, nil
+	return json, err
 }
 
 // find returns a schema of the registry. Without a registry it returns neither a schema nor an error.
 func (d *Decoder) find(r reference) (*schema, error) {
+	if d.last != nil && d.last.id == r.id && r.guid == "" && r.id != 0 {
+		return d.last, nil
+	}
 	s := d.schemas[r]
-	switch {
+	switch d.last = s; {
 	case s != nil, r.guid == "" && d.lookup == nil, r.guid != "" && d.ByGUID == nil:
 		return s, nil
 	case d.unknown[r] != nil:
@@ -251,7 +272,7 @@ func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
 	s := &schema{name: name, language: format.JSON}
 	switch parsed := parsed.(type) {
 	case *avroformat.Schema:
-		s.language, s.typeName, s.root = format.Avro, parsed.Name(), avroType{parsed.Root()}
+		s.language, s.typeName, s.root, s.avro = format.Avro, parsed.Name(), avroType{parsed.Root()}, parsed
 	case *protobuf.Schema:
 		s.language, s.file, s.resolve = format.Protobuf, protoread.Compile(parsed), parsed.Resolve
 	case *jsonschema.Schema:
@@ -261,9 +282,9 @@ func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
 	case d.Style != ForConditions:
 		s.codec = d.textCodec(parsed)
 	case s.language == format.Avro:
-		s.codec = d.avroCodec(parsed.(*avroformat.Schema))
+		s.codec, s.row = d.avroCodec(s.avro), d.avroRowCodec(s.avro)
 	case s.language == format.Protobuf:
-		s.codec = d.protobufCodec(s.file)
+		s.codec, s.row = d.protobufCodecs(s)
 	default:
 		root := connectTypeOf(parsed)
 		if s.codec = d.jsonCodec(root); root != nil {
