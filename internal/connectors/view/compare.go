@@ -20,8 +20,9 @@ type Difference struct {
 	Memory                  int64 // the peak number of bytes that the comparison has kept
 	Notes                   []string
 
-	sources []query.Source
-	changes []change // the rows before the tombstones, so that a schema which the registry refuses stops the task before any write
+	sources   []query.Source
+	inference *inference
+	changes   []change // the rows before the tombstones, so that a schema which the registry refuses stops the task before any write
 }
 
 // change has a key and a value as layout.pack writes them. The value of a tombstone is "".
@@ -56,7 +57,18 @@ type comparison struct {
 func (v *View) Compare(ctx context.Context, cfg query.Config, last *Refresh) (*Difference, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, v.Timeout, fmt.Errorf("it took longer than refresh.timeout.ms (%v)", v.Timeout))
 	defer cancel()
-	c := &comparison{View: v, cfg: cfg, last: last, reserve: cfg.Reserve, rows: make(map[string]storedRow)}
+	d, err := v.compare(ctx, cfg, last, v.inferenceAfter(last))
+	if last == nil || last.inference != nil || !IsOfQuery(err) {
+		return d, err
+	}
+	// The view has run in a release without inferred types, and must keep running.
+	former := v.inferenceAfter(nil)
+	former.ByValue = true
+	return v.compare(ctx, cfg, last, former)
+}
+
+func (v *View) compare(ctx context.Context, cfg query.Config, last *Refresh, types *inference) (*Difference, error) {
+	c := &comparison{View: v, cfg: cfg, last: last, reserve: cfg.Reserve, rows: make(map[string]storedRow), inference: types}
 	c.cfg.Reserve = func(bytes int64) error {
 		c.ofScan = bytes
 		return c.keep(0)
@@ -90,6 +102,9 @@ func (c *comparison) keep(bytes int) error {
 func (c *comparison) prepare(ctx context.Context, statement string, strict bool) (*query.Query, error) {
 	cfg := c.cfg
 	cfg.Strict, cfg.Untyped = strict, !strict // the view's own topic may have rows with the types of an earlier definition
+	if strict {
+		cfg.Inferred, cfg.ByValue = c.inference.Topics, c.inference.ByValue
+	}
 	return query.Prepare(ctx, cfg, statement)
 }
 
@@ -109,8 +124,10 @@ func (c *comparison) run(ctx context.Context, q *query.Query, each func(query.Ro
 		return nil, err
 	case len(a.Incomplete) > 0:
 		return nil, errors.New("the answer is incomplete. " + strings.Join(a.Incomplete, " "))
+	case refused != nil:
+		return nil, refusedRow{refused}
 	}
-	return a, refused
+	return a, nil
 }
 
 // readTopic reads the rows that the view's topic has. If its first records are deleted, the refresh writes those rows again.

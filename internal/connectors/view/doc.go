@@ -13,6 +13,7 @@
 //	compare.go     the difference between the topic and the query, which `millrace view verify` also computes
 //	topics.go      what the sources and the view's topic must be like
 //	windows.go     which deleted records of a stream the last refresh has seen to be too old
+//	inference.go   the types of the fields of plain JSON, which the offset keeps
 //	connector.go   what a worker calls, and the checks against its other views
 //	task.go        when a refresh runs, and its records
 //	offset.go      the source offset, which describes the last refresh

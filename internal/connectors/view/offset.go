@@ -26,7 +26,8 @@ type Refresh struct {
 	// would delete all rows.
 	Sources map[string]Extent `json:"-"`
 
-	windows []window
+	windows   []window
+	inference *inference // nil if the refresh has stored none
 }
 
 const idPrefix, endPrefix = "id:", "end:"
@@ -51,6 +52,10 @@ func (r Refresh) fields() connect.Fields {
 		text, _ := json.Marshal(r.windows) // numbers and strings cannot fail
 		f["windows"] = string(text)
 	}
+	if r.inference != nil {
+		text, _ := json.Marshal(r.inference)
+		f["types"] = string(text)
+	}
 	return f
 }
 
@@ -59,7 +64,7 @@ func refreshOf(f connect.Fields) *Refresh {
 	if f.Int("at_ms") == 0 {
 		return nil
 	}
-	r := &Refresh{At: time.UnixMilli(f.Int("at_ms")).UTC(), Sources: make(map[string]Extent)}
+	r := &Refresh{At: time.UnixMilli(f.Int("at_ms")).UTC(), Sources: make(map[string]Extent), inference: parseInference(f.Text("types"))}
 	for name, number := range r.numbers() {
 		*number = f.Int(name)
 	}

@@ -174,7 +174,8 @@ func (t *task) refresh(began time.Time) error {
 	}
 	t.compared, t.notes, t.pending, t.unstored = extents, d.Notes, d.changes, true
 	t.last = &Refresh{At: began, TookMs: time.Since(began).Milliseconds(), Rows: d.Rows, Written: d.Missing + d.Changed, Deleted: d.Extra,
-		Read: d.Read, Memory: d.Memory, MemoryLimit: int64(t.memory.Max()), Sources: sources, windows: windowsOf(d.sources)}
+		Read: d.Read, Memory: d.Memory, MemoryLimit: int64(t.memory.Max()), Sources: sources, windows: windowsOf(d.sources),
+		inference: d.inference}
 	return nil
 }
 

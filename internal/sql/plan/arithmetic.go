@@ -13,6 +13,7 @@ import (
 
 // arithmetic compiles one of + - * / % with two operands.
 func (s scope) arithmetic(e *syntax.Expr, op byte, a, b node) node {
+	a, b = s.asContent(e, a), s.asContent(e, b)
 	a, b = s.operand(e, op, a, b), s.operand(e, op, b, a)
 	if a.typ.ID == TypeTimeTZ || b.typ.ID == TypeTimeTZ {
 		s.ambiguous(e, ambiguousTimeOffset)
@@ -21,18 +22,18 @@ func (s scope) arithmetic(e *syntax.Expr, op byte, a, b node) node {
 	if !exists {
 		s.fail(e, "there is no operator %s %c %s; %s", a.typ.ID, op, b.typ.ID, arithmeticHint(a.typ.ID, b.typ.ID))
 	}
+	f := conformed(func(v []Value) (Value, error) { return arithmetic(op, v[0], v[1]) }, result)
 	if a.typ.ID.isExact() && b.typ.ID.isExact() {
-		return s.strict(e, []node{a, b}, func(v []Value) (Value, error) { return calculate(op, v[0], v[1]) }).asID(result)
-	}
-	f := func(v []Value) (Value, error) { return arithmetic(op, v[0], v[1]) }
-	if !result.isNumber() {
+		f = func(v []Value) (Value, error) { return calculate(op, v[0], v[1]) }
+	} else if !result.isNumber() {
 		f = s.watching(e, sawNanoseconds, haveNanoseconds, f)
 	}
-	mayBeInteger := a.typ.mayBeInteger() && b.typ.mayBeInteger()
-	if op == '/' && mayBeInteger {
+	t := Type{ID: result, sampled: result == TypeNumeric && (a.typ.sampled || b.typ.sampled)}
+	t.fractional = !a.typ.mayBeInteger() || !b.typ.mayBeInteger()
+	if op == '/' && !t.fractional && (result == TypeDynamic || t.sampled) {
 		f = s.checkingQuotient(e, f)
 	}
-	return s.strict(e, []node{a, b}, conformed(f, result)).as(Type{ID: result, fractional: !mayBeInteger})
+	return s.strict(e, []node{a, b}, f).as(t)
 }
 
 // operand converts an operand of arithmetic whose meaning depends on the other one.
@@ -131,7 +132,7 @@ func arithmeticHint(a, b TypeID) string {
 
 // negative compiles a minus sign.
 func (s scope) negative(e *syntax.Expr, n node) node {
-	if n.typ.ID == TypeUnknown || n.typ.ID == TypeJSONB {
+	if n = s.asContent(e, n); n.typ.ID == TypeUnknown || n.typ.ID == TypeJSONB {
 		n = s.coerceTo(e, n, TypeDynamic)
 	}
 	id := n.typ.ID

@@ -16,7 +16,7 @@ func (t Type) elementsOf(array Value) (all []Value, err error) {
 	array.elements(func(_ int64, json string) {
 		v := element.read(json)
 		if v.origin == fromOtherType {
-			err = errOtherType(v, element.ID)
+			err = errOtherType(v, element)
 		}
 		all = append(all, v)
 	})

@@ -46,7 +46,7 @@ func (s scope) cast(e *syntax.Expr) node {
 
 // castTo compiles a cast that the statement writes. Unlike coerce, it drops nanoseconds.
 func (s scope) castTo(e *syntax.Expr, n node, to TypeID) node {
-	if !castable(n.typ.ID, to) {
+	if n = s.byValue(e, n); !castable(n.typ.ID, to) {
 		s.fail(e, "%s cannot be cast to %s", n.typ.ID, to)
 	}
 	if n.at = e; to == TypeText {
@@ -123,7 +123,7 @@ func conversion(from, to Type) converter {
 	case y.isBytes():
 		return castBytes
 	case y.isInstant():
-		return instantCaster(x, y)
+		return instantCaster(from, y)
 	case y == TypeArray:
 		return to.castArray
 	case y == TypeNumeric && x.isFloat():
@@ -142,8 +142,8 @@ func conversion(from, to Type) converter {
 
 // instantCaster returns the cast to a date or a timestamp. As in PostgreSQL, a type without a zone ignores the offset in a text. A
 // string of plain JSON is the instant that it names, whatever it is cast to.
-func instantCaster(from, to TypeID) converter {
-	ignoresOffset := to != TypeTimestampTZ && (from == TypeUnknown || from.isText())
+func instantCaster(from Type, to TypeID) converter {
+	ignoresOffset := to != TypeTimestampTZ && (from.ID == TypeUnknown || from.ID.isText() && !from.sampled)
 	return func(v Value) (t Value, err error) {
 		switch sign := infinityIn(v.s); {
 		case v.Kind.instant():

@@ -82,6 +82,9 @@ func (n node) resolved() node {
 
 // text converts the argument of a function of strings. Any type will do, and is written as PostgreSQL writes it.
 func (s scope) text(e *syntax.Expr, n node) node {
+	if n.typ.sampled && n.typ.ID != TypeJSONB { // asText converts it, also if it contradicts the sample
+		return n.asStored().asID(TypeText)
+	}
 	switch n.typ.ID {
 	case TypeText, TypeString:
 		return n
@@ -164,13 +167,15 @@ func bitsAsBytes(n node) bool {
 // Beyond PostgreSQL's rules, a string or a number that meets a time is read as one, because many schemas declare their times so.
 func comparedAs(a, b node) (Type, bool) {
 	as := func(id TypeID) (Type, bool) { return Type{ID: id}, true }
-	switch x, y := a.typ.ID, b.typ.ID; {
+	switch x, y := a.typ.beside(b.typ), b.typ.beside(a.typ); {
+	case usesAsTime(a, b), usesAsTime(b, a):
+		return Type{}, true
 	case y == TypeUnknown:
 		return comparedWithConstant(a.typ, b), true
 	case x == TypeUnknown:
 	case x == TypeMicroseconds && (y == x || y.isNumber() || y == TypeDynamic):
 		return as(TypeNumeric)
-	case x == y:
+	case x == y && x != TypeString:
 		return commonType(a.typ, b.typ), true
 	case x.isNumber() && y.isNumber() && max(x, y).isFloat():
 		return as(TypeDouble)
@@ -212,7 +217,7 @@ func comparedWithConstant(t Type, constant node) Type {
 		return Type{ID: TypeNumeric}
 	case id == TypeUUID && !constant.reads(t): // a mask may have replaced the UUID
 		return Type{ID: TypeText}
-	case id == TypeJSONB && !constant.reads(t), id == TypeRecord, id == TypeMap: // such as doc->'name' = 'Ann'
+	case id == TypeJSONB && (!constant.reads(t) || t.sampled && !structured(constant.constant.s)), id == TypeRecord, id == TypeMap: // such as doc->'name' = 'Ann'
 		return Type{}
 	}
 	return t

@@ -68,10 +68,6 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 // The value must come from an expression that the plan has made a key; see resolver.grouped.
 func (v Value) AppendKey(b []byte) []byte {
 	switch v.origin {
-	case keyAsTime:
-		if t, ok := TimeOf(v.s); ok {
-			v.Kind, v.n = Time, t.UnixMicro()
-		}
 	case keyAsChar:
 		v.s = strings.TrimRight(v.s, " ")
 	case keyAsCitext:

@@ -20,9 +20,9 @@ const (
 
 // comparer compares the values of one expression in a statement, which have one type.
 //
-// Dynamic values are compared as what they look like. JSON has no type for times, and plain text has none for numbers. So two strings
-// that are times are compared as times, and two plain texts that are numbers are ordered as numbers. The comparer records where it fell
-// back to the order of bytes, and reports that in a note.
+// Dynamic values, and strings of plain JSON that a statement uses as times, are compared as what they look like.
+// Two strings that are times are compared as times, and two plain texts that are numbers are ordered as numbers. The comparer records
+// where it fell back to the order of bytes, and reports that in a note.
 type comparer struct {
 	expr     string
 	purpose  purpose
@@ -61,7 +61,10 @@ const (
 func (r *resolver) comparer(e *syntax.Expr, p purpose, t Type) *comparer {
 	c := &comparer{expr: r.textOf(e), purpose: p, typ: t, account: r.Account, refuses: r.isStrict, lostTypes: r.lostTypes}
 	r.charge(e, 0)
+	r.noteSample(e, p, t)
 	switch {
+	case t.content.isTime() && p != forEquality:
+		c.typ = Type{}
 	case t.ID == TypeArray && t.elementType().ID == TypeArray: // a schema may nest arrays without end
 		c.typ = Type{}
 	case t.ID == TypeArray:
@@ -318,7 +321,7 @@ func (c *comparer) note() string {
 	case saw(sawNanoseconds):
 		return note("a time was cut to microseconds. A field keeps its nanoseconds where it is selected, compared or grouped without a cast.")
 	case saw(sawSameTime):
-		return note(sameTimeNote)
+		return note("different strings that are the same time of ISO 8601 count as one value. ::text keeps them apart.")
 	case c.purpose == forEquality && saw(sawAlike):
 	case saw(sawJSONAndText):
 		return note("an array or an object never equals a string. 'x' = any(tags) looks into an array.")
@@ -331,9 +334,9 @@ func (c *comparer) note() string {
 	case saw(sawPlainMix), saw(sawNumbers | sawPlainWord):
 		return note("only some of the texts are numbers; those were ordered as numbers. ::text orders all by their bytes.")
 	case saw(sawDigitStrings):
-		return note(`strings were ordered by their bytes, so "10" comes before "9". ::numeric orders them as numbers.`)
+		return note(digitStringsNote)
 	case saw(sawOtherDate):
-		return note("dates that are not ISO 8601 were compared by their bytes, not as times.")
+		return note(otherDatesNote)
 	}
 	return ""
 }

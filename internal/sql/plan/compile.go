@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
@@ -133,16 +132,8 @@ func (s scope) computed(e *syntax.Expr) node {
 
 // number compiles a constant. It is an integer if it has only digits and fits one, and else a numeric.
 func number(text string) node {
-	v, _ := numberOf(text)
-	if mantissa, digits, has := strings.Cut(strings.ToLower(text), "e"); has {
-		exact, _ := numberOf(mantissa)
-		if exponent, err := strconv.Atoi(digits); err == nil && exact.Kind == Decimal && max(exponent, -exponent) <= MaxDigits/2 {
-			exact.scale -= int32(exponent)
-			v = Value{Kind: Decimal, scale: max(0, exact.scale)}.withDigits(exact.digits(max(0, exact.scale)))
-		}
-		return constant(v)
-	}
-	if v.Kind != Decimal || v.big != nil || strings.Contains(text, ".") {
+	v := exactNumber(text)
+	if v.Kind != Decimal || v.big != nil || strings.ContainsAny(text, ".eE") {
 		return constant(v)
 	}
 	if v.Kind = Int; v.n > math.MaxInt32 {

@@ -29,19 +29,22 @@ const (
 		"Write COLUMN::time or COLUMN::interval, or COLUMN::text to compare the bytes"
 )
 
+func (r *Record) hasCDCHeader() bool {
+	return slices.ContainsFunc(r.Headers, func(h record.RecordHeader) bool { return string(h.Key) == CDCHeader })
+}
+
 // watchTypes takes a record whose columns are in the row.
 func (s *Source) watchTypes(row []Value, r *Record) {
 	if s.lostTypes.Seen {
 		return
 	}
-	isCDC := s.Captured || s.shape != nil && s.shape.changes ||
-		slices.ContainsFunc(r.Headers, func(h record.RecordHeader) bool { return string(h.Key) == CDCHeader })
+	isCDC := s.Captured || s.shape != nil && s.shape.changes || r.hasCDCHeader()
 	if !isCDC && r.Value.Declared == nil && r.Key.Declared == nil {
 		return
 	}
 	s.lostTypes.Seen = slices.ContainsFunc(s.columns, func(c *column) bool {
 		switch {
-		case c.typ.ID != TypeDynamic || row[c.slot].Kind == Null:
+		case c.typ.ID != TypeDynamic && !c.typ.sampled || row[c.slot].Kind == Null:
 			return false
 		case c.part == partKey:
 			return isCDC || r.Key.Declared != nil
@@ -52,7 +55,7 @@ func (s *Source) watchTypes(row []Value, r *Record) {
 
 // mayBeInteger reports whether PostgreSQL may have an integer for an expression of this type.
 func (t Type) mayBeInteger() bool {
-	return t.ID == TypeInt || t.ID == TypeBigint || t.ID == TypeDynamic && !t.fractional
+	return t.ID == TypeInt || t.ID == TypeBigint || (t.ID == TypeDynamic || t.sampled) && !t.fractional
 }
 
 // checkingQuotient returns the body of a division of dynamic numbers, with a check for a remainder that integers would drop.

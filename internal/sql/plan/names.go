@@ -212,7 +212,7 @@ func (r *resolver) typeOf(c *column) Type {
 		return r.shape(c.source).key.typeOf(c.source.Captured)
 	case partValue, partField:
 		shape := r.shape(c.source)
-		value := shape.value.typeOf(c.source.Captured)
+		value := shape.valueType(c.source)
 		field, declared := value.member(c.name)
 		if c.part == partValue || !declared && shape.payload && c.name.isPayload() {
 			return value

@@ -27,9 +27,6 @@ func (p *Plan) Notes() []string {
 	for _, w := range p.watchers {
 		notes = append(notes, w.note())
 	}
-	if p.mergedTimes {
-		notes = append(notes, "In group by and distinct, "+sameTimeNote)
-	}
 	seen := map[string]bool{"": true}
 	return slices.DeleteFunc(notes, func(note string) bool {
 		again := seen[note]
@@ -143,8 +140,8 @@ func (p *path) note() string {
 
 // grouping watches the dynamic values of which equal ones form a group. The number 7 and the string "7" form two.
 type grouping struct {
-	expr                                     string
-	numbers, digitStrings, times, otherDates bool
+	expr                                      string
+	numbers, digitStrings, times, timeStrings bool
 }
 
 // grouped returns an eval whose values are the keys of groups. It marks the texts that equal others; see Value.AppendKey.
@@ -163,7 +160,7 @@ func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
 			v.origin = mark
 			return v, err
 		}
-	case n.typ.ID != TypeDynamic:
+	case n.typ.ID != TypeDynamic && !(n.typ.sampled && n.typ.ID == TypeJSONB):
 		return eval
 	}
 	g := &grouping{expr: r.textOf(e)}
@@ -177,9 +174,7 @@ func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
 			g.times = true
 		case v.Kind != Text:
 		case timeShaped(v.s):
-			g.times, v.origin = true, keyAsTime
-		case otherDate(v.s):
-			g.otherDates = true
+			g.timeStrings = true
 		case !g.digitStrings:
 			_, g.digitStrings = numberIn(v.s)
 		}
@@ -188,25 +183,18 @@ func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
 }
 
 func (g *grouping) note() string {
-	if !(g.numbers && g.digitStrings || g.times && (g.numbers || g.otherDates)) {
+	if !(g.numbers && (g.digitStrings || g.times || g.timeStrings) || g.times && g.timeStrings) {
 		return ""
 	}
-	return fmt.Sprintf("%.80s: numbers, strings and times count as different values, even if they mean the same. "+
-		"::numeric or ::timestamp gives them one type.", g.expr)
+	return fmt.Sprintf("%.80s: %s", g.expr, mixedTypesNote)
 }
-
-const sameTimeNote = "different strings that are the same time of ISO 8601 count as one value. ::text keeps them apart."
 
 var spellingSeed = maphash.MakeSeed()
 
-// Spelling returns a hash of the strings among some values whose keys leave out a difference that may count: those that look like times,
-// and those with a collation.
+// Spelling returns a hash of the strings with a collation among some values. Their keys leave out a difference that may count.
 func Spelling(values ...Value) (hash uint64) {
 	for i := range values {
-		switch hash *= 31; values[i].origin {
-		case keyAsTime:
-			hash += maphash.String(spellingSeed, values[i].s)
-		case keyAsCollated:
+		if hash *= 31; values[i].origin == keyAsCollated {
 			hash += maphash.String(spellingSeed, strings.ToLower(values[i].s))
 		}
 	}
@@ -215,11 +203,7 @@ func Spelling(values ...Value) (hash uint64) {
 
 // Merged takes the spellings of two rows that have the same key. If they differ, the plan gets a note, or a strict plan may fail.
 func (p *Plan) Merged(first, next uint64) error {
-	switch c := p.collatedKeys; {
-	case first == next:
-	case c == nil:
-		p.mergedTimes = true
-	case c.ambiguous(ambiguousCollation) != nil:
+	if c := p.collatedKeys; first != next && c != nil && c.ambiguous(ambiguousCollation) != nil {
 		return &evalError{c.expr, ambiguousCollation}
 	}
 	return nil

@@ -56,6 +56,19 @@ func numberOf(s string) (Value, bool) {
 	return v, count > 0
 }
 
+// exactNumber reads a valid number. It is a Decimal also with an exponent, unless that gives it too many digits.
+func exactNumber(text string) Value {
+	if mantissa, digits, has := strings.Cut(strings.ToLower(text), "e"); has {
+		exact, _ := numberOf(mantissa)
+		if exponent, err := strconv.Atoi(digits); err == nil && exact.Kind == Decimal && max(exponent, -exponent) <= MaxDigits/2 {
+			exact.scale -= int32(exponent)
+			return Value{Kind: Decimal, scale: max(0, exact.scale)}.withDigits(exact.digits(max(0, exact.scale)))
+		}
+	}
+	v, _ := numberOf(text)
+	return v
+}
+
 // withDigits returns an exact number of the same kind and scale.
 func (v Value) withDigits(n *big.Int) Value {
 	if n.IsInt64() {

@@ -1,7 +1,7 @@
 // Package plan resolves the names, types and functions of a SQL statement, and compiles its expressions.
 //
 // Resolve gives each expression one type by PostgreSQL's rules (types.go), inserts the casts that this takes (coerce.go), and refuses what
-// does not fit, with its position. The types of columns come from the schema of the newest records.
+// does not fit, with its position. The types of columns come from the schema of the newest records, or from a sample of them (infer.go).
 //
 // It turns the tree into closures over rows. A row has one slot for each column that the statement reads, and Source.Fill takes only
 // these out of a record. The package reads no topic; package query does, in the order of the fields of Plan.
@@ -52,13 +52,12 @@ type Plan struct {
 	// The plans of inner selects charge the account of the outermost plan.
 	Account work.Account
 
-	headings    []string // Columns before duplicate names were numbered
-	results     []node   // of Outputs
-	asUnited    []Eval   // of a select in a union: each converts a column of its rows to the type of the union's
-	sampled     bool     // the order of Columns comes from a * over a topic's sampled records
-	notes       []string
-	watchers    []watcher
-	mergedTimes bool
+	headings []string // Columns before duplicate names were numbered
+	results  []node   // of Outputs
+	asUnited []Eval   // of a select in a union: each converts a column of its rows to the type of the union's
+	sampled  bool     // the order of Columns comes from a * over a topic's sampled records
+	notes    []string
+	watchers []watcher
 
 	collatedKeys *comparer // of a key of groups or of distinct that has a collation; nil for none
 
@@ -236,7 +235,7 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
 		if r.addOutput(n); s.Distinct {
 			r.Outputs[i] = r.grouped(item.Expr, n)
-		} else if r.isAnswer {
+		} else if r.isAnswer || n.typ.sampled && r.subquery == nil { // an outer select checks the type where it needs it
 			r.Outputs[i] = n.asStored().eval
 		}
 	}

@@ -31,6 +31,7 @@ func resolve(text string) (*Plan, error) {
 	return Resolve(s, func(syntax.Table) (*Shape, error) {
 		shape := new(Shape)
 		shape.Add(&example)
+		shape.Infer(nil)
 		return shape, nil
 	}, time.UnixMilli(example.Timestamp+1000))
 }
@@ -99,7 +100,7 @@ func TestNanosecondsCountInComparisons(t *testing.T) {
 
 func TestErrorsNameTheirCause(t *testing.T) {
 	for expr, want := range map[string]string{
-		"digits = 7":                           `digits = 7: the string "7" cannot be compared with the number 7`,
+		"digits = 7":                           "column 8: text cannot be compared with integer",
 		"digits + 1":                           "::numeric makes it one",
 		"name < now()":                         `the string "Ada" is not a timestamp`,
 		"rowtime - 1000":                       "column 8: there is no operator timestamptz - integer",
@@ -109,7 +110,7 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"lpad(name, 1e9)":                      "longer than 16 MiB",
 		"to_char(at, 'DDTH')":                  `no field at "TH"`,
 		"regexp_replace(name, 'a', '', 'x')":   "there are g for all matches",
-		"1 = any(name)":                        `1 = any(name): the string "Ada" is not an array`,
+		"1 = any(name)":                        "1 = any(name): text is not an array",
 		"array_length(tags, 1)":                "jsonb_array_length counts",
 		"x.*":                                  "x.* names no topic",
 		"rowtime + interval '9000 years'":      "the time is out of range",

@@ -30,6 +30,13 @@ func (t *Type) read(json string) Value {
 	if t.ID == TypeDynamic {
 		return fromJSON(json)
 	}
+	if t.sampled {
+		v := fromJSON(json)
+		if v.Kind == Float && json[0] != '"' {
+			v = exactNumber(json)
+		}
+		return t.adoptSampled(v)
+	}
 	if t.ID.isFloat() && json != "" && json[0] <= '9' && json[0] != '"' {
 		if f, err := strconv.ParseFloat(json, floatBits(t.ID)); err == nil {
 			return floatOf(t.ID, f)
@@ -163,9 +170,12 @@ func (t Type) partReader(part Type) func(json string) Value {
 	return part.read
 }
 
-func errOtherType(v Value, t TypeID) error {
+func errOtherType(v Value, t Type) error {
+	if t.sampled {
+		return errNotAsSampled(v, t.ID)
+	}
 	return fmt.Errorf("%s does not fit the type %s of the newest schema; ->> reads a field as text whatever its type, as in value->>'name'",
-		v.describe(), t)
+		v.describe(), t.ID)
 }
 
 // checked returns the node of a column, a member or an element, which fails for a value that does not fit its type.
@@ -173,12 +183,12 @@ func (s scope) checked(e *syntax.Expr, n node) node {
 	if n.typ.ID == TypeDynamic || n.uses == 0 {
 		return n
 	}
-	eval, id := n.eval, n.typ.ID
+	eval, t := n.eval, n.typ
 	n.unchecked = eval
 	n.eval = func(row []Value) (Value, error) {
 		v, err := eval(row)
 		if v.origin == fromOtherType {
-			return Value{}, s.placed(e, errOtherType(v, id))
+			return Value{}, s.placed(e, errOtherType(v, t))
 		}
 		return v, err
 	}

@@ -10,6 +10,9 @@ import (
 // maxFields is the number of fields that a star can stand for.
 const maxFields = 1000
 
+// maxSample is the size after which a shape keeps no further values to infer types from.
+const maxSample = 8 << 20
+
 // Shape is what some records of a topic look like.
 type Shape struct {
 	fields  []string // in the order in which they came first
@@ -17,9 +20,12 @@ type Shape struct {
 	others  bool     // some values are no objects
 	values  bool     // some records have a value, even if it cannot be decoded
 	payload bool     // some values have the name payload; see Datum.Payload
-	changes bool     // some values are change events without a schema
+	changes bool     // CDC has written some values without a schema
 
 	key, value schemas
+
+	plain      sample // the values without a schema
+	plainBytes int
 }
 
 // schemas has the declarations of the keys or of the values of some records.
@@ -82,17 +88,38 @@ func (s *Shape) Add(r *Record) {
 	s.key.add(r, r.Key)
 	s.value.add(r, r.Value)
 	s.payload = s.payload || r.Value.Payload
-	s.changes = s.changes || r.Value.Declared == nil && r.Value.Err == nil && r.Value.After().Form == Schema
+	s.changes = s.changes || r.Value.Declared == nil && r.Value.Err == nil && (r.Value.After().Form == Schema || r.hasCDCHeader())
 	v := r.Value.value()
 	if v.Kind != JSON || v.s[0] != '{' {
 		s.others = s.others || v.Kind != Null
 		return
+	}
+	if r.Value.Declared == nil && s.plainBytes < maxSample {
+		s.plain.values, s.plainBytes = append(s.plain.values, strings.Clone(v.s)), s.plainBytes+len(v.s)
 	}
 	skipObject(v.s, 0, 0, func(member string, _, _ int) {
 		if len(s.fields) <= maxFields && !slices.Contains(s.fields, member) {
 			s.fields = append(s.fields, strings.Clone(member))
 		}
 	})
+}
+
+// Infer lets the records give the fields of plain JSON their types. The types in known stay as they are, and may be nil. A plan adds the
+// others to the result as it needs them.
+func (s *Shape) Infer(known Inferred) Inferred {
+	if s.plain.inferred = known; known == nil {
+		s.plain.inferred = make(Inferred)
+	}
+	return s.plain.inferred
+}
+
+// valueType returns the type of the values. The rows of a database have types that their JSON does not show, so none are inferred for them.
+func (s *Shape) valueType(of *Source) Type {
+	t := s.value.typeOf(of.Captured)
+	if s.plain.inferred != nil && len(t.declared) == 0 && !s.changes && !of.Captured {
+		t.parts = &s.plain
+	}
+	return t
 }
 
 // isDeclared reports whether a schema lists the fields of a source.

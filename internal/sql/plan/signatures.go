@@ -47,8 +47,15 @@ var (
 	aBool   = accepting("a boolean", TypeBool, func(t TypeID) bool { return t == TypeBool })
 	aTime   = accepting("a date or a timestamp", TypeTimestampTZ, mayBeInstant)
 	aScalar = accepting("", TypeDynamic, func(TypeID) bool { return true })
-	aValue  = func(_ scope, _ *syntax.Expr, n node) node { return n }
 )
+
+// aValue takes any value, also one that contradicts the sample of its field.
+func aValue(_ scope, _ *syntax.Expr, n node) node {
+	if n.typ.sampled {
+		return n.asStored()
+	}
+	return n
+}
 
 // mayBeInstant also holds for the strings and the numbers in which many schemas have their times.
 func mayBeInstant(t TypeID) bool {
@@ -63,6 +70,8 @@ func accepting(what string, unknownAs TypeID, accepts func(TypeID) bool) paramet
 			return s.coerceTo(call, n, unknownAs)
 		case id == TypeJSONB:
 			return s.coerceTo(call, n, TypeDynamic)
+		case n.typ.content == intervals && !accepts(id) && accepts(TypeInterval):
+			return s.asContent(call, n)
 		case id != TypeDynamic && !accepts(id):
 			s.fail(call, "%s does not take %s, which is not %s", call.Text, id, what)
 		}
@@ -80,8 +89,8 @@ func aTimeOrInterval(s scope, call *syntax.Expr, n node) node {
 	case TypeMicroseconds:
 		return s.coerceTo(call, n, TypeInterval)
 	}
-	if n.typ.ID.isDuration() {
-		return n
+	if n.typ.ID.isDuration() || n.typ.content == intervals {
+		return s.asContent(call, n)
 	}
 	return aTime(s, call, n)
 }
@@ -98,7 +107,7 @@ func anArray(s scope, call *syntax.Expr, n node) node {
 
 // aConcatenated is an argument of concat, which writes a boolean as t or f.
 func aConcatenated(s scope, call *syntax.Expr, n node) node {
-	if n.typ.ID == TypeBool {
+	if n.typ.ID == TypeBool && !n.typ.sampled {
 		return s.strict(call, []node{n}, func(v []Value) (Value, error) { return TextOf(v[0].String()[:1]), nil }).asID(TypeText)
 	}
 	if n.typ.ID == TypeDynamic { // it may be bytes, which asText refuses

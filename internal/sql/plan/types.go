@@ -12,8 +12,8 @@ type TypeID uint8
 
 // The types, with the Kind of their values. Numbers and times are each listed from the narrowest to the widest.
 const (
-	// TypeDynamic is the type of what no schema declares: a field of plain JSON, a header, or a key of plain text. Its values have any
-	// Kind, and its numbers are never integers.
+	// TypeDynamic is the type of what neither a schema nor a sample decides, such as a header, a key of plain text, or an object of plain
+	// JSON. Its values have any Kind, and its numbers are never integers.
 	TypeDynamic TypeID = iota
 	TypeUnknown        // a null or a constant in quotes, until its use gives it a type
 	TypeBool
@@ -81,8 +81,12 @@ type Type struct {
 	// because a schema may refer to itself.
 	declared []Declaration
 	element  *Type // of an array that the statement makes
-	// fractional marks a dynamic number that is no integer in PostgreSQL, whatever it was computed from.
+	// fractional marks a dynamic or sampled number that is no integer in PostgreSQL, whatever it was computed from.
 	fractional bool
+
+	sampled bool    // the type is, or follows from, one that was inferred for plain JSON; see infer.go
+	content content // of a sampled text
+	parts   *sample // of an object or an array of plain JSON
 }
 
 // TypeOf returns the type that holds the values of some declarations, the newest first. It is dynamic if they disagree.
@@ -141,6 +145,9 @@ func declaredID(d Declaration) TypeID {
 
 // member returns the type of a member, and whether a schema declares it.
 func (t Type) member(n name) (Type, bool) {
+	if t.parts != nil {
+		return t.parts.member(n), false
+	}
 	var found []Declaration
 	for _, d := range t.declared {
 		var best Declaration
@@ -164,7 +171,9 @@ func (t Type) member(n name) (Type, bool) {
 func (t Type) elementType() Type {
 	switch {
 	case t.ID == TypeJSONB:
-		return Type{ID: TypeJSONB}
+		return Type{ID: TypeJSONB, sampled: t.sampled}
+	case t.parts != nil:
+		return t.parts.element()
 	case t.ID != TypeArray:
 		return Type{}
 	case t.element != nil:
@@ -179,7 +188,7 @@ func (t Type) elementType() Type {
 
 // arrayType returns the type of an array of some values. Its JSON does not tell a jsonb that is a string from the text of a document.
 func arrayType(element Type) Type {
-	if element.ID == TypeJSONB || element.ID == TypeUnknown {
+	if element.ID == TypeJSONB || element.ID == TypeUnknown || element.parts != nil {
 		element = Type{}
 	}
 	return Type{ID: TypeArray, element: &element}
@@ -188,6 +197,15 @@ func arrayType(element Type) Type {
 // commonType returns the type in which the values of two types meet, as in coalesce or in a union. Where PostgreSQL has none, it is
 // dynamic, so that each value stays as it is.
 func commonType(a, b Type) Type {
+	t := unitedType(a, b)
+	if a.ID != TypeUnknown && b.ID != TypeUnknown && t.ID != TypeDynamic && (a.sampled || b.sampled) {
+		t.sampled = t.ID == TypeNumeric || t.ID == a.ID && t.ID == b.ID
+		t.content, t.fractional = a.content.and(b.content), !a.mayBeInteger() || !b.mayBeInteger()
+	}
+	return t
+}
+
+func unitedType(a, b Type) Type {
 	switch x, y := a.ID, b.ID; {
 	case y == TypeUnknown:
 		return a

@@ -67,7 +67,6 @@ const (
 	fromOtherType                      // a value of a record that does not fit the type of its column; see scope.checked
 
 	// These mark a text that is the key of a group, and tell AppendKey which other texts equal it.
-	keyAsTime
 	keyAsChar
 	keyAsCitext
 	keyAsCollated

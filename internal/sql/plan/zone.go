@@ -70,7 +70,7 @@ func atTimeZone(v []Value, to TypeID) (Value, error) {
 // that is off by some hours may select no record at all. A date alone gets the note only next to the timestamp of the record.
 func (s scope) noteTimeWithoutZone(e *syntax.Expr, args []node) {
 	if slices.ContainsFunc(args, func(n node) bool {
-		return n.typ.ID == TypeDate || n.typ.ID == TypeTimestamp && n.uses != 0 || n.typ.ID.isText()
+		return n.typ.ID == TypeDate || n.typ.ID == TypeTimestamp && n.uses != 0 || n.typ.ID.isText() && !n.typ.sampled
 	}) {
 		return
 	}

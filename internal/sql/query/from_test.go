@@ -17,7 +17,7 @@ func TestUnnest(t *testing.T) {
 		noted{"select item.skuu from t, unnest(items) item limit 1", "[[]]", "item.skuu: none of the rows"},
 		noted{"select count(*) from t, unnest(itemz) item", "[[0]]", `has a field "itemz"`},
 	)
-	m.refuses("select 1 from t, unnest(id) n", "offset 0 of partition 0 of t: id: the number 1 is not an array")
+	m.refuses("select 1 from t, unnest(id) n", "column 25: id: numeric is not an array")
 	m.refuses("select unnest(items) from t", "unnest stands in from")
 	m.refuses("select 1 from t, unnest(items) t", "the name t twice")
 }

@@ -27,6 +27,7 @@ func TestEachHintLeadsToAnAnswer(t *testing.T) {
 		`3={"id":3,"c":2,"a":60,"s":"9"}`)
 	m.write("c", `{"id":1,"name":"ann"}`, `{"id":4,"name":"bo"}`)
 	m.write("changed", `{"schema":{"type":"struct","fields":[{"field":"v","type":"int32"}]},"payload":{"v":"seven"}}`)
+	m.buried("buried", `{"n":"5","day":"2026-01-05T23:00:00Z"}`, `{"n":1,"day":"2026-01-05"}`)
 	m.write("clock", `{"localtime":"noon"}`)
 	wide := `{"f0":1`
 	for i := range 1000 {

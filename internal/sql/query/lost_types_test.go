@@ -2,7 +2,6 @@ package query_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -51,18 +50,10 @@ func TestTheMeaningOfAViewDoesNotDependOnWhichRecordsAreTheNewest(t *testing.T) 
 	nested := func(field string) string {
 		return typedRecord("1", `"type":"struct","fields":[{"field":"`+field+`","type":"int32"}]`, `{"`+field+`":7}`)
 	}
-	buried := func(topic, first, later string) {
-		m.write(topic, first)
-		var records []*kgo.Record
-		for _, value := range slices.Repeat([]string{later}, 110) {
-			records = append(records, &kgo.Record{Topic: topic, Value: []byte(strings.TrimPrefix(value, "1="))})
-		}
-		m.produce(records...)
-	}
 	m.write("stray", seven, `{"test":true}`)
-	buried("renamed", strings.ReplaceAll(seven, `"v"`, `"old"`), seven)
-	buried("nested", nested("old"), nested("n"))
-	buried("dropped", seven, `{"v":2}`)
+	m.buried("renamed", strings.ReplaceAll(seven, `"v"`, `"old"`), seven)
+	m.buried("nested", nested("old"), nested("n"))
+	m.buried("dropped", seven, `{"v":2}`)
 	m.Strict = true
 	for statement, want := range map[string]string{
 		"select max(v / 2) from stray":                     "[[3]]",

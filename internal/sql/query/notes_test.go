@@ -76,9 +76,9 @@ func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
 		noted{"select max(sent), max(sent::text) from t", "[[2026-12-24T09:30:00Z 2026-12-24T10:00:00+01:00]]", ""},
 		noted{"select greatest(sent, got), got - sent from t limit 1", "[[2026-12-24T09:00:05Z 00:00:05]]", ""},
 		noted{"select id from t where sent is not distinct from '2026-12-24 09:00'", "[[1]]", "read as UTC"},
-		noted{"select count(distinct case id when 1 then sent else '2026-12-24 09:00' end) from t", "[[1]]", "count as one value"},
+		noted{"select count(distinct case id when 1 then sent else '2026-12-24 09:00' end) from t", "[[2]]", ""},
 		noted{"select distinct case id when 1 then n else 9 end from t", "[[9] [9]]", "count as different values"},
-		noted{"select count(distinct case id when 1 then sent else us end) from t", "[[2]]", "count as different values"},
+		noted{"select count(distinct case id when 1 then sent else rowtime end) from t", "[[2]]", "count as different values"},
 		noted{"select count(*) from t a join t b on a.us = b.sent", "[[0]]", "no key in common"},
 		noted{"select count(*) from t where us = '2026/01/05'", "[[0]]", "dates that are not ISO 8601"},
 		noted{"select max(n) from t", "[[9]]", "::numeric orders them as numbers"},
@@ -214,11 +214,10 @@ func TestDifferentStringsCountAsOneTimeOnlyWithANote(t *testing.T) {
 	m.write("days", `7={"day":"2026-01-05"}`, `2026-01-05={"at":"2026-01-05T10:00:00Z"}`, `x={"day":"2026-01-05"}`)
 	const merged = "count as one value"
 	m.answers(
-		noted{"select count(*) from slots group by key", "[[2]]", merged},
-		noted{"select count(*) from (select distinct key from slots) s", "[[1]]", merged},
-		noted{"select count(distinct key) from slots", "[[1]]", merged},
+		noted{"select count(*) from slots group by key", "[[1] [1]]", ""},
+		noted{"select count(*) from (select distinct key from slots) s", "[[2]]", ""},
+		noted{"select count(distinct key) from slots", "[[2]]", ""},
 		noted{"select count(*) from slots a join slots b using (key)", "[[4]]", merged},
-		noted{"select count(*) from slots group by key::text", "[[1] [1]]", ""},
 		noted{"select count(*) from slots a join slots b on a.key::text = b.key", "[[2]]", ""},
 		noted{"select count(*) from table(slots)", "[[2]]", ""},
 		noted{"select count(*), count(distinct day) from days where day = '2026-01-05 00:00' group by day", "[[2 1]]", "read as UTC"},

@@ -48,7 +48,10 @@ type Config struct {
 	Strict bool
 	// Untyped reads each record as plain JSON, whatever its schema declares. The statement must qualify its names.
 	Untyped bool
-	Now     time.Time // the value of now(); zero for the time of Prepare
+	// Inferred has the types of the fields of plain JSON by topic, for a caller that keeps them. Prepare adds those that it lacks, unless it is nil.
+	Inferred map[string]plan.Inferred
+	ByValue  bool      // plain JSON gets no types, so each value decides its own
+	Now      time.Time // the value of now(); zero for the time of Prepare
 
 	// SchemaByGUID finds a schema that a header names, and SchemaByName one that key_schema or value_schema names. Both may be nil.
 	SchemaByGUID, SchemaByName decode.Finder
@@ -141,7 +144,10 @@ func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) 
 	if err != nil {
 		return nil, err
 	}
-	shapes := make(map[syntax.Table]*plan.Shape)
+	shapes, inferred := make(map[syntax.Table]*plan.Shape), cfg.Inferred
+	if inferred == nil {
+		inferred = make(map[string]plan.Inferred)
+	}
 	resolve := plan.Resolve
 	if cfg.Strict {
 		resolve = plan.ResolveStrict
@@ -154,7 +160,9 @@ func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) 
 		case cfg.Untyped:
 			return new(plan.Shape), nil
 		case shapes[t] == nil:
-			shapes[t], err = in.shape(ctx)
+			if shapes[t], err = in.shape(ctx); err == nil && !cfg.ByValue {
+				inferred[t.Topic] = shapes[t].Infer(inferred[t.Topic])
+			}
 		}
 		return shapes[t], err
 	}, cmp.Or(cfg.Now, time.Now()))

@@ -215,12 +215,13 @@ func TestRecordsThatCannotBeDecoded(t *testing.T) {
 	m.is("select count(*) from avro", "[[1]]", "")
 
 	m.write("mixed", `{"n": 1}`, `{"n": "2"}`)
-	for _, statement := range []string{"select 1 from mixed where n > 0", "select sum(n) from mixed", "select n from mixed order by n", "select max(n) from mixed"} {
+	for _, statement := range []string{"select 1 from mixed where n > 0", "select sum(n) from mixed"} {
 		_, err := m.try(t.Context(), statement)
 		if _, failed := errors.AsType[*query.Failure](err); !failed || !strings.HasPrefix(err.Error(), "offset 1 of partition 0 of mixed: ") {
 			t.Errorf("%s: %v", statement, err)
 		}
 	}
+	m.answers(noted{"select n from mixed order by n", "[[2] [1]]", "count as different values"})
 }
 
 func TestColumnsAndNotes(t *testing.T) {

@@ -24,7 +24,7 @@ func TestSubqueriesAndTheFormsOfRecords(t *testing.T) {
 		noted{"select (select max(ts) from u) is null from (select 1 ts)", "[[false]]", "ts stands for rowtime"},
 		noted{"select (array_agg(n order by n desc))[1] from t", "[[9]]", ""},
 	)
-	m.refuses("select 1 from t where s in (select m from u)", `offset 0 of partition 0 of t: s in (select m from u): the string "7" cannot`)
+	m.refuses("select 1 from t where s in (select m from u)", `column 23: text cannot be compared with numeric`)
 	m.refuses("select 1 from t where exists (select 1 from u where u.m = t.s and t.n = 9)", "cannot be compared")
 	m.refuses("select 1 from t where n > all (select coalesce(nullif(s, 'x'), n) from t)", "cannot be compared")
 	m.refuses("select rank() over (order by coalesce(nullif(s, 'x'), n)) from t", "cannot be compared")
