@@ -560,3 +560,34 @@ select to_char(0, '999'), to_char(12, 'FM9.'), to_char(0.5, '.99'), to_char(0, '
 -- Equality of jsonb.
 select '{"a": 1, "b": [1.0, "\u00e9"]}'::jsonb = '{"b":[1,"é"],"a":1.00}'::jsonb, '[1, 2]'::jsonb = '[2, 1]'::jsonb, '{"a": 10}'::jsonb = '{"a": 1}'::jsonb
 select count(*) from orders where address = ('{"zip": ' || (address ->> 'zip') || ', "city": "Oslo"}')::jsonb
+
+-- intersect and except
+select region from orders where qty > 3 intersect select region from orders where qty < 2
+select qty, paid from orders except select qty, paid from orders where id % 2 = 0 order by 1, 2
+select 1 union select 2 intersect select 3 except select 4 union all select 1
+select 1 union all select 1 except select 2.0
+(select 1 union select 2) intersect distinct select 2 intersect values (2), (3)
+select null::int intersect select null
+select exists (select 1 except select 1), exists (select 1 except select 2), 1 in (select 1 intersect select 1)
+
+-- Arrays of SQL, series, paths and further functions
+select array[1, 2.5, null]::text, (array['a', 'b'])[2], array['x y']::text, array[]::int[]::text, '{1,2}'::int[] @> array[2, 1], array['1', '2']::int[]::text
+select array_length(array[1, 2], 1), array_length('{}'::int[], 1), array_length(array[1, 2], 2), array_to_string(array[1, null, 3], '-')
+select string_to_array('a,,b', ',')::text, string_to_array('', ',')::text, string_to_array('ab', '')::text, string_to_array('äb', null)::text
+select n from generate_series(1, 10, 4) as n
+select n from generate_series(2.5, 0, -1) as t(n)
+select count(*) from generate_series(3, 1) n
+select d from generate_series(timestamp '2026-01-31', '2026-04-30', '1 month') as d
+!select n from generate_series(1, 2, 0) as n
+select jsonb '{"a":[1,{"b":null}]}' #>> '{a,-1}', (jsonb '{"a":[1,{"b":null}]}' #> '{a,1,b}') is null, jsonb '{"1":2}' #>> array['1'], jsonb '[1]' #>> '{x}'
+select jsonb '{"a":null}' ? 'a', jsonb '["a",1]' ? 'a', jsonb '["a",1]' ? '1', jsonb '"a"' ? 'a', (jsonb '[1,2]')['1']::text, (jsonb '[1,2]' -> '1') is null
+select id, address #>> '{city}', tags #>> '{0}' from orders
+select jsonb_build_object('bb', 1.50, 'a', null, 3, 'x')::text, to_jsonb('a"'::text)::text, to_jsonb(array[1, 2])::text, jsonb_typeof('{}'), jsonb_typeof('1')
+select e from jsonb_array_elements_text('[[1,2],{"a":1}]') as e
+select 'a%' like 'a#%' escape '#', 'ab' like 'a#%' escape '#', 'a\' like 'a\' escape '', 'A#' ilike 'a##' escape '#'
+select trim(leading 'x' from 'xax'), trim(trailing from ' a '), trim('x' from 'xax'), trim(both from ' a '), trim(from ' a ')
+select md5('ä'), md5(bytea '\x00'), repeat('ab', 2), repeat('a', -1), reverse('äb'), translate('banana', 'anab', 'o')
+select make_date(2024, 2, 29), extract(isoyear from date '2027-01-01'), extract(milliseconds from time '10:00:01.5'), extract(microsecond from interval '1.5 s')
+!select make_date(2026, 2, 29)
+select var_pop(qty), stddev_pop(qty), var_samp(qty), stddev_samp(qty) from orders
+select bool 't', int8 '7' / 2, to_char(1e20::float8, '999999999999999999999D9'), '9223372036854773760'::float8::int8

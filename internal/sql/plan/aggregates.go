@@ -71,8 +71,12 @@ var aggregates = sync.OnceValue(func() map[string]*aggregate {
 		"string_agg":      {signature: takes(aText).derives(textType), takes: asAny, parameter: asText, collect: joined, ordered: true},
 		"percentile_cont": {signature: statistic, takes: asNumber, parameter: asFraction, collect: percentileBetween},
 		"percentile_disc": {signature: takes(aNumber).derives(firstType), takes: asNumber, parameter: asFraction, collect: percentileAt},
-		"variance":        {signature: statistic, takes: asNumber, collect: spread(1)},
-		"stddev":          {signature: statistic, takes: asNumber, collect: spread(0.5)},
+		"variance":        {signature: statistic, takes: asNumber, collect: spread(1, 1)},
+		"var_samp":        {signature: statistic, takes: asNumber, collect: spread(1, 1)},
+		"var_pop":         {signature: statistic, takes: asNumber, collect: spread(1, 0)},
+		"stddev":          {signature: statistic, takes: asNumber, collect: spread(0.5, 1)},
+		"stddev_samp":     {signature: statistic, takes: asNumber, collect: spread(0.5, 1)},
+		"stddev_pop":      {signature: statistic, takes: asNumber, collect: spread(0.5, 0)},
 		"mode":            {signature: ofScalars, takes: asAny, collect: mode, sorts: true},
 		"corr":            {signature: statistic, takes: asNumber, collect: correlation, pairs: true},
 	}
@@ -359,10 +363,10 @@ func percentileBetween(all []Value, fraction Value) (Value, error) {
 	return floatResult(low.float()+part*(high.float()-low.float()), low, high)
 }
 
-// spread returns a power of the variance of a sample.
-func spread(exponent float64) func([]Value, Value) (Value, error) {
+// spread returns a power of the variance. The correction is 1 for a sample, and 0 for a population.
+func spread(exponent float64, correction int) func([]Value, Value) (Value, error) {
 	return func(all []Value, _ Value) (Value, error) {
-		if len(all) < 2 {
+		if len(all) <= correction {
 			return Value{}, nil
 		}
 		var mean, squares float64 // Welford's method
@@ -371,7 +375,7 @@ func spread(exponent float64) func([]Value, Value) (Value, error) {
 			mean += distance / float64(i+1)
 			squares += distance * (v.float() - mean)
 		}
-		return floatResult(math.Pow(squares/float64(len(all)-1), exponent), all...)
+		return floatResult(math.Pow(squares/float64(len(all)-correction), exponent), all...)
 	}
 }
 

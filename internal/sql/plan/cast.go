@@ -22,7 +22,8 @@ var castTypes = map[string]TypeID{
 }
 
 func (s scope) cast(e *syntax.Expr) node {
-	to, known := castTypes[e.Text]
+	typeName, isArray := strings.CutSuffix(e.Text, "[]")
+	to, known := castTypes[typeName]
 	switch {
 	case !known:
 		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, real, double precision, boolean, "+
@@ -31,6 +32,9 @@ func (s scope) cast(e *syntax.Expr) node {
 		s.fail(e, "only numeric takes a precision and a scale")
 	}
 	n := s.compile(e.Args[0])
+	if isArray {
+		return s.castToArray(e, n, arrayType(Type{ID: to}))
+	}
 	if e.Text == "string" {
 		return s.strict(e, []node{n.asStored()}, func(v []Value) (Value, error) { return TextOf(v[0].String()), nil }).asID(TypeText)
 	}
@@ -216,7 +220,9 @@ func castNumber(v Value) (Value, error) {
 
 func castInt(v Value) (Value, error) {
 	if v.Kind == Float {
-		v = float(math.RoundToEven(v.float()))
+		if v = float(math.RoundToEven(v.float())); -1<<63 <= v.float() && v.float() < 1<<63 {
+			return integer(int64(v.float())), nil
+		}
 	}
 	v, err := castNumber(v)
 	if err != nil {
@@ -236,12 +242,15 @@ func castDecimal(v Value) (Value, error) {
 
 // floatAsDecimal keeps the digits that a float always holds, as PostgreSQL does.
 func floatAsDecimal(v Value, from TypeID) (Value, error) {
-	digits := 15
-	if from == TypeReal {
-		digits = 6
-	}
-	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v.float(), 'e', digits-1, 64), 64)
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v.float(), 'e', reliableDigits(from == TypeReal)-1, 64), 64)
 	return castDecimal(float(rounded))
+}
+
+func reliableDigits(isReal bool) int {
+	if isReal {
+		return 6
+	}
+	return 15
 }
 
 func castFloat(v Value, to TypeID) (Value, error) {

@@ -101,7 +101,11 @@ func (s scope) compile(e *syntax.Expr) node {
 func (s scope) computed(e *syntax.Expr) node {
 	switch e.Kind {
 	case syntax.Number:
-		return number(e.Text)
+		n := number(e.Text)
+		if n.constant.nonFinite() || n.constant.Kind == Float && n.constant.float() == 0 {
+			s.fail(e, "%v", errRange)
+		}
+		return n
 	case syntax.String:
 		n := constant(untyped(e.Text)).asID(TypeUnknown)
 		n.at = e
@@ -168,7 +172,7 @@ func (s scope) condition(e *syntax.Expr) node {
 // Condition reports whether an expression is an operator that gives true, false or null.
 func Condition(e *syntax.Expr) bool {
 	switch e.Text {
-	case "+", "-", "*", "/", "%", "^", "||", "[]", "->>":
+	case "+", "-", "*", "/", "%", "^", "||", "[]", "->>", "#>", "#>>":
 		return false
 	}
 	return e.Kind == syntax.Operator || e.Kind == syntax.Subquery && e.Text != ""

@@ -98,7 +98,9 @@ func (s *Source) innerColumn(n name) int {
 // Take is Fill for a source that is a select. It copies the columns of a row of one of Selects, which is from.
 func (s *Source) Take(row, inner []Value, from *Plan) (err error) {
 	for _, c := range s.columns {
-		if row[c.slot] = inner[c.index]; s.Union != nil {
+		if c.part == partPartition { // see groupSelects
+			row[c.slot] = integer(int64(slices.Index(s.Union, from)))
+		} else if row[c.slot] = inner[c.index]; s.Union != nil {
 			if row[c.slot], err = from.asUnited[c.index](inner); err != nil {
 				return err
 			}
@@ -132,7 +134,11 @@ func (r *resolver) addUnnest(tree syntax.Unnest) {
 		r.fail(tree.Array, "from has the name %s twice; give the elements another name", cmp.Or(tree.Table, tree.Name))
 	}
 	in := scope{resolver: r, clause: "unnest"}
-	of := anArray(in, tree.Array, in.compile(tree.Array))
+	of := in.compile(tree.Array)
+	if tree.AsText {
+		of = aDocument(in, tree.Array, of)
+	}
+	of = anArray(in, tree.Array, of)
 	array := in.strict(tree.Array, []node{of}, func(v []Value) (Value, error) { return asArray(v[0]) })
 	if array.uses&usesOuter != 0 && len(r.Sources) > 0 {
 		r.fail(tree.Array, "an array of the outer select cannot be joined with a table; unnest it in a subquery of its own")

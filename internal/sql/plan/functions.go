@@ -3,11 +3,13 @@ package plan
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
@@ -27,9 +29,8 @@ type function struct {
 // hints has what to write in place of a function of another database.
 var hints = map[string]string{
 	"any": "any stands behind a comparison, as in 'red' = any(tags)", "all": "all stands behind a comparison, as in 0 < all(prices)",
-	"array_length": "jsonb_array_length counts the elements of an array",
-	"rollup":       "rollup stands in group by, as in group by rollup(region, city)",
-	"cube":         "group by rollup(a, b) gives subtotals, and union all adds further ones",
+	"rollup": "rollup stands in group by, as in group by rollup(region, city)",
+	"cube":   "group by rollup(a, b) gives subtotals, and union all adds further ones",
 }
 
 const many = math.MaxInt
@@ -48,7 +49,7 @@ func typed(f body, types ...func(Value) (Value, error)) body {
 
 var functionAliases = map[string]string{"ifnull": "coalesce", "ceiling": "ceil", "pow": "power", "date_part": "extract", "btrim": "trim",
 	"substring": "substr", "char_length": "length", "len": "length", "ucase": "upper", "lcase": "lower", "json_typeof": "jsonb_typeof",
-	"json_array_length": "jsonb_array_length", "cardinality": "jsonb_array_length"}
+	"json_array_length": "jsonb_array_length", "cardinality": "jsonb_array_length", "to_json": "to_jsonb", "json_build_object": "jsonb_build_object"}
 
 var functions = sync.OnceValue(func() map[string]function {
 	ofNumbers, asInstant := takes(aNumber).derives(fractionType), takes(aNumber).gives(TypeTimestampTZ)
@@ -57,6 +58,7 @@ var functions = sync.OnceValue(func() map[string]function {
 		"now": {}, "coalesce": {minArgs: 1, greatest: many}, "nullif": {minArgs: 2, greatest: 2},
 		"greatest": {minArgs: 1, greatest: many}, "least": {minArgs: 1, greatest: many},
 		"mod": {minArgs: 2, greatest: 2}, "date": {minArgs: 1, greatest: 1}, "array_contains": {minArgs: 2, greatest: 2},
+		"array": {greatest: many}, "array_to_string": {minArgs: 2, greatest: 2}, syntax.Series: {minArgs: 2, greatest: 3},
 
 		"abs":   {1, 1, typed(abs, asNumber), false, takes(aNumber).derives(firstType)},
 		"sign":  {1, 1, typed(sign, asNumber), false, ofNumbers},
@@ -74,12 +76,18 @@ var functions = sync.OnceValue(func() map[string]function {
 		"age":           {1, 2, typed(age, asTime), false, takes(aTime).gives(TypeInterval)},
 		"timezone":      {2, 2, nil, false, takes(aText, aTime).derives(zonedType)},
 		"to_char":       {2, 2, typed(toChar, asAny, asText), false, takes(aScalar, aText).gives(TypeText)},
+		"make_date":     {3, 3, typed(makeDate, asInt), false, takes(aNumber).gives(TypeDate)},
 		"to_timestamp":  {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], second) }, asNumber), false, asInstant},
 		"from_unixtime": {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], 1000) }, asNumber), false, asInstant},
 
-		"jsonb_typeof":       {1, 1, typeOf, true, takes(aValue).gives(TypeText)},
+		"jsonb_typeof":       {1, 1, typeOf, true, takes(aDocument).gives(TypeText)},
 		"jsonb_array_length": {1, 1, arrayLength, false, takes(anArray).gives(TypeInt)},
 		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true, takes(aValue).gives(TypeJSONB)},
+		"jsonb_build_object": {0, many, buildObject, true, takes(aValue).gives(TypeJSONB)},
+		"to_jsonb":           {1, 1, toJSONB, false, takes(aValue).gives(TypeJSONB)},
+
+		"array_length":    {2, 2, typed(dimensionLength, asArray, asInt), false, takes(anArray, aNumber).gives(TypeInt)},
+		"string_to_array": {2, 2, stringToArray, true, takes(aText).derives(func([]node) Type { return arrayType(Type{ID: TypeText}) })},
 	}
 	maps.Copy(all, textFunctions())
 	for alias, name := range functionAliases {
@@ -131,6 +139,12 @@ func (s scope) function(e *syntax.Expr, name string, args []node) node {
 		return s.arithmetic(e, '%', args[0], args[1])
 	case "date":
 		return s.castTo(e, args[0], TypeDate)
+	case "array":
+		return s.construct(e, args)
+	case "array_to_string":
+		return s.arrayToString(e, args[0], args[1])
+	case syntax.Series:
+		return s.series(e, args)
 	case "array_contains":
 		return s.arrayContains(e, args[0], args[1])
 	case "age":
@@ -384,6 +398,14 @@ func dateBin(v []Value) (Value, error) {
 		origin = v[2].n
 	}
 	return Value{Kind: Time, origin: v[1].origin, n: origin + floorTo(v[1].n-origin, v[0].n)}, nil
+}
+
+func makeDate(v []Value) (Value, error) {
+	at, err := time.Parse("2006-1-2", fmt.Sprintf("%04d-%d-%d", v[0].n, v[1].n, v[2].n))
+	if err != nil || v[0].n < 1 {
+		return Value{}, errTimeRange
+	}
+	return Value{Kind: Date, n: at.UnixMicro()}, nil
 }
 
 func datePart(v []Value) (_ Value, err error) {

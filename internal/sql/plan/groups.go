@@ -20,13 +20,16 @@ type Rollup struct {
 
 // isGrouped reports whether the rows of a select are groups.
 func isGrouped(s *syntax.Select) bool {
-	return s.GroupBy != nil || s.Having != nil || slices.ContainsFunc(s.DistinctOn, hasAggregate) ||
+	return s.Operation != "" || s.GroupBy != nil || s.Having != nil || slices.ContainsFunc(s.DistinctOn, hasAggregate) ||
 		slices.ContainsFunc(s.Items, func(i syntax.Item) bool { return hasAggregate(i.Expr) }) ||
 		slices.ContainsFunc(s.OrderBy, func(o syntax.Order) bool { return hasAggregate(o.Expr) })
 }
 
 func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
-	r.Grouped = isGrouped(s)
+	if r.Grouped = isGrouped(s); s.Operation != "" {
+		r.groupSelects(s, items)
+		return
+	}
 	var rollup *syntax.Expr
 	for _, e := range s.GroupBy {
 		switch {

@@ -51,6 +51,9 @@ func TestFunctionsAndOperatorsGrowLinearly(t *testing.T) {
 		"age(z, z)", "width_bucket(n, 0, 2, 9)", "initcap(a)", "lpad(b, length(a), b)", "rpad(b, length(a), b)",
 		"l @> '[2]'", `'{"k":1}' <@ o`,
 		"cardinality(l)", "jsonb_build_array(a, l, o)", "2 = any(l)", "1 = all(l)",
+		"o #> '{k}'", "l #>> '{-1}'", "l ? 'x'", "array_length(l, 1)", "array[a, b]", "array_to_string(l, ',')", "string_to_array(a, 'ä')",
+		"jsonb_build_object('k', o, a, l)", "json_build_object(a, b)", "to_jsonb(a)", "to_json(l)", "l::int[]", "make_date(2026, 1, n)",
+		"repeat(a, 2)", "translate(a, 'ä', 'o')", "like_escape(a, '#')", `"` + syntax.Series + `"(1, length(a))`,
 		"now()", "coalesce(null, a)", "ifnull(null, a)", "nullif(a, b)", "greatest(a, b)", "least(a, b)",
 		"date_trunc('day', z)", "date_bin('1 hour', z)", "extract(year from z)", "date_part('year', z)",
 		"jsonb_typeof(o)", "json_typeof(o)", "jsonb_array_length(l)", "json_array_length(l)", "array_contains(l, 2)",
@@ -60,7 +63,7 @@ func TestFunctionsAndOperatorsGrowLinearly(t *testing.T) {
 	for call, names := range map[string]string{
 		"%s(n)":    "abs sign round trunc floor ceil ceiling sqrt exp ln log to_timestamp from_unixtime",
 		"%s(n, n)": "mod power pow",
-		"%s(a)":    "lower lcase upper ucase length len char_length octet_length",
+		"%s(a)":    "lower lcase upper ucase length len char_length octet_length md5 reverse",
 		"%s(a, b)": "trim btrim ltrim rtrim",
 	} {
 		for name := range strings.FieldsSeq(names) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 	"github.com/millrace-io/millrace/internal/system/work"
 )
 
@@ -27,11 +28,11 @@ func spend(t *testing.T, expr, value string, limits work.Account) (Value, *work.
 
 func TestEachFunctionAndOperatorChargesALongText(t *testing.T) {
 	exprs := []string{"a || a", "a = a", "a < a", "a in (a, a)", "a between a and a", "a is distinct from a",
-		"a like '%b%'", "a ~ 'b'", "a::text", "a = any(a)", "a @> a", "a <@ a"}
+		"a like '%b%'", "a ~ 'b'", "a::text", "a = any(a)", "a @> a", "a <@ a", "a ? a", "a #> '{a}'"}
 	for name, f := range functions() {
-		// now and coalesce read no text; extract is date_part with a syntax of its own
-		if name != "now" && name != "coalesce" && name != "ifnull" && name != "extract" {
-			exprs = append(exprs, name+"(a"+strings.Repeat(", a", f.minArgs-1)+")")
+		// These read no text, and extract is date_part with a syntax of its own.
+		if name != "now" && name != "coalesce" && name != "ifnull" && name != syntax.Series && name != "extract" {
+			exprs = append(exprs, name+"(a"+strings.Repeat(", a", max(0, f.minArgs-1))+")")
 		}
 	}
 	for _, expr := range exprs {

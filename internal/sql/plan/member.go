@@ -1,6 +1,11 @@
 package plan
 
-import "github.com/millrace-io/millrace/internal/sql/syntax"
+import (
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/sql/syntax"
+)
 
 // This file compiles the steps into a value: a.b, a[1], a->0 and a->>'b'.
 
@@ -17,8 +22,13 @@ func (s scope) member(e *syntax.Expr) node {
 		t = of.typ.elementType()
 	}
 	read, isUndeclared := of.typ.partReader(t), of.typ.ID == TypeRecord && t.ID == TypeDynamic
+	index, errIndex := strconv.ParseInt(e.Text, 10, 32)
+	mayBeIndex := errIndex == nil && of.typ.ID == TypeJSONB && strings.HasSuffix(s.textOf(e), "]") // doc['1'], but not doc->'1'
 	return s.checked(e, s.apply(e, []node{of}, false, func(v []Value) (Value, error) {
 		json := v[0].member(n)
+		if mayBeIndex && isArray(v[0]) {
+			json, _ = v[0].subscript(integer(index)) // an integer cannot fail
+		}
 		p.step(&v[0], true, json)
 		if isUndeclared && json != "" {
 			s.lostTypes.Seen = true

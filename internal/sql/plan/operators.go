@@ -15,6 +15,8 @@ func (s scope) operator(e *syntax.Expr) node {
 	switch e.Text {
 	case "[]", "->>":
 		return s.subscript(e)
+	case "#>", "#>>":
+		return s.extractPath(e, s.all(e.Args))
 	case "||":
 		return s.concatenation(e, s.all(e.Args))
 	case "^":
@@ -59,6 +61,8 @@ func (s scope) predicate(e *syntax.Expr) node {
 	switch e.Text {
 	case "like", "ilike", "~", "~*", "!~", "!~*":
 		return s.match(e, args)
+	case "?":
+		return s.strict(e, []node{aDocument(s, e, args[0]), s.text(e, args[1])}, hasKey)
 	case "@>":
 		return s.containment(e, args[0], args[1])
 	case "<@":
@@ -76,6 +80,9 @@ func (s scope) predicate(e *syntax.Expr) node {
 
 func (s scope) concatenation(e *syntax.Expr, args []node) node {
 	a, b := args[0].typ.ID, args[1].typ.ID
+	meetsDocument := func(n, constant node) bool {
+		return n.typ.ID == TypeJSONB && !n.typ.sampled && constant.typ.ID == TypeUnknown && json.Valid([]byte(constant.constant.s))
+	}
 	switch {
 	case a == TypeBytea && (b == a || b == TypeUnknown), a == TypeUnknown && b == TypeBytea:
 		args = []node{s.coerceTo(e, args[0], TypeBytea), s.coerceTo(e, args[1], TypeBytea)}
@@ -85,7 +92,9 @@ func (s scope) concatenation(e *syntax.Expr, args []node) node {
 			return joined, err
 		}).asID(TypeBytea)
 	case a.isStructure() && (b.isStructure() || b == TypeUnknown && structured(args[1].constant.s)),
-		b.isStructure() && a == TypeUnknown && json.Valid([]byte(args[0].constant.s)) && structured(args[0].constant.s):
+		b.isStructure() && a == TypeUnknown && json.Valid([]byte(args[0].constant.s)) && structured(args[0].constant.s),
+		meetsDocument(args[0], args[1]), meetsDocument(args[1], args[0]),
+		a == TypeArray && b != TypeUnknown, b == TypeArray && a != TypeUnknown:
 		s.fail(e, "%v", errMerge)
 	}
 	for i, n := range args {

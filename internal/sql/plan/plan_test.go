@@ -111,7 +111,6 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"to_char(at, 'DDTH')":                  `no field at "TH"`,
 		"regexp_replace(name, 'a', '', 'x')":   "there are g for all matches",
 		"1 = any(name)":                        "1 = any(name): text is not an array",
-		"array_length(tags, 1)":                "jsonb_array_length counts",
 		"x.*":                                  "x.* names no topic",
 		"rowtime + interval '9000 years'":      "the time is out of range",
 		"huge" + strings.Repeat(" * huge", 40): "the number is out of range",

@@ -1,8 +1,11 @@
 package plan
 
 import (
+	"crypto/md5"
 	"errors"
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -50,6 +53,11 @@ func textFunctions() map[string]function {
 		"rpad":         {2, 3, padder(func(s, fill string) string { return s + fill }), false, ofPadding},
 		"replace":      {3, 3, typed(replace, asText), false, ofTexts},
 		"split_part":   {3, 3, typed(splitPart, asText, asText, asInt), false, takes(aText, aText, aNumber).derives(textType)},
+		"reverse":      mapped(reverse),
+		"repeat":       {2, 2, typed(repeat, asText, asInt), false, ofPart},
+		"translate":    {3, 3, typed(translate, asText), false, ofTexts},
+		"like_escape":  {2, 2, typed(likeEscape, asText), false, ofTexts},
+		"md5":          {1, 1, digest, false, takes(aMeasured(aText)).gives(TypeText)},
 		"concat":       {1, many, func(v []Value) (Value, error) { return join("", v) }, true, takes(aConcatenated).derives(textType)},
 		"concat_ws":    {2, many, concatWith, true, takes(aText, aConcatenated).derives(textType)},
 
@@ -164,6 +172,70 @@ func replace(v []Value) (Value, error) {
 		return Value{}, errTextLength
 	}
 	return TextOf(strings.ReplaceAll(s, old, with)), nil
+}
+
+func reverse(s string) string {
+	characters := []rune(s)
+	slices.Reverse(characters)
+	return string(characters)
+}
+
+func repeat(v []Value) (Value, error) {
+	times := min(max(0, v[1].n), maxText+1)
+	if times*int64(len(v[0].s)) > maxText {
+		return Value{}, errTextLength
+	}
+	return TextOf(strings.Repeat(v[0].s, int(times))), nil
+}
+
+// translate replaces each character of its second argument by that at the same place in the third, or drops it if there is none.
+func translate(v []Value) (Value, error) {
+	if max(len(v[1].s), len(v[2].s)) > maxPattern {
+		return Value{}, errPatternLength
+	}
+	from, to, replaced := []rune(v[1].s), []rune(v[2].s), make(map[rune]rune)
+	for i, c := range slices.Backward(from) {
+		if replaced[c] = -1; i < len(to) {
+			replaced[c] = to[i]
+		}
+	}
+	return TextOf(strings.Map(func(c rune) rune {
+		if other, is := replaced[c]; is {
+			return other
+		}
+		return c
+	}, v[0].s)), nil
+}
+
+// likeEscape rewrites a pattern of LIKE that has another escape character, or none, to one with the backslash.
+func likeEscape(v []Value) (Value, error) {
+	if length(v[1].s) > 1 {
+		return Value{}, errors.New("the escape must be one character, or empty")
+	}
+	var b strings.Builder
+	escaped := false
+	for _, c := range v[0].s {
+		if !escaped && string(c) == v[1].s {
+			escaped = true
+			continue
+		}
+		if escaped || c == '\\' {
+			b.WriteByte('\\')
+		}
+		b.WriteRune(c)
+		escaped = false
+	}
+	if escaped {
+		return Value{}, errors.New("the pattern ends with its escape character")
+	}
+	return TextOf(b.String()), nil
+}
+
+func digest(v []Value) (_ Value, err error) {
+	if v[0].Kind != Bytes {
+		v[0], err = asText(v[0])
+	}
+	return TextOf(fmt.Sprintf("%x", md5.Sum([]byte(v[0].s)))), err
 }
 
 func splitPart(v []Value) (Value, error) {

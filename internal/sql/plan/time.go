@@ -226,6 +226,10 @@ func extract(part string, v Value) (Value, error) {
 		return seconds(v.length() + int64(v.scale/12)*(5*day+6*hour)), nil
 	case us == second:
 		return seconds(clock % minute), nil
+	case us == 1000:
+		return Value{Kind: Decimal, n: clock % minute, scale: 3}.trimmed(), nil
+	case us == 1:
+		n = clock % minute
 	case us == minute:
 		n = clock % hour / minute
 	case us == hour:
@@ -251,10 +255,14 @@ func extract(part string, v Value) (Value, error) {
 		n = int64(t.Weekday())
 	case part == "isodow":
 		n = cmp.Or(int64(t.Weekday()), 7)
+	case part == "isoyear":
+		year, _ := t.ISOWeek()
+		n = int64(year)
 	case part == "doy":
 		n = int64(t.YearDay())
 	default:
-		return Value{}, fmt.Errorf("%q is not a field of a time; they are epoch, year, quarter, month, week, day, dow, isodow, doy, hour, minute and second", part)
+		return Value{}, fmt.Errorf("%q is not a field of a time; they are epoch, year, isoyear, quarter, month, week, day, dow, isodow, doy, "+
+			"hour, minute, second, millisecond and microsecond", part)
 	}
 	return Value{Kind: Decimal, n: n}, nil
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"sync"
@@ -20,6 +21,9 @@ func formatNumber(v Value, pattern string) (Value, error) {
 		return Value{}, fmt.Errorf("to_char cannot write a number as %.40q; it knows 9, 0, comma, point and FM, as in FM9,990.00", pattern)
 	}
 	padded, before, digitPattern, decimals, after := parts[1] == "", parts[2], parts[3], parts[5], parts[6]
+	if v.Kind == Float { // PostgreSQL writes no more digits than a float always holds
+		decimals = decimals[:max(0, min(len(decimals), reliableDigits(v.scale == 32)-len(fmt.Sprintf("%.0f", math.Abs(v.float())))))]
+	}
 	showsPoint := decimals != ""
 	v, err := round(v, int64(len(decimals)), nearest)
 	if err != nil {

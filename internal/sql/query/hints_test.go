@@ -101,7 +101,7 @@ func stringsIn(t *testing.T, patterns ...string) (all []string) {
 
 func TestAShortNameGetsNoSuggestion(t *testing.T) {
 	m := start(t)
-	for _, name := range []string{"sin", "cbrt", "stddev_pop"} {
+	for _, name := range []string{"sin", "cbrt", "covar_pop"} {
 		if _, err := m.try(t.Context(), "select "+name+"(1)"); err == nil || !strings.HasSuffix(err.Error(), "there is no function "+name) {
 			t.Error(err)
 		}

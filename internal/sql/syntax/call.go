@@ -29,6 +29,8 @@ func (p *parser) call(name token) *Expr {
 		part := p.binary(levelRange + 1)
 		p.expect("in")
 		function, args = "strpos", []*Expr{p.expr(), part}
+	case name.word == "trim":
+		function, args = p.trim()
 	case strings.HasPrefix(function, "percentile_") && p.token.word == "array" && p.peek().word == "[":
 		p.fail(at, "%.40s takes one fraction, not an array; call it once for each", function)
 	default:
@@ -66,4 +68,21 @@ func (p *parser) call(name token) *Expr {
 	}
 	e.End = p.last
 	return e
+}
+
+// trim reads the arguments of trim([leading | trailing | both] [CHARACTERS] from TEXT), or those of the plain call.
+func (p *parser) trim() (function string, args []*Expr) {
+	function = "trim"
+	side, next := map[string]string{"leading": "ltrim", "trailing": "rtrim", "both": "trim"}[p.token.word], p.peek()
+	if side != "" && (next.kind != tokenSymbol || next.word == "(") { // otherwise it is a field
+		function = side
+		p.next()
+	}
+	if p.token.word != "from" {
+		args = p.exprs()
+	}
+	if len(args) < 2 && p.accept("from") {
+		args = append([]*Expr{p.expr()}, args...)
+	}
+	return function, args
 }

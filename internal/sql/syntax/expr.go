@@ -31,7 +31,7 @@ func (p *parser) level() int {
 		return levelCompare
 	case "not", "between", "in", "like", "ilike":
 		return levelRange
-	case "||", "~", "~*", "!~", "!~*", "@>", "<@":
+	case "||", "~", "~*", "!~", "!~*", "@>", "<@", "#>", "#>>", "?":
 		return levelOther
 	case "+", "-":
 		return levelSum
@@ -115,7 +115,7 @@ func (p *parser) binary(minPrecedence int) *Expr {
 	return left
 }
 
-// quantified reads any or all of an array or a select. Only here is array[1, 2] an array; elsewhere array may be a field.
+// quantified reads any or all of an array or a select. Here even array[1] is an array, and no element of a field.
 func (p *parser) quantified(at int, op string, left *Expr) *Expr {
 	op += " " + strings.Replace(p.next().word, "some", "any", 1)
 	p.expect("(")
@@ -175,7 +175,11 @@ func (p *parser) membership(at int, left *Expr) *Expr {
 		p.expect("and")
 		args = append(args, p.binary(levelRange+1))
 	case p.accept("like"), p.accept("ilike"):
-		args = append(args, p.binary(levelRange+1))
+		pattern := p.binary(levelRange + 1)
+		if p.accept("escape") {
+			pattern = p.node(Call, "like_escape", pattern.At, pattern, p.binary(levelRange+1))
+		}
+		args = append(args, pattern)
 	default:
 		p.expected("in, between, like or ilike")
 	}
@@ -316,6 +320,14 @@ func (p *parser) named(t token) *Expr {
 		if p.token.kind == tokenString {
 			return p.typed(t)
 		}
+	case "bool", "boolean", "int", "integer", "int4", "int8", "bigint", "numeric", "real", "float4", "float8", "text", "json", "jsonb", "uuid", "bytea":
+		if p.token.kind == tokenString {
+			return p.typed(t)
+		}
+	case "array":
+		if index := p.peek(); p.token.word == "[" && (index.kind != tokenNumber || p.scan(index.end).word != "]") { // array[0] is of a field
+			return p.array(t.at)
+		}
 	}
 	if p.accept("(") {
 		return p.call(t)
@@ -323,6 +335,16 @@ func (p *parser) named(t token) *Expr {
 	e := p.node(Name, t.text, t.at)
 	e.Quoted = t.kind == tokenQuoted
 	return e
+}
+
+// array reads the elements of array[…].
+func (p *parser) array(at int) *Expr {
+	var elements []*Expr
+	if p.expect("["); p.token.word != "]" {
+		elements = p.exprs()
+	}
+	p.expect("]")
+	return p.node(Call, "array", at, elements...)
 }
 
 // typed reads the text of a constant such as date '2026-12-24' or interval '1' hour.
@@ -383,6 +405,10 @@ func (p *parser) cast(at int, of *Expr) *Expr {
 	case p.accept("("):
 		args = append(args, p.exprs()...)
 		p.expect(")")
+	}
+	if len(args) == 1 && p.token.word == "[" && p.peek().word == "]" {
+		p.expect("[", "]")
+		name += "[]"
 	}
 	return p.node(Cast, name, at, args...)
 }

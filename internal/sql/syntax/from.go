@@ -148,10 +148,13 @@ func (p *parser) join(s *Select, kind Join) {
 // unnests reports whether a call of unnest follows.
 func (p *parser) unnests() bool { return UnnestFunction(p.token.word) && p.peek().word == "(" }
 
+// Series is the function that gives the rows of generate_series as an array.
+const Series = "generate_series as an array"
+
 // UnnestFunction reports whether a name in lower case is that of a function which makes a row of each element of an array.
 func UnnestFunction(name string) bool {
 	plain := strings.TrimSuffix(name, "_text")
-	return name == "unnest" || name == "explode" || plain == "jsonb_array_elements" || plain == "json_array_elements"
+	return name == "unnest" || name == "explode" || name == "generate_series" || plain == "jsonb_array_elements" || plain == "json_array_elements"
 }
 
 // unnest reads the call and its alias. The kind is that of the join before it.
@@ -159,6 +162,10 @@ func (p *parser) unnest(kind Join) Unnest {
 	function := p.next()
 	p.expect("(")
 	u := Unnest{Array: p.expr(), AsText: strings.HasSuffix(function.word, "_text"), Outer: kind == Left}
+	if function.word == "generate_series" {
+		p.expect(",")
+		u.Array = p.node(Call, Series, function.at, append([]*Expr{u.Array}, p.exprs()...)...)
+	}
 	p.expect(")")
 	if p.token.word == "with" {
 		p.fail(p.token.at, "with ordinality is not supported")

@@ -52,7 +52,7 @@ func (p *parser) next() token {
 func (p *parser) peek() token { return p.scan(p.token.end) }
 
 // symbols lists the longer ones first.
-const symbols = "!~* ->> @> <@ !~ ~* -> <> != <= >= == || :: + - * / % ^ = < > ~ ( ) [ ] , . ;"
+const symbols = "!~* ->> #>> #> ? @> <@ !~ ~* -> <> != <= >= == || :: + - * / % ^ = < > ~ ( ) [ ] , . ;"
 
 func (p *parser) scan(from int) token {
 	at := p.skipSpace(from)
@@ -194,10 +194,6 @@ func refusal(word string) string {
 		return "partition by is not supported here; it stands first in over (…)"
 	case "over":
 		return "over is not supported here; it follows a call, as in round(avg(amount) over (), 2)"
-	case "intersect":
-		return "intersect is not supported; write select distinct … where exists (select …)"
-	case "except":
-		return "except is not supported; write select distinct … where not exists (select …)"
 	case "escape", "similar", "collate":
 		return word + " is not supported"
 	case "isnull", "notnull":

@@ -105,40 +105,77 @@ func (p *parser) selectNode(text string, at int, s *Select, args ...*Expr) *Expr
 	return e
 }
 
-// union reads what follows the first select of a union. It returns that select if nothing does.
+// combines reports whether a word follows that combines two selects.
+func (p *parser) combines() bool {
+	return p.token.word == "union" || p.token.word == string(Intersect) || p.token.word == string(Except)
+}
+
+// union reads what follows the first select of a union, an intersect or an except. It returns that select if nothing does.
 func (p *parser) union(first *Select) *Select {
-	if word := p.token.word; word != "union" && word != "order" && word != "limit" && word != "offset" && !p.fetches() {
+	if word := p.token.word; !p.combines() && word != "order" && word != "limit" && word != "offset" && !p.fetches() {
 		return first
 	}
-	star := &Expr{Kind: Star, At: p.token.at, End: p.token.end}
-	begin := func(first *Select) *Select {
-		return &Select{Source: p.source, Limit: -1, Items: []Item{{Expr: star}}, Union: []*Select{first}}
-	}
-	includeParts := func(s *Select) {
-		for _, part := range s.Union {
-			p.include(part, star.At)
-		}
-	}
-	s := begin(first)
-	for p.accept("union") {
-		all := p.accept("all")
-		if !all {
-			p.accept("distinct")
-		}
-		if all && s.Distinct { // the rows so far are distinct, and the further ones are not
-			p.within(s, func() { includeParts(s) })
-			s = begin(s)
-		}
-		s.Distinct = !all
-		if p.token.word == "(" {
-			s.Union = append(s.Union, p.subquery())
+	s := p.combination(first)
+	s.Union[0] = p.intersection(first)
+	for p.combines() {
+		var operation Operation
+		all := false
+		if p.accept("union") {
+			all = !p.accept("distinct") && p.accept("all")
 		} else {
-			s.Union = append(s.Union, p.plain(func(*Select) {}))
+			operation = p.operation()
 		}
+		if len(s.Union) > 1 && (operation != "" || s.Operation != "" || all && s.Distinct) { // the further rows are combined in another way
+			p.within(s, func() { p.includeParts(s) })
+			s = p.combination(s)
+		}
+		s.Operation, s.Distinct = operation, !all && operation == ""
+		s.Union = append(s.Union, p.intersection(p.operand()))
 	}
 	p.within(s, func() {
-		includeParts(s)
+		p.includeParts(s)
 		p.ending(s)
 	})
 	return s
+}
+
+// intersection reads the intersects behind a select, which bind tighter than union and except.
+func (p *parser) intersection(first *Select) *Select {
+	for p.token.word == string(Intersect) {
+		s := p.combination(first)
+		s.Operation = p.operation()
+		s.Union = append(s.Union, p.operand())
+		p.within(s, func() { p.includeParts(s) })
+		first = s
+	}
+	return first
+}
+
+func (p *parser) operation() Operation {
+	operation := Operation(p.next().word)
+	if p.token.word == "all" {
+		p.fail(p.token.at, "%s all is not supported", operation)
+	}
+	p.accept("distinct")
+	return operation
+}
+
+// operand reads a select behind union, intersect or except.
+func (p *parser) operand() *Select {
+	if p.token.word == "(" {
+		return p.subquery()
+	}
+	return p.plain(func(*Select) {})
+}
+
+// combination returns a select of all columns of another, to which further ones can be added.
+func (p *parser) combination(first *Select) *Select {
+	star := &Expr{Kind: Star, At: p.token.at, End: p.token.end}
+	return &Select{Source: p.source, Limit: -1, Items: []Item{{Expr: star}}, Union: []*Select{first}}
+}
+
+func (p *parser) includeParts(s *Select) {
+	for _, part := range s.Union {
+		p.include(part, s.Items[0].Expr.At)
+	}
 }

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -25,8 +26,8 @@ func (s *Select) String() string {
 	}
 	b.clause(s.Explain, "explain ")
 	for i, part := range s.Union {
-		b.clause(i > 0, " union ")
-		b.clause(i > 0 && !s.Distinct, "all ")
+		b.clause(i > 0, " %s ", cmp.Or(s.Operation, "union"))
+		b.clause(i > 0 && !s.Distinct && s.Operation == "", "all ")
 		b.WriteString("(" + part.String() + ")")
 	}
 	if s.Union == nil {

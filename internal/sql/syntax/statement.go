@@ -109,7 +109,7 @@ func (p *parser) query() *Select {
 		s = p.union(p.subquery())
 	} else {
 		s = p.plain(p.ending)
-		if p.token.word == "union" {
+		if p.combines() {
 			if s.OrderBy != nil || s.Limit >= 0 || s.Offset > 0 {
 				p.fail(p.token.at, "order by and limit end a union; put a select that has its own in parentheses")
 			}

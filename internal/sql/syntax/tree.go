@@ -21,18 +21,19 @@ type Select struct {
 	From       []Table
 	// Union is set instead of From, and gives the rows of all its selects. Items is then a star, and Distinct is set unless it is UNION
 	// ALL.
-	Union   []*Select
-	Join    Join // of the first two tables; Joins returns all
-	On      *Expr
-	Using   []*Expr   // column names; set instead of On
-	Further []Joining // of the third table, and of each after it
-	Unnests []Unnest  // apply to the rows of From, in this order
-	Where   *Expr
-	GroupBy []*Expr
-	Having  *Expr
-	OrderBy []Order
-	Limit   int64 // -1: none
-	Offset  int64
+	Union     []*Select
+	Operation Operation // of the two selects of Union; "" for a union
+	Join      Join      // of the first two tables; Joins returns all
+	On        *Expr
+	Using     []*Expr   // column names; set instead of On
+	Further   []Joining // of the third table, and of each after it
+	Unnests   []Unnest  // apply to the rows of From, in this order
+	Where     *Expr
+	GroupBy   []*Expr
+	Having    *Expr
+	OrderBy   []Order
+	Limit     int64 // -1: none
+	Offset    int64
 
 	// Names are the names that a table or a name of WITH gives to the first columns, as in (select 1, 2) as t(a, b).
 	Names []string
@@ -40,6 +41,15 @@ type Select struct {
 	cost   cost
 	length int // of its text
 }
+
+// Operation is INTERSECT or EXCEPT. Its rows are distinct.
+type Operation string
+
+// The operations.
+const (
+	Intersect Operation = "intersect"
+	Except    Operation = "except"
+)
 
 // Joining says how a table is joined to all tables before it.
 type Joining struct {
