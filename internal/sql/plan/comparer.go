@@ -62,6 +62,9 @@ func (r *resolver) comparer(e *syntax.Expr, p purpose, t Type) *comparer {
 	c := &comparer{expr: r.textOf(e), purpose: p, typ: t, account: r.Account, refuses: r.isStrict, lostTypes: r.lostTypes}
 	r.charge(e, 0)
 	r.noteSample(e, p, t)
+	if p != forEquality && (t.ID == TypeString || t.content == someTimes) {
+		r.Bindings.note(e, func(b *Binding) { b.OrdersBytes = true })
+	}
 	switch {
 	case t.content.isTime() && p != forEquality:
 		c.typ = Type{}

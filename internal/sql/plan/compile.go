@@ -71,6 +71,12 @@ type scope struct {
 
 func (s scope) compile(e *syntax.Expr) node {
 	s.charge(e, nodeBytes)
+	n := s.columnOrComputed(e)
+	s.Bindings.note(e, func(b *Binding) { b.Type = n.typ.ID })
+	return n
+}
+
+func (s scope) columnOrComputed(e *syntax.Expr) node {
 	if s.grouped {
 		if n, is := s.ofGroup(e); is {
 			return n

@@ -146,6 +146,9 @@ type grouping struct {
 
 // grouped returns an eval whose values are the keys of groups. It marks the texts that equal others; see Value.AppendKey.
 func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
+	if n.typ.content.isTime() || n.typ.content == someTimes {
+		r.Bindings.note(e, func(b *Binding) { b.GroupsTimeStrings = true })
+	}
 	eval, mark := n.eval, map[TypeID]origin{TypeChar: keyAsChar, TypeCitext: keyAsCitext, TypeCollated: keyAsCollated}[n.typ.ID]
 	if mark == keyAsCollated {
 		r.collatedKeys = r.comparer(e, forEquality, n.typ)

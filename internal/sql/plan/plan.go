@@ -52,6 +52,8 @@ type Plan struct {
 	// The plans of inner selects charge the account of the outermost plan.
 	Account work.Account
 
+	Bindings Bindings // of the whole statement
+
 	headings []string // Columns before duplicate names were numbered
 	results  []node   // of Outputs
 	asUnited []Eval   // of a select in a union: each converts a column of its rows to the type of the union's
@@ -140,7 +142,7 @@ func newPlan(r *resolver) (p *Plan, err error) {
 			panic(f)
 		}
 	}()
-	p = new(Plan)
+	p = &Plan{Bindings: make(Bindings)}
 	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
 	r.Plan, r.Account, r.lostTypes = p, &p.Account, new(LostTypes)
 	r.build()
@@ -155,7 +157,7 @@ func (r *resolver) resolve(s *syntax.Select) *Plan {
 }
 
 func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Subquery) *Plan {
-	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery,
+	inner := &resolver{Plan: &Plan{Bindings: r.Bindings}, Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery,
 		isStrict: r.isStrict, lostTypes: r.lostTypes}
 	inner.build()
 	return inner.Plan

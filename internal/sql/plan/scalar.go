@@ -13,6 +13,7 @@ type Scalar struct {
 	Inputs []Input // the row of Eval has these columns, in this order
 	Types  []Type  // of Inputs
 	Eval   Eval
+	Type   Type // of its result
 }
 
 // Input is a column as an expression names it.
@@ -69,7 +70,8 @@ func (s *Scalars) resolve(source string, e *syntax.Expr, typeOf func(Input) Type
 		row.Inner.Columns, row.types = append(row.Inner.Columns, in.Name), append(row.types, typeOf(in))
 	}
 	row.Inner.headings = row.Inner.Columns
-	scalar.Eval = compile(scope{resolver: r, clause: "an expression of one record"}, e).eval
+	n := compile(scope{resolver: r, clause: "an expression of one record"}, e)
+	scalar.Eval, scalar.Type = n.eval, n.typ
 	for _, c := range row.columns {
 		scalar.Inputs, scalar.Types = append(scalar.Inputs, inputs[c.index]), append(scalar.Types, c.typ)
 	}

@@ -188,6 +188,9 @@ func (q *Query) Columns() []string {
 // Types returns the types of the columns of a select.
 func (q *Query) Types() []plan.Type { return q.plan.Types() }
 
+// Bindings returns what the plan has made of each expression.
+func (q *Query) Bindings() plan.Bindings { return q.plan.Bindings }
+
 // Streams reports whether rows are known before all records are read.
 func (q *Query) Streams() bool {
 	return !q.explain && !q.describe && !q.plan.Grouped && len(q.plan.Windows) == 0 && len(q.plan.Order) == 0
