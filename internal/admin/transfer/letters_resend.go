@@ -17,9 +17,11 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
@@ -98,8 +100,37 @@ type job struct {
 
 func (j *job) hasCopy() bool { return j.key != nil || j.value != nil }
 
-// clockSkew is how far the clock of a producer may be ahead of the broker's.
-const clockSkew = time.Second
+// hasFormerID reports whether the letter is about an earlier topic from which a topic was restored.
+func (j *job) hasFormerID(topic kafka.TopicID) bool {
+	return cursor.Differ(j.topicID, topic) && copyrules.Related(j.topicID, topic)
+}
+
+// restoredEnds returns, for each former id in the letters, the offsets below which a topic has that id's records. A restore ends each
+// partition with a control record, which is newer than all these letters.
+func (b *returner) restoredEnds(ctx context.Context, topic Selection, jobs []*job) (map[kafka.TopicID]offsets.Map, error) {
+	newest := map[kafka.TopicID]int64{}
+	for _, j := range jobs {
+		if j.hasFormerID(kafka.TopicID(topic.Topic.Detail.ID)) {
+			newest[j.topicID] = max(newest[j.topicID], j.letter.timestamp)
+		}
+	}
+	spans := map[kafka.TopicPartition]offsets.Span{}
+	for _, r := range topic.Ranges {
+		spans[kafka.TopicPartition{Topic: topic.Topic.Detail.Topic, Partition: r.Partition}] = offsets.Span{Start: r.From, End: r.To}
+	}
+	ends := map[kafka.TopicID]offsets.Map{}
+	for id, ms := range newest {
+		found, err := offsets.Leaders{Client: b.client}.Find(ctx, offsets.Position{Kind: offsets.Time, N: ms + ClockSkew.Milliseconds()}, spans)
+		if err != nil {
+			return nil, err
+		}
+		ends[id] = found
+	}
+	return ends, nil
+}
+
+// ClockSkew is how far the clock of a producer may be ahead of the broker's.
+const ClockSkew = time.Second
 
 // evidence is how sure it is that a resend would write the job that has died, to its own topic.
 type evidence int
@@ -114,11 +145,12 @@ const (
 // unless the job is confirmed.
 //
 // An id alone decides nothing. A topic with another id can be a restored or linked one, and a log that loses its tail keeps its id and
-// uses the offsets again.
-func (j *job) weigh(r *scan.Record, topic kafka.TopicID) (_ evidence, why string) {
+// uses the offsets again. A restored topic has the records of its former id below the offset restoredTo.
+func (j *job) weigh(r *scan.Record, topic kafka.TopicID, restoredTo int64) (_ evidence, why string) {
 	const otherID = " is in a topic that was created again, or is a copy: its id is not the letter's"
 	at := fmt.Sprintf("%v of %s", j.Origin(), j.Topic)
-	replaced := cursor.Differ(j.topicID, topic)
+	restored := j.hasFormerID(topic) && j.Offset < restoredTo
+	replaced := cursor.Differ(j.topicID, topic) && !restored
 	switch {
 	case r == nil && !j.hasCopy():
 		return refuted, fmt.Sprintf("%s has deleted its record %v, and the letter has no copy", j.Topic, j.Origin())
@@ -127,7 +159,7 @@ func (j *job) weigh(r *scan.Record, topic kafka.TopicID) (_ evidence, why string
 	case r == nil:
 		return confirmed, ""
 	}
-	same := j.topicID == topic && topic != kafka.TopicID{}
+	same := restored || j.topicID == topic && topic != kafka.TopicID{}
 	ahead := time.UnixMilli(r.Timestamp).Sub(time.UnixMilli(j.letter.timestamp))
 	newer := func(cause string) string {
 		return fmt.Sprintf("%s is %v newer than the letter, so %s, or the producer's clock is ahead", at, ahead, cause)
@@ -135,13 +167,15 @@ func (j *job) weigh(r *scan.Record, topic kafka.TopicID) (_ evidence, why string
 	switch {
 	case j.hasCopy() && !(bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)):
 		return refuted, at + " is another record now"
-	case replaced && (!j.hasCopy() || ahead > clockSkew):
+	case replaced && j.hasFormerID(topic) && !j.hasCopy() && ahead <= ClockSkew:
+		return uncertain, at + " is probably not the job, because the topic was restored to an earlier offset"
+	case replaced && (!j.hasCopy() || ahead > ClockSkew):
 		return refuted, at + otherID
-	case j.hasCopy(), same && ahead <= clockSkew:
+	case j.hasCopy(), same && ahead <= ClockSkew:
 		return confirmed, ""
 	case same:
 		return uncertain, newer("the partition has lost records")
-	case ahead > clockSkew:
+	case ahead > ClockSkew:
 		return refuted, newer("the topic was created again")
 	}
 	return uncertain, at + " may be another record, since the letter has neither a copy nor the topic's id"
@@ -239,13 +273,17 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	for _, r := range origin.Ranges {
 		starts[r.Partition] = r.From
 	}
+	restored, err := b.restoredEnds(ctx, origin, jobs)
+	if err != nil {
+		return err
+	}
 	var underWay []*job // in the order of the resender's calls of Write
 	out := &Resender{writer: b.Writer, topic: topic, samePartition: true}
 	out.stored = func(number int64) { b.arrived(underWay[number], starts) }
 	first := make(map[identity]*job)
 	send := func(j *job, r *scan.Record) error {
 		var why string
-		j.evidence, why = j.weigh(r, id)
+		j.evidence, why = j.weigh(r, id, restored[j.topicID][kafka.TopicPartition{Topic: topic, Partition: j.Partition}])
 		from := id
 		if r == nil {
 			from = cmp.Or(j.topicID, id)
