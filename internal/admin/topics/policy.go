@@ -25,6 +25,8 @@ type Policy struct {
 
 	topic, link, cleanup string
 	protected            bool
+	// keptMs is retention.ms, and rollMs is segment.ms.
+	keptMs, rollMs int64
 	// retentionMs is positive if records expire by the timestamps that producers give them.
 	retentionMs int64
 }
@@ -36,8 +38,10 @@ func PolicyOf(ctx context.Context, from kmsg.Requestor, topic string) (Policy, e
 	p := Policy{topic: topic, link: text(kafka.TopicLink), cleanup: text("cleanup.policy")}
 	p.protected = config.IsTrue(text(topicpolicy.DeletionProtection))
 	p.CompactionLagMs, _ = config.ParseInt64(text("min.compaction.lag.ms"))
+	p.keptMs, _ = config.ParseInt64(text("retention.ms"))
+	p.rollMs, _ = config.ParseInt64(text("segment.ms"))
 	if strings.Contains(p.cleanup, "delete") && text("message.timestamp.type") != "LogAppendTime" {
-		p.retentionMs, _ = config.ParseInt64(text("retention.ms"))
+		p.retentionMs = p.keptMs
 	}
 	return p, err
 }
@@ -93,6 +97,28 @@ func (p Policy) CheckTrim() error {
 		return violation("%s is compacted, so its records cannot be deleted by offset; a tombstone deletes those of one key", p.topic)
 	}
 	return nil
+}
+
+// TrimmedFiles says how long files keep the records that a trim has deleted, and how they go without the loss of another record. emptied
+// says that the trimmed partitions have no record left.
+func (p Policy) TrimmedFiles(emptied bool) string {
+	if emptied {
+		return "Their bytes stay in files until the brokers' next retention check, and those of a partition's newest segment until it is closed.\n" +
+			"The first record after segment.ms closes it, so lower that setting for a while to remove them sooner."
+	}
+	const dayMs = 24 * 60 * 60 * 1000
+	when := "which no retention time limits"
+	if p.cleanup == "" {
+		when = "as its retention decides"
+	} else if strings.Contains(p.cleanup, "delete") && 0 <= p.keptMs && max(p.keptMs, p.rollMs) < 100*365*dayMs {
+		when = fmt.Sprintf("within about %s (retention.ms and segment.ms)", amount.Of((p.keptMs+p.rollMs+dayMs-1)/dayMs, "day"))
+	}
+	how := fmt.Sprintf("copy the other records with `millrace resend %s NEW --keep-time`, move the clients there, and delete the topic", p.topic)
+	if p.Compacted() {
+		how = "run `millrace topic erase` for their keys, or " + how
+	}
+	return fmt.Sprintf("Those that share a segment with a remaining record stay in its file, also in tiered storage, until it is deleted, %s.\n"+
+		"To remove them sooner, %s.", when, how)
 }
 
 func violation(format string, args ...any) error {

@@ -27,6 +27,7 @@ func trimCommand() *cobra.Command {
 		Use:   "trim TOPIC --before POSITION",
 		Short: "Delete the oldest records of a topic",
 		Long: `Trim deletes the records before a position. The topic, its settings and the offsets of groups stay.
+Brokers delete only whole segments, so files still hold the trimmed records; the command says until when.
 --before -N keeps the last N committed records of each partition. A time in the future is refused.
 It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace topic trim orders --before @-24h --dry-run
@@ -56,12 +57,12 @@ It asks for confirmation on a terminal, but not in a script.`,
 		return err
 	}
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
-		starts, count, err := planTrim(cmd, cl, args[0], list, to)
+		plan, err := planTrim(cmd, cl, args[0], list, to)
 		if err != nil {
 			return err
 		}
-		what := fmt.Sprintf("up to %s of %s", command.Plural(count, "record"), args[0])
-		if count == 0 {
+		what := fmt.Sprintf("up to %s of %s", command.Plural(plan.count, "record"), args[0])
+		if plan.count == 0 {
 			what = fmt.Sprintf("no records of %s, because none are before %s", args[0], before)
 		}
 		if command.DryRun(cmd) {
@@ -73,51 +74,62 @@ It asks for confirmation on a terminal, but not in a script.`,
 		if err := yes.Confirm(cmd, "Only a backup can undo this. Delete %s?", what); err != nil {
 			return err
 		}
-		if err := trim(cmd, cl, starts); err != nil {
+		if err := trim(cmd, cl, plan.starts); err != nil {
 			return err
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "Deleted %s.\n", what)
+		if plan.count > 0 {
+			fmt.Fprintln(cmd.OutOrStdout(), plan.policy.TrimmedFiles(plan.emptied))
+		}
 		return nil
 	})
 	return cmd
 }
 
-// planTrim returns the new log start offsets of some partitions, and how many offsets lie before them.
-func planTrim(cmd *cobra.Command, cl *command.Cluster, name, list string, to offsets.Position) (kadm.Offsets, int64, error) {
+// trimPlan is what a trim will do.
+type trimPlan struct {
+	starts  kadm.Offsets // the new log start offsets
+	count   int64        // of the offsets before them
+	emptied bool         // these partitions keep no record
+	policy  topics.Policy
+}
+
+func planTrim(cmd *cobra.Command, cl *command.Cluster, name, list string, to offsets.Position) (*trimPlan, error) {
 	ctx := cmd.Context()
 	detail, err := cl.Topic(ctx, name)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	partitions, err := command.ParsePartitions("--partition", list, detail.Partitions.Numbers())
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	policy, err := topics.PolicyOf(ctx, cl.Client, name)
 	if err != nil && command.DryRun(cmd) { // in the action, the leaders refuse
 		command.Unchecked(cmd, "the settings of the topic")
 	}
 	if err := policy.CheckTrim(); err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	leaders := cl.Leaders(to.Kind == offsets.BeforeEnd) // records of aborted and open transactions do not count among the last
 	spans, err := leaders.Spans(ctx, offsets.Partitions(name, partitions...))
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	starts, count := kadm.Offsets{}, int64(0)
+	plan := &trimPlan{starts: kadm.Offsets{}, emptied: true, policy: policy}
 	found, err := scan.Find(ctx, leaders, to, spans)
 	for _, tp := range found.Sorted() {
 		at, span := found[tp], spans[tp]
 		if at > span.End {
-			return nil, 0, fmt.Errorf("offset %d is beyond the end of partition %d, which is %d", at, tp.Partition, span.End)
+			return nil, fmt.Errorf("offset %d is beyond the end of partition %d, which is %d", at, tp.Partition, span.End)
 		}
 		if at > span.Start {
-			starts.AddOffset(name, tp.Partition, at, -1)
-			count += at - span.Start
+			plan.starts.AddOffset(name, tp.Partition, at, -1)
+			plan.count += at - span.Start
+			plan.emptied = plan.emptied && at == span.End
 		}
 	}
-	return starts, count, err
+	return plan, err
 }
 
 func trim(cmd *cobra.Command, cl *command.Cluster, starts kadm.Offsets) error {
