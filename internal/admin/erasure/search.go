@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // Decoder returns the key of a record as JSON with the name of its schema, or nil if the key has no schema. The JSON is valid until the
@@ -40,7 +41,7 @@ type Result struct {
 	Missing []int
 	// Near has at most MaxNear keys.
 	Near []Near
-	// Ends has, for each partition with one of the keys, the offset after the last such record.
+	// Ends has, for each partition with one of the keys, the offset up to which it must be compacted.
 	Ends map[int32]int64
 	// Trimmed are the partitions whose first records were deleted. Those records may still be in a segment, but cannot be read.
 	Trimmed []int32
@@ -51,6 +52,9 @@ type Result struct {
 
 	// pending has the keys whose last record in a partition is not a plain tombstone, with the headers for one.
 	pending map[storedKey][]kgo.RecordHeader
+	// unmarked has the keys whose last record is a plain tombstone without this topic's Header. A backup may still have their values.
+	unmarked map[storedKey][]kgo.RecordHeader
+	mark     kgo.RecordHeader
 	// seen has the keys with any record in a partition, and encodings their bytes with the headers for a tombstone.
 	seen      map[storedKey]bool
 	encodings map[string][]kgo.RecordHeader
@@ -81,6 +85,7 @@ func (q Query) Search(ctx context.Context, tail *scan.Tail) (*Result, error) {
 		return nil, err
 	}
 	s := newSearch(q)
+	s.mark = markOf(kafka.TopicID(tail.ID))
 	for _, r := range ranges {
 		if r.From > 0 {
 			s.Trimmed = append(s.Trimmed, r.Partition)
@@ -106,7 +111,7 @@ func newSearch(q Query) *search {
 	s := &search{Query: q, byBytes: map[string]int{}, byContent: map[string]int{}, byFolded: map[string]int{}, schemas: map[int]string{}}
 	s.found = make([]bool, len(q.Keys))
 	s.Result = Result{Ends: map[int32]int64{}, pending: map[storedKey][]kgo.RecordHeader{},
-		seen: map[storedKey]bool{}, encodings: map[string][]kgo.RecordHeader{}}
+		unmarked: map[storedKey][]kgo.RecordHeader{}, seen: map[storedKey]bool{}, encodings: map[string][]kgo.RecordHeader{}}
 	for i, key := range q.Keys {
 		s.byBytes[string(key)] = i
 		if folded := appendFolded(nil, key); q.Text && len(folded) > 0 {
@@ -126,7 +131,6 @@ func (s *search) add(r *kgo.Record) error {
 		return err
 	}
 	s.found[i] = true
-	s.Ends[r.Partition] = r.Offset + 1
 	if r.Value != nil {
 		s.Values++
 	}
@@ -136,10 +140,21 @@ func (s *search) add(r *kgo.Record) error {
 	}
 	// A transactional tombstone may be aborted, and other headers may have the data that is to be erased.
 	stored := storedKey{r.Partition, string(r.Key)}
-	if r.Value == nil && !r.Attrs.IsTransactional() && len(r.Headers) == len(kept) {
-		delete(s.pending, stored)
-	} else {
+	others, marked := len(r.Headers)-len(kept), false
+	if at := slices.IndexFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == Header }); at >= 0 {
+		others--
+		marked = bytes.Equal(r.Headers[at].Value, s.mark.Value)
+	}
+	plain := r.Value == nil && !r.Attrs.IsTransactional() && others == 0
+	if _, pending := s.pending[stored]; pending || !plain || !s.seen[stored] { // a second tombstone leaves compaction nothing more to remove
+		s.Ends[r.Partition] = r.Offset + 1
+	}
+	delete(s.pending, stored)
+	delete(s.unmarked, stored)
+	if !plain {
 		s.pending[stored] = kept
+	} else if !marked {
+		s.unmarked[stored] = kept
 	}
 	s.seen[stored] = true
 	s.encodings[stored.key] = kept

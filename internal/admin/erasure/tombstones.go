@@ -3,6 +3,7 @@ package erasure
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -32,6 +33,11 @@ func (r *Result) needed(yield func(storedKey, []kgo.RecordHeader) bool) {
 			return
 		}
 	}
+	for k, headers := range r.unmarked {
+		if !yield(k, headers) {
+			return
+		}
+	}
 	for _, partition := range r.Trimmed {
 		for key, headers := range r.encodings {
 			if k := (storedKey{partition, key}); !r.seen[k] && !yield(k, headers) {
@@ -41,12 +47,12 @@ func (r *Result) needed(yield func(storedKey, []kgo.RecordHeader) bool) {
 	}
 }
 
-// WriteTombstones writes a tombstone for each key to each partition that needs one, and raises Ends. The writer must leave a record in
-// the partition that it names, and use acks=all.
+// WriteTombstones writes a marked tombstone for each key to each partition that needs one, and raises Ends. The writer must leave a record in
+// the partition that it names, use acks=all, and not compress.
 func (r *Result) WriteTombstones(ctx context.Context, w *live.Writer, topic string) error {
 	var records []*kgo.Record
 	for k, headers := range r.needed {
-		records = append(records, &kgo.Record{Topic: topic, Partition: k.partition, Key: []byte(k.key), Headers: headers})
+		records = append(records, &kgo.Record{Topic: topic, Partition: k.partition, Key: []byte(k.key), Headers: append(slices.Clip(headers), r.mark)})
 		if len(records) == tombstonesAtOnce {
 			if err := r.write(ctx, w, records); err != nil {
 				return err
@@ -62,7 +68,9 @@ func (r *Result) write(ctx context.Context, w *live.Writer, records []*kgo.Recor
 		return fmt.Errorf("a tombstone was not written to %s: %w", records[0].Topic, kafkaerr.Explain(err))
 	}
 	for _, written := range records {
-		r.Ends[written.Partition] = max(r.Ends[written.Partition], written.Offset+1)
+		if _, onlyMarks := r.unmarked[storedKey{written.Partition, string(written.Key)}]; !onlyMarks {
+			r.Ends[written.Partition] = max(r.Ends[written.Partition], written.Offset+1)
+		}
 	}
 	return nil
 }

@@ -24,6 +24,27 @@ import (
 
 type letterQuery = wire.DescribeClusterRequestLetterQuery
 
+// StoredLetter is a letter of the internal topic, and NewLetter is one that is added to it.
+type (
+	StoredLetter = wire.DescribeClusterResponseLetters
+	NewLetter    = wire.DescribeClusterRequestAddedLetters
+)
+
+// StoredLetters lists the letters of a group in the internal topic. The error is ErrNoQueue if no broker knows that topic.
+func StoredLetters(ctx context.Context, client *kgo.Client, group string) ([]StoredLetter, error) {
+	return (&Queue{Group: group, client: client}).query(ctx, letterQuery{List: true})
+}
+
+// AddLetters stores the letters of a backup in the internal topic. It needs ClusterAction, as the brokers do for their letters.
+func AddLetters(ctx context.Context, client *kgo.Client, group string, letters []NewLetter) error {
+	for some := range slices.Chunk(letters, lettersPerFlush) {
+		if _, err := (&Queue{Group: group, client: client}).query(ctx, letterQuery{AddedLetters: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Internal reports whether the letters are in the cluster's internal topic.
 func (q *Queue) Internal() bool { return q.Topic == kafka.DeadLettersTopic }
 

@@ -139,6 +139,8 @@ func (c *cluster) viewOf(response *kmsg.MetadataResponse) (*view, error) {
 			v.txnCoordinators = topicViewOf(t).leaders
 		case name == kafka.ConsumerOffsetsTopic:
 			v.groupCoordinators = topicViewOf(t).leaders
+		case name == kafka.DeadLettersTopic:
+			v.hasLetters = true
 		case t.IsInternal || kafka.IsInternalTopic(name) || name == remoteLogTopic:
 		case !c.selects(name):
 			v.unselected = append(v.unselected, name)

@@ -335,6 +335,7 @@ func (w *writer) takeBatch(c *logCopy, h *record.Header, batch []byte, now time.
 		w.anyTransactions, w.newTransactions = true, w.newTransactions || c.CaughtUp && !h.Control()
 	}
 	w.recognize(c.of, h, batch)
+	w.noteErasures(c.of, h, batch)
 	piece := format.Piece{Next: h.NextOffset(), Epoch: h.LeaderEpoch, MaxTimestamp: h.MaxTimestamp, Transactional: h.Transactional()}
 	w.extend(c, piece, batch, now)
 	return nil

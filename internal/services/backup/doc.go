@@ -40,6 +40,8 @@
 // writer, which gives up the broken copies (repair.go). A point that needs a known loss is never exact or loose. bad_day_test.go harms
 // any one object or answer, and compares what the commands say with what a restore gives.
 //
+// Each point is preceded by the erasures that its records contain (erasures.go), and its settings have the dead letters (letters.go).
+//
 // format.Read alone decides what a failed read means: the object is lost, archived or unreadable, or the store fails. Readers report the
 // first three, and the writer adds objects for them. None of them lets a point expire (spare.go, bad_month_test.go).
 //

@@ -166,13 +166,16 @@ func (inv *inventory) lastOld(ctx context.Context, later int64, age time.Duratio
 	return h, err
 }
 
-// obsolete lists all versions of the objects whose point is not needed. Points come first, so that none outlives its packs.
+// obsolete lists all versions of the objects whose point is not needed. Points come first, so that none outlives its packs,
+// and erasures come last.
 func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed neededPoints) (all []store.Object, err error) {
 	lock, err := inv.Store.Retention(ctx)
 	if err != nil && !errors.Is(err, store.ErrDenied) {
 		return nil, err
 	}
-	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder, format.CheckPrefix} {
+	firstNeeded := needed.runs(inv.newest.Number)[0][0]
+	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder, format.CheckPrefix,
+		format.ErasuresFolder} {
 		objects, err := inv.Store.List(ctx, folder)
 		if err != nil {
 			return nil, err
@@ -180,6 +183,7 @@ func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed need
 		for _, o := range objects {
 			switch n := format.NumberOf(o.Key); {
 			case n == 0 || needed.has(n) || o.Key == inv.proof.Object.Key: // the proof says when the next one is due
+			case folder == format.ErasuresFolder && n >= firstNeeded: // an earlier pack may have the erased values
 			case lock > 0 && !o.DeleteMarker && time.Since(o.Modified) < lock+clockSkewMax:
 				result.Locked++
 			default:

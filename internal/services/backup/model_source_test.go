@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/admin/transfer"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/backupproto"
 	"github.com/millrace-io/millrace/internal/kafka/record"
@@ -197,6 +198,10 @@ func (m *modelSource) topicSettings(_ context.Context, topics []string) map[stri
 
 func (m *modelSource) hidden(context.Context, []string) ([]string, error) { return nil, nil }
 func (m *modelSource) oldestProducer(context.Context, *partition) int64   { return -1 }
+func (m *modelSource) letters(context.Context, string) ([]transfer.StoredLetter, error) {
+	return nil, nil
+}
+
 func (m *modelSource) clusterSettings(context.Context, *format.Settings, []format.Group) ([]string, error) {
 	return nil, nil
 }

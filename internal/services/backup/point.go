@@ -21,6 +21,7 @@ func (w *writer) point(ctx context.Context) error {
 	if ctx.Err() == nil { // a stop must cause no warnings
 		w.describeCluster(ctx)
 	}
+	letters, _ := w.listLetters(ctx) // without this list, the point also has the letters that were resent
 	c, why := w.bestCut(ctx)
 	if c == nil {
 		why = cmp.Or(context.Cause(ctx), why)
@@ -30,6 +31,7 @@ func (w *writer) point(ctx context.Context) error {
 		w.resolveGaps(c.groups)
 	}
 	w.describeTopics(ctx, w.topicNames())
+	w.describeLetters(ctx, letters)
 	w.why = why
 	return w.write(ctx, c, why)
 }
@@ -63,6 +65,9 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 	}
 	w.unread = nil
 	if err := w.guard(w.storing); err != nil {
+		return err
+	}
+	if err := w.writeErasures(w.storing); err != nil {
 		return err
 	}
 	if err := w.writeSettings(w.storing); err != nil {

@@ -30,9 +30,13 @@ func (w *writer) open(ctx context.Context) error {
 			err = w.resume(ctx, inv)
 		}
 	}
+	if err == nil {
+		err = w.loadErasures(ctx)
+	}
 	if err != nil {
 		return err
 	}
+	w.view.hasLetters = v.hasLetters // the first point lists the letters before it reads the metadata
 	w.Keep, w.Renew = cmp.Or(w.Keep, DefaultKeep), cmp.Or(w.Renew, DefaultRenew)
 	if !w.ProveGiven {
 		w.Prove = min(w.Prove, w.Keep)

@@ -55,6 +55,7 @@ type writer struct {
 	lastCopy               format.CopyID
 	rounds, copied, missed int64
 	pendingGaps            []pendingGap
+	erasures               erasureLog
 	evaluator              evaluator
 	why                    error // why the last point is not exact
 

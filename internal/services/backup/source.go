@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/admin/transfer"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/backupproto"
 	"github.com/millrace-io/millrace/internal/services/backup/format"
@@ -37,6 +38,9 @@ type source interface {
 	// oldestProducer returns the producer id of the oldest open transaction in a partition, or -1.
 	oldestProducer(ctx context.Context, p *partition) int64
 
+	// letters lists the dead letters that the cluster keeps for a group. It may run concurrently.
+	letters(ctx context.Context, group string) ([]transfer.StoredLetter, error)
+
 	// topicSettings returns a result for each topic.
 	topicSettings(ctx context.Context, topics []string) map[string]described
 	// clusterSettings replaces those parts of s, other than topics, that it can read. It returns warnings about the rest,
@@ -66,6 +70,7 @@ type view struct {
 	brokers    []int32              // sorted
 	topics     map[string]topicView // those that the options select
 	unselected []string
+	hasLetters bool // the internal topic of dead letters exists
 	// The partitions of __transaction_state and __consumer_offsets.
 	txnCoordinators, groupCoordinators []leader
 }

@@ -36,6 +36,7 @@ type Verified struct {
 	Endangered               []string // the topics that later points will lack unless the writer learns of the damage
 	Archived                 bool     // some faults are archived objects, which must be restored from the archive tier
 	Unreadable               bool     // some objects cannot be read now, but may be intact
+	ErasuresLost             bool     // a restore cannot leave out all erased values
 	Unrecorded               error    // why `status` and the writer do not learn of damaged bytes
 }
 
@@ -48,6 +49,9 @@ func (v *Verified) Advice() (all []string) {
 	}
 	if v.Unreadable {
 		all = append(all, "An unreadable object may be whole: check its rights, its key and the disk, and verify again.")
+	}
+	if v.ErasuresLost {
+		all = append(all, "Until the lost erasures expire, each restore needs --with-erased. Repeat all erasures after it.")
 	}
 	recopied := v.Affected
 	if v.Unrecorded != nil {
@@ -80,13 +84,17 @@ type Fault struct {
 	Problem  string    // names the object
 	From, To time.Time // of the first and the last point that is affected
 
-	topics *topicSet
+	topics     *topicSet
+	ofErasures bool // both twins are unavailable
 }
 
 // Topics returns those that cannot be restored, sorted; none if no readable kept point needs the object.
 func (f Fault) Topics() []string { return f.topics.sorted() }
 
 func (f Fault) String() string {
+	if f.ofErasures {
+		return f.Problem + "; its twin is unavailable too, so a restore cannot leave out all erased values"
+	}
 	if f.topics.empty() {
 		return f.Problem + "; no other kept point is affected"
 	}
@@ -172,6 +180,9 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 		}
 	}
 	if err := v.checkEnd(ctx); err != nil {
+		return nil, err
+	}
+	if err := v.checkErasures(ctx); err != nil {
 		return nil, err
 	}
 	v.addGaps()

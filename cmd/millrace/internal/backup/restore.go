@@ -86,7 +86,10 @@ groups. Records that the backup had not fetched before the deletion are missing.
 	return cmd
 }
 
-const skipDamagedHelp = "read all records first, list the damaged offsets, and skip them"
+const (
+	skipDamagedHelp = "read all records first, list the damaged offsets, and skip them"
+	withErasedHelp  = "include the values that \"topic erase\" has removed"
+)
 
 func (r *restoring) flags(cmd *cobra.Command) {
 	cmd.PreRunE = command.FindBackupOfUp
@@ -98,8 +101,9 @@ func (r *restoring) flags(cmd *cobra.Command) {
 	f.BoolVar(&r.plan, "plan", false, "run the checks, and change nothing")
 	f.BoolVar(&r.plan, "dry-run", false, "the same as --plan")
 	f.StringVar(&r.As, "as", "", "restore the topic under another `NAME`, and restore no group offsets")
-	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, defaults, quotas, users, acls")
+	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, letters, defaults, quotas, users, acls")
 	f.BoolVar(&r.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
+	f.BoolVar(&r.WithErased, "with-erased", false, withErasedHelp)
 	f.BoolVar(&r.IgnoreSchemas, "ignore-schemas", false, "restore records even if their schema ids mean other schemas in this cluster's registry")
 	f.BoolVar(&r.IgnoreMirror, "ignore-mirror", false, "restore topics that a mirror in provenance mode writes in this cluster")
 	f.BoolVar(&r.OriginalRetention, "original-retention", false, "do not add the age of the restore point to retention.ms and min.compaction.lag.ms")
@@ -124,7 +128,7 @@ func (r *restoring) read(names []string) (err error) {
 	}
 	for _, word := range r.without {
 		if !slices.Contains(restore.Parts, restore.Part(word)) {
-			return command.Usagef("--without takes groups, defaults, quotas, users and acls, not %q", word)
+			return command.Usagef("--without takes groups, letters, defaults, quotas, users and acls, not %q", word)
 		}
 		r.Without = append(r.Without, restore.Part(word))
 	}

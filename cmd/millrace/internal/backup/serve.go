@@ -34,6 +34,7 @@ groups. It has no TLS and no authentication, so every client that reaches the po
 	when.flags(cmd)
 	cmd.Flags().StringSliceVar(&q.Topics, "topics", nil, "the `TOPICS` to serve, as names or regular expressions (default: all)")
 	cmd.Flags().BoolVar(&q.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
+	cmd.Flags().BoolVar(&q.WithErased, "with-erased", false, withErasedHelp)
 	cmd.Flags().StringSliceVar(&q.Exclude, "exclude", nil, "`TOPICS` to leave out")
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:9192", "where clients connect, as `HOST:PORT`")
 	cmd.Flags().StringVar(&advertise, "advertise", "", "the `HOST:PORT` at which clients reach it, if that differs")
@@ -59,17 +60,22 @@ groups. It has no TLS and no authentication, so every client that reaches the po
 			return command.Usagef("--listen %s names no host, so --advertise must", listen)
 		}
 		address = cmp.Or(advertise, address)
-		server, err := serve.Start(view, l, address, reportChanges(cmd.ErrOrStderr()))
+		failed := reportChanges(cmd.ErrOrStderr())
+		server, err := serve.Start(view, l, address, failed)
 		if err != nil {
 			return err
 		}
 		defer server.Close()
 		fmt.Fprintf(cmd.OutOrStdout(), "Serving %s of the %s point %s at %s, without a login.\n",
 			count(len(view.Topics), "topic"), point.Kind, format.Stamp(point.Time), address)
+		g.FollowErasures(cmd.Context(), erasuresInterval, failed)
 		<-cmd.Context().Done()
 		return nil
 	})
 }
+
+// erasuresInterval is how soon a served point loses the values of a new erasure.
+const erasuresInterval = 10 * time.Second
 
 func everyTopic(string) bool { return true }
 

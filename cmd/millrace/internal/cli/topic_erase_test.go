@@ -202,3 +202,21 @@ func TestEraseWithoutAMatchPurgesTheJournalAndCompactsNothing(t *testing.T) {
 	}
 	s.is(s.run("", "consume", "t", "-F", "%v"), strings.Repeat("old-value", written))
 }
+
+func TestEraseMarksADeletedKeyForTheBackupWithoutWaitingForCompaction(t *testing.T) {
+	t.Parallel()
+	s, dir := newShell(t), t.TempDir()
+	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
+	s.run("ada:secret\nbob:kept\n", "produce", "t", "-K", ":")
+	s.run("", "backup", "run", dir, "--once")
+	s.run("ada:\n", "produce", "t", "-K", ":", "--null", "")
+	s.tells(0, "topic compact t", "Compacted")
+	s.tells(0, "config set topic t min.compaction.lag.ms=3600000", "Altered")
+	s.tells(0, "topic erase t ada", "Wrote 1 tombstone", "Erased", "Its restores leave them out")
+	s.tells(0, "topic erase t ada", "Wrote 0 tombstones")
+	s.run("", "backup", "run", dir, "--once")
+	s.tells(0, "backup restore t --as u --from "+dir, "the values of 1 erased key of t are left out")
+	s.is(s.run("", "consume", "u", "-F", "%v"), "kept")
+	s.tells(0, "backup restore t --as v --with-erased --from "+dir, "--with-erased returns")
+	s.is(s.run("", "consume", "v", "-F", "%v"), "secretkept")
+}

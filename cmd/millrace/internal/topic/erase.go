@@ -50,7 +50,8 @@ A key with a schema is given as JSON, as "consume --payload" prints it.
 
 It exits with 0 once no file of the topic on any broker has the values, and with 1 if it finds none of the keys. If values may remain,
 as on an offline broker, it says where and exits with 3. It also exits with 3 if it finds keys that are equal as JSON, or apart from quotes
-and spaces; it names those, and does not erase them. It does not reach backups, other topics or clusters, or consumers.
+and spaces; it names those, and does not erase them. It does not reach other topics or clusters, or consumers.
+A backup keeps the bytes until they expire, but once it has read the tombstones, its restores leave the values out.
 It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace topic erase customers ada
   millrace topic erase customers --keys-file keys.txt --dry-run
@@ -135,7 +136,7 @@ const eraseFetchBytes = 4 << 20
 func (e *eraser) clientOptions(p dial.Properties) ([]kgo.Opt, error) {
 	writing, errWriting := p.Writer()
 	limit, errLimit := unpack.Limit(p)
-	e.writing = writing
+	e.writing = append(writing, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	return []kgo.Opt{unpack.Option(limit), kgo.FetchMaxBytes(eraseFetchBytes)}, errors.Join(errWriting, errLimit)
 }
 
@@ -186,7 +187,7 @@ func (e *eraser) find() (*erasure.Result, error) {
 	e.cmd.Printf("Found %s of %s in %s of %s.\n", command.Plural(found.Values, "value"),
 		command.Plural(int64(len(e.typed)-len(found.Missing)), "key"), command.Plural(int64(len(found.Ends)), "partition"), e.tail.Topic)
 	for _, i := range found.Missing {
-		e.cmd.PrintErrf("millrace: there is no record with the key %q\n", e.typed[i])
+		e.cmd.PrintErrf("millrace: there is no record with the key %q, so restores do not leave it out\n", e.typed[i])
 	}
 	return found, nil
 }
@@ -207,6 +208,7 @@ func (e *eraser) purgeOnly(found *erasure.Result, brokers erasure.Brokers) (err 
 	}
 	e.cmd.PrintErrf("millrace: nothing was erased: %s has no record with the key %s; --key-format takes binary keys\n",
 		e.tail.Topic, kafka.SomeOf(keys))
+	e.cmd.PrintErrln("millrace: a backup may still have a key that was deleted earlier; produce a tombstone for it, and erase it then")
 	e.printProblems(slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found), e.nearMatches(found)))
 	if len(found.Near) > 0 {
 		return command.ExitCode(records.ExitIncomplete)
@@ -368,7 +370,8 @@ func unsearched(r *erasure.Result) (problems []string) {
 
 // conclude names what the erasure does not reach, and returns what the command ends with. Another run cannot resolve near matches.
 func (e *eraser) conclude(problems, near []string) error {
-	e.cmd.Println("Not reached: backups, copies in other topics or clusters, sinks and consumers.")
+	e.cmd.Println("Not reached: copies in other topics or clusters, sinks and consumers.")
+	e.cmd.Println("A backup keeps the values until they expire. Its restores leave them out once it has read the tombstones.")
 	e.cmd.Println("The tombstones contain the keys, and stay for at least delete.retention.ms.")
 	if len(problems)+len(near) == 0 {
 		return nil

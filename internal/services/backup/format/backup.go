@@ -5,6 +5,7 @@
 //	settings/NUMBER-SHA256    topics, ACLs, quotas and users
 //	points/NUMBER             lists the packs with its number; written after them
 //	kept/NUMBER-EXACT         the points before NUMBER have expired, except the point EXACT and those that it lists
+//	erasures/NUMBER-SHA256-X  the keys that `topic erase` has removed; each object has a twin
 //	check-NUMBER-RESULT       what a reader of all bytes has found
 //
 // No object changes. NUMBER is that of a point, in 20 digits. Object Lock does not prevent a newer version or a delete marker, so

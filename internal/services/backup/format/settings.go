@@ -22,6 +22,7 @@ type Settings struct {
 	ACLs    []ACL                        `json:"acls,omitempty"`
 	Quotas  []Quota                      `json:"quotas,omitempty"`
 	Users   []User                       `json:"users,omitempty"`
+	Letters map[string][]Letter          `json:"letters,omitempty"` // by share group
 	Writer  Writer                       `json:"writer,omitzero"`
 }
 
@@ -98,6 +99,17 @@ type ACL struct {
 	Permission   int8   `json:"permission"`
 	// Active marks an allow for a network that was in force. Without it, as in the backups of 0.10.0, such an ACL is restored as inactive.
 	Active bool `json:"active,omitempty"`
+}
+
+// Letter is an unhandled dead letter from the cluster's internal topic. It has none of its record's bytes.
+type Letter struct {
+	Topic      string        `json:"topic"`
+	TopicID    kafka.TopicID `json:"topicId"`
+	Partition  int32         `json:"partition"`
+	Offset     int64         `json:"offset"`
+	WrittenMs  int64         `json:"writtenMs"`
+	Deliveries int16         `json:"deliveries"`
+	Rejected   bool          `json:"rejected,omitempty"`
 }
 
 // Quota has the quotas of one entity.

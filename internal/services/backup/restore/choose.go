@@ -48,6 +48,9 @@ func (r *Restore) namePrefix(exclude []string) string {
 	if q.Prefix != "" || q.offsetsAlone() { // the other requests keep the names that earlier releases gave them
 		text = fmt.Appendf(text, " %q %t", q.Prefix, q.offsetsAlone())
 	}
+	if q.WithErased { // another request must not continue with the values that this one has copied
+		text = append(text, " with erased"...)
+	}
 	sum := sha256.Sum256(text)
 	return fmt.Sprintf("%s%x-", copyrules.RestoreLinkPrefix, sum[:5])
 }

@@ -37,6 +37,9 @@ func (r *Restore) noteLeftOut() {
 	}
 	counts := map[Part]int{Groups: len(r.point.Groups), Defaults: len(r.settings.Cluster), Quotas: len(r.settings.Quotas),
 		Users: len(r.settings.Users), ACLs: len(r.settings.ACLs)}
+	for _, letters := range r.settings.Letters {
+		counts[Letters] += len(letters)
+	}
 	for _, part := range Parts {
 		if !r.o.has(part) && counts[part] > 0 {
 			r.Plan.note("--without leaves out the %s, of which the point has %d", part, counts[part])
@@ -47,8 +50,8 @@ func (r *Restore) noteLeftOut() {
 // noteHistory names the compacted topics. The backup has copied each record before compaction could remove it.
 func (r *Restore) noteHistory() {
 	if names := r.names(func(t *topic) bool { return t.has("compact") && t.bytes > 0 }); len(names) > 0 {
-		r.Plan.note("%s may get back records that compaction had removed, also the values of deleted keys. They can be read until "+
-			"the next compaction, which `millrace topic compact TOPIC` makes at once", kafka.SomeOf(names))
+		r.Plan.note("%s may get back records that compaction had removed, also the values of keys that an ordinary tombstone has deleted. "+
+			"They can be read until the next compaction; run `millrace topic compact TOPIC` once no restored group is behind", kafka.SomeOf(names))
 	}
 }
 

@@ -308,7 +308,7 @@ func TestThePlanRaisesNoLimitThatDoesNotApply(t *testing.T) {
 	old.CreateTopic("heir", 1, "retention.ms", "1000")
 	old.CreateTopic("endless", 1, "cleanup.policy", "compact,delete", "retention.ms", limit, "retention.bytes", limit, "min.compaction.lag.ms", limit)
 	old.write(old.client, "endless", "a")
-	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[endless may get back records [^;]* at once\]$`)
+	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[endless may get back records [^;]*; run [^;]* is behind\]$`)
 	for topic, want := range map[string]string{"kept": "^ 1000$", "heir": "^ 1000$", "endless": "^compact,delete " + limit + "$"} {
 		says(t, fresh.setting(configs.Topic, topic, "cleanup.policy")+" "+fresh.setting(configs.Topic, topic, "retention.ms"), want)
 	}

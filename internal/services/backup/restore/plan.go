@@ -37,7 +37,9 @@ type Plan struct {
 	Users   int      `json:"users"`
 	ACLs    int      `json:"acls"`
 	Quotas  int      `json:"quotas"`
-	Bytes   int64    `json:"bytes"` // of one replica
+	Letters int      `json:"deadLetters"`
+	Erased  int      `json:"erasedKeys"` // their values are left out
+	Bytes   int64    `json:"bytes"`      // of one replica
 	Brokers int      `json:"brokers"`
 	Disk    int64    `json:"bytesPerBroker"`
 
@@ -131,14 +133,15 @@ func (r *Restore) check(ctx context.Context) error {
 	if err := r.checkDamage(ctx, c); err != nil {
 		return kafkaerr.Explain(err)
 	}
-	p.Notes = append(p.Notes, r.reading.Notes...)
+	p.Notes, p.Erased = append(p.Notes, r.reading.Notes...), r.reading.ErasedKeys
 	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.changedGroups())
 	for _, t := range r.topics {
 		p.Contents = append(p.Contents, ContentOf(t.Topic.Topic, r.view.Index))
 	}
 	checks := []func(context.Context, *cluster) error{r.countBrokers, r.checkNames, r.checkDropped, r.checkGroups, r.checkRewinds,
 		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkInherited, r.checkGroupSettings, r.checkQuotas,
-		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas, r.noteOtherRegistries, r.checkMirrored}
+		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas, r.noteOtherRegistries, r.checkMirrored,
+		r.checkLetters}
 	if r.o.offsetsAlone() {
 		checks = []func(context.Context, *cluster) error{r.checkGroups, r.checkRewinds}
 	}

@@ -82,9 +82,12 @@ type Reading struct {
 	View     *serve.View // its index has the holes
 	Notes    []string    // what differs from the source at the point
 	Excluded []string    // the topics that --exclude leaves out
+	// ErasedKeys counts the keys whose values the view leaves out.
+	ErasedKeys int
 
 	request   Request
-	undecided []string // the topics with transactions that are missing because their markers may be
+	chosen    []format.Topic // with the names and ids of the point
+	undecided []string       // the topics with transactions that are missing because their markers may be
 }
 
 // Read reads the settings of a point, and locates the records of the requested topics. With SkipDamaged it also reads all these
@@ -126,7 +129,10 @@ func Read(ctx context.Context, b *format.Backup, p *format.Point, q Request, pro
 			return nil, err
 		}
 	}
-	g.View = serve.NewView(b, p, chosen, g.Settings, index)
+	g.chosen, g.View = chosen, serve.NewView(b, p, chosen, g.Settings, index)
+	if err := g.omitErased(ctx); err != nil {
+		return nil, err
+	}
 	return g, nil
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/admin/links"
+	"github.com/millrace-io/millrace/internal/admin/transfer"
 	"github.com/millrace-io/millrace/internal/services/backup/format"
 	"github.com/millrace-io/millrace/internal/services/backup/serve"
 )
@@ -31,9 +32,10 @@ import (
 // Part is something that a restore can leave out.
 type Part string
 
-// The parts besides topics. A restore of named topics has only Groups.
+// The parts besides topics. A restore of named topics has only Groups and Letters.
 const (
 	Groups   Part = "groups"
+	Letters  Part = "letters" // they are left out with their groups too
 	Defaults Part = "defaults"
 	Quotas   Part = "quotas"
 	Users    Part = "users"
@@ -41,7 +43,7 @@ const (
 )
 
 // Parts lists them all.
-var Parts = []Part{Groups, Defaults, Quotas, Users, ACLs}
+var Parts = []Part{Groups, Letters, Defaults, Quotas, Users, ACLs}
 
 // Request says what is restored.
 type Request struct {
@@ -57,6 +59,7 @@ type Request struct {
 	Accept format.Kind
 
 	SkipDamaged       bool // offsets that cannot be read are left out
+	WithErased        bool // the values that `topic erase` has removed come back
 	IgnoreSchemas     bool // schema ids may mean other schemas in the target's registry
 	IgnoreMirror      bool // no other region has the records of the mirrored topics
 	Without           []Part
@@ -115,7 +118,8 @@ type Restore struct {
 	link     *links.Link // nil until it exists
 	source   *source
 	defaults map[string]string
-	groups   map[string]map[string]string // their settings
+	groups   map[string]map[string]string    // their settings
+	letters  map[string][]transfer.NewLetter // by group
 	users    []format.User
 	quotas   []format.Quota
 
@@ -178,6 +182,7 @@ func (r *Restore) Run(ctx context.Context) error {
 		{"creating the link", r.createLink},
 		{StepCopy, r.awaitCopies},
 		{"restoring share groups", r.setShareOffsets},
+		{"restoring dead letters", r.addLetters},
 		{"setting groups back", r.rewindGroups},
 		{"promoting the topics", r.promote},
 		{"configuring the topics", r.configureTopics},

@@ -152,9 +152,13 @@ func (f *fetch) take(c *cursor, e *extent, l format.Located) error {
 		if err != nil {
 			return err
 		}
+		shown, err := f.withoutErased(c.log, b)
+		if err != nil {
+			return err
+		}
 		f.size, c.maxBytes, c.offset = f.size+b.Length, c.maxBytes-b.Length, b.NextOffset()
 		if !hidden {
-			c.add(f.postponed(b))
+			c.add(f.postponed(shown))
 		}
 	}
 	c.offset = min(l.Next, c.log.End)

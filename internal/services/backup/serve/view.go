@@ -3,6 +3,7 @@ package serve
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
@@ -21,6 +22,8 @@ type View struct {
 	// HorizonMs replaces each earlier delete horizon (KIP-534). A cleaner drops the tombstones of a batch whose horizon has passed,
 	// whatever the topic's settings are.
 	HorizonMs int64
+
+	erased atomic.Pointer[format.Erased]
 }
 
 // Topic is a topic of a view.
