@@ -24,3 +24,18 @@ func TestErasuresOfVersion1AreRead(t *testing.T) {
 		t.Errorf("version 2 gives %v", err)
 	}
 }
+
+func FuzzErasures(f *testing.F) {
+	content, _ := EncodeErasures(1, []Erasure{{Point: 1, Living: []kafka.TopicID{{2}}}})
+	f.Add(content)
+	f.Fuzz(func(t *testing.T, content []byte) {
+		all, err := decodeErasures(erasuresName(1, content), content)
+		if err != nil {
+			return
+		}
+		encoded, keys := EncodeErasures(1, all)
+		if again, err := decodeErasures(nameOfTwin(keys[0]), encoded); err != nil || !reflect.DeepEqual(again, all) {
+			t.Errorf("%v became %v, %v", all, again, err)
+		}
+	})
+}
