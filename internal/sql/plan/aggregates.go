@@ -241,6 +241,10 @@ func (a *Aggregate) Counts(v Value) bool { return v.Kind != Null || a.nulls }
 // Add takes in the value that Argument has returned last, for which Counts holds.
 // It returns by how many bytes the state has grown.
 func (a *Aggregate) Add(s *State, v Value) (grown int, err error) {
+	if a.fold == nil && a.keeps == 0 && a.collect == nil || a.fold != nil && s.value.addSmall(&v) {
+		s.count++
+		return 0, nil
+	}
 	if v, err = a.takes(v); err != nil {
 		return 0, a.placed(err)
 	}
@@ -257,8 +261,6 @@ func (a *Aggregate) Add(s *State, v Value) (grown int, err error) {
 		}
 		clear(a.others)
 		return grown + v.Size() + (cap(*s.list)-capacity)*ValueSize*3/2, nil // a slice that grows is there twice for a moment
-	case a.fold == nil && a.keeps == 0:
-		return 0, nil
 	case s.count == 1:
 		s.value = v.Clone()
 		return v.Size(), nil

@@ -67,6 +67,9 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 // AppendKey appends bytes that are equal for the values of one group: 1 and 1.0 have the same, "1" has others.
 // The value must come from an expression that the plan has made a key; see resolver.grouped.
 func (v Value) AppendKey(b []byte) []byte {
+	if v.Kind.exact() && v.scale == 0 && v.big == nil { // the usual key needs no conversion
+		return binary.AppendVarint(append(b, byte(Decimal), 0), v.n)
+	}
 	switch v.origin {
 	case keyAsChar:
 		v.s = strings.TrimRight(v.s, " ")
@@ -100,7 +103,7 @@ func (v Value) AppendKey(b []byte) []byte {
 
 // AppendJoinKey appends bytes that are equal for values which Compare may find equal, such as the key "7" and the field 7.
 func (v Value) AppendJoinKey(b []byte) []byte {
-	if v.origin == keyAsCollated {
+	if v.Kind.exact() || v.origin == keyAsCollated {
 		return v.AppendKey(b)
 	}
 	v.origin = 0

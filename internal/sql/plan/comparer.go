@@ -101,6 +101,9 @@ func (c *comparer) affords(a, b *Value) bool {
 
 // compare orders two values that are not null.
 func (c *comparer) compare(a, b *Value) (int, error) {
+	if order, ok := compareSmall(a, b); ok {
+		return order, nil
+	}
 	switch id := c.typ.ID; {
 	case id == TypeJSONB:
 		return compareJSONB(*a, *b), nil

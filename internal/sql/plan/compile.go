@@ -92,7 +92,7 @@ func (s scope) columnOrComputed(e *syntax.Expr) node {
 		if ref.part != partPartition {
 			u |= usesRecords
 		}
-		return s.checked(e, slot(c.slot, u, c.typ))
+		return s.checkedSlot(e, c.slot, u, c.typ)
 	}
 	if s.isOuter(e) {
 		return s.parameter(e)

@@ -170,6 +170,21 @@ func (v Value) trimmed() Value {
 	return v
 }
 
+// compareSmall orders two exact numbers without copying them, if an int64 holds both at the scale of the first.
+func compareSmall(a, b *Value) (order int, ok bool) {
+	if !a.Kind.exact() || !b.Kind.exact() || a.big != nil || b.big != nil || a.scale < b.scale {
+		return 0, false
+	}
+	n := b.n
+	for range a.scale - b.scale {
+		if max(n, -n) >= math.MaxInt64/10 || n == math.MinInt64 {
+			return 0, false
+		}
+		n *= 10
+	}
+	return cmp.Compare(a.n, n), true
+}
+
 func compareNumbers(a, b Value) int {
 	if a.Kind == Float || b.Kind == Float {
 		return -cmp.Compare(-a.float(), -b.float()) // NaN is the greatest, as in PostgreSQL
@@ -219,6 +234,22 @@ func calculate(op byte, a, b Value) (Value, error) {
 		n.Rem(n, m)
 	}
 	return result.withDigits(n).checked()
+}
+
+// addSmall adds an exact number to one of the same kind in place, unless that takes a larger scale or more than an int64.
+func (v *Value) addSmall(w *Value) bool {
+	if v.Kind != w.Kind || !v.Kind.exact() || v.big != nil || w.big != nil || v.scale < w.scale {
+		return false
+	}
+	n, fits := w.n, true
+	if w.scale < v.scale {
+		n, fits = w.small(v.scale)
+	}
+	sum, sumFits := calculateSmall('+', v.n, n)
+	if fits && sumFits {
+		v.n, v.origin, v.payload = sum, 0, false
+	}
+	return fits && sumFits
 }
 
 func (v Value) checked() (Value, error) {

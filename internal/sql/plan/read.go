@@ -45,6 +45,47 @@ func (t *Type) read(json string) Value {
 	return t.Adopt(fromJSON(json))
 }
 
+// readInto is read for a slot of a row. It writes an object, a plain string and a short number in place, which most fields are.
+func (t *Type) readInto(v *Value, json string) {
+	switch id := t.ID; {
+	case json == "":
+	case json[0] == '{' && (id == TypeDynamic || id == TypeRecord):
+		*v = Value{Kind: JSON, s: json}
+		return
+	case json[0] == '"':
+		if (id == TypeDynamic || id == TypeText || id == TypeString) && strings.IndexByte(json, '\\') < 0 {
+			*v = Value{Kind: Text, s: json[1 : len(json)-1]}
+			return
+		}
+	case id == TypeDynamic || id == TypeNumeric:
+		if n, scale, is := smallNumber(json); is {
+			*v = Value{Kind: Decimal, scale: scale, n: n}
+			return
+		}
+	case id == TypeInt || id == TypeBigint:
+		if n, scale, is := smallNumber(json); is && scale == 0 {
+			*v = Value{Kind: Int, n: n}
+			return
+		}
+	}
+	*v = t.read(json)
+}
+
+// smallNumber reads valid JSON if it is a number without a sign or an exponent whose digits an int64 holds.
+func smallNumber(json string) (n int64, scale int32, is bool) {
+	for i := range min(len(json), smallDigits) {
+		switch c := json[i]; {
+		case c-'0' <= 9:
+			n = 10*n + int64(c-'0')
+		case c == '.':
+			scale = int32(len(json) - 1 - i)
+		default:
+			return 0, 0, false
+		}
+	}
+	return n, scale, len(json) <= smallDigits
+}
+
 // Adopt converts a value as JSON has it to the type.
 func (t *Type) Adopt(v Value) Value {
 	if v.Kind == Null && t.ID != TypeDynamic {
@@ -167,7 +208,10 @@ func (t Type) partReader(part Type) func(json string) Value {
 	if t.ID == TypeJSONB && part.ID == TypeJSONB {
 		return jsonbOf
 	}
-	return part.read
+	return func(json string) (v Value) {
+		part.readInto(&v, json)
+		return v
+	}
 }
 
 func errOtherType(v Value, t Type) error {
@@ -191,6 +235,20 @@ func (s scope) checked(e *syntax.Expr, n node) node {
 			return Value{}, s.placed(e, errOtherType(v, t))
 		}
 		return v, err
+	}
+	return n
+}
+
+// checkedSlot is checked for a column. A value that fits is returned without a further call, which would copy it.
+func (s scope) checkedSlot(e *syntax.Expr, i int, u uses, t Type) node {
+	n := s.checked(e, slot(i, u, t))
+	if check := n.eval; n.unchecked != nil {
+		n.eval = func(row []Value) (Value, error) {
+			if row[i].origin == fromOtherType {
+				return check(row)
+			}
+			return row[i], nil
+		}
 	}
 	return n
 }

@@ -111,6 +111,8 @@ type Source struct {
 	key      namedField  // the root of the fields of the key
 	elements namedFields // of an unnest
 	targets  int         // how many Targets it has
+	// nameLengths has the lengthBit of each of the fields. It saves most comparisons of names in a wide record.
+	nameLengths uint64
 	// What the records have shown so far.
 	records, texts int64
 	extra          string // a field that the star lacks
@@ -162,7 +164,7 @@ func (s *Source) Fill(row []Value, r *Record) error {
 		switch v := &row[c.slot]; c.part {
 		case partField:
 			if !isFilled {
-				*v = c.typ.read(c.json)
+				c.typ.readInto(v, c.json)
 			}
 		case partHeader:
 			*v = c.header(r.Headers)
@@ -186,10 +188,12 @@ func (s *Source) Fill(row []Value, r *Record) error {
 	return nil
 }
 
+func lengthBit(name string) uint64 { return 1 << (len(name) % 64) }
+
 // split finds the fields in a value.
 func (s *Source) split(d Datum) error {
 	for _, c := range s.fields {
-		c.fit, c.json = fitsFolded, ""
+		c.fit, c.json, s.nameLengths = fitsFolded, "", s.nameLengths|lengthBit(c.name.text)
 		if d.Payload && c.written && c.name.isPayload() {
 			c.json, c.seen = view(d.Bytes), true
 		}
@@ -208,6 +212,9 @@ func (s *Source) split(d Datum) error {
 		return nil
 	}
 	end := skipObject(text, from, 0, func(member string, from, to int) {
+		if !s.star && s.nameLengths&lengthBit(member) == 0 {
+			return
+		}
 		known := false
 		for _, c := range s.fields {
 			if fit := c.name.fits(member); fit >= c.fit {

@@ -117,7 +117,7 @@ func (t Target) Members() func(member string) bool {
 func (t Target) slot() *Value { return &t.of.Row[t.column.slot] }
 
 // SetJSON takes valid JSON.
-func (t Target) SetJSON(json []byte) { *t.slot() = t.column.typ.read(view(json)) }
+func (t Target) SetJSON(json []byte) { t.column.typ.readInto(t.slot(), view(json)) }
 
 // SetNull takes a null.
 func (t Target) SetNull() { *t.slot() = t.column.typ.read("null") }

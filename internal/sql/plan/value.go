@@ -40,6 +40,7 @@ func (k Kind) String() string {
 // Numeric reports whether the kind is a number.
 func (k Kind) Numeric() bool { return Int <= k && k <= Float }
 
+func (k Kind) exact() bool    { return k == Int || k == Decimal }
 func (k Kind) instant() bool  { return k == Time || k == Date }
 func (k Kind) duration() bool { return k == Interval || k == Clock }
 

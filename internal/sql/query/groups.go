@@ -117,9 +117,20 @@ func (g *groups) addToGroup(row Row) error {
 	}
 	b, _, states := g.group(n)
 	for i, a := range g.plan.Aggregates {
-		v, counts, err := g.argument(n, i, row)
+		if holds, err := a.Filter.Holds(row); err != nil {
+			return g.fail(err)
+		} else if !holds {
+			continue
+		}
+		v, err := a.Argument(row)
 		if err != nil {
-			return err
+			return g.fail(err)
+		}
+		counts := a.Counts(v)
+		if counts && a.Distinct {
+			if counts, err = g.isNew(n, i, v); err != nil {
+				return err
+			}
 		}
 		if !counts {
 			continue
@@ -137,22 +148,14 @@ func (g *groups) addToGroup(row Row) error {
 	return nil
 }
 
-// argument returns what a row gives to an aggregate of its group, and whether it gives anything.
-func (g *groups) argument(group, aggregate int, row Row) (_ plan.Value, counts bool, _ error) {
-	a := g.plan.Aggregates[aggregate]
-	if holds, err := a.Filter.Holds(row); !holds {
-		return plan.Value{}, false, g.fail(err)
-	}
-	v, err := a.Argument(row)
-	if err != nil || !a.Distinct || !a.Counts(v) {
-		return v, a.Counts(v), g.fail(err)
-	}
+// isNew reports whether an aggregate of a group gets a value for the first time.
+func (g *groups) isNew(group, aggregate int, v plan.Value) (bool, error) {
 	g.key = v.AppendKey(binary.AppendUvarint(binary.AppendUvarint(g.key[:0], uint64(group)), uint64(aggregate)))
 	if first, seen := g.seen[string(g.key)]; seen {
-		return plan.Value{}, false, g.fail(g.plan.Merged(first, plan.Spelling(v)))
+		return false, g.fail(g.plan.Merged(first, plan.Spelling(v)))
 	}
 	g.seen[string(g.key)] = plan.Spelling(v)
-	return v, true, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))
+	return true, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))
 }
 
 // finish hands out the groups in the order in which they came first. The memory that it gives back makes space for the rows of the answer.
