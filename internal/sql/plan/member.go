@@ -21,6 +21,10 @@ func (s scope) member(e *syntax.Expr) node {
 	if of.typ.ID == TypeJSONB && e.Arrow {
 		t = of.typ.elementType()
 	}
+	if c := s.memberColumn(e, t); c != nil {
+		p.found = true // a schema declares it
+		return s.checkedSlot(e, c.slot, of.uses, t)
+	}
 	read, isUndeclared := of.typ.partReader(t), of.typ.ID == TypeRecord && t.ID == TypeDynamic
 	index, errIndex := strconv.ParseInt(e.Text, 10, 32)
 	mayBeIndex := errIndex == nil && of.typ.ID == TypeJSONB && strings.HasSuffix(s.textOf(e), "]") // doc['1'], but not doc->'1'

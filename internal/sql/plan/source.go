@@ -54,6 +54,7 @@ const (
 	partPartition
 	partOffset
 	partColumn // of a select in from, or the element of an unnest
+	partMember // of a field; see memberColumn
 )
 
 // partOf returns the part that a name stands for in every topic; partField for other names.
@@ -76,6 +77,8 @@ type column struct {
 	index   int         // in the rows of an inner select
 	written bool        // the statement names it; a star does not
 	field   *namedField // nil unless it is a field that the statement names
+	parent  *column     // of a member
+	members []*column
 
 	fit  int    // how well the best field of the current record matches name; see fitsNot
 	json string // the JSON of that field
@@ -165,6 +168,10 @@ func (s *Source) Fill(row []Value, r *Record) error {
 		case partField:
 			if !isFilled {
 				c.typ.readInto(v, c.json)
+			}
+		case partMember:
+			if !isFilled || !slices.Contains(r.Value.Targets.split, c.parent) {
+				c.typ.readInto(v, row[c.parent.slot].member(c.name))
 			}
 		case partHeader:
 			*v = c.header(r.Headers)

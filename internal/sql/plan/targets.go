@@ -21,6 +21,7 @@ type Targets struct {
 	names    []string
 	absent   []*column // the fields that the statement reads and the schema lacks
 	members  []*column // by the members of Source.named; nil for an absent one
+	split    []*column // the fields whose members the decoder writes; see Target.Split
 	observed bool      // the source knows that a record has had these fields
 }
 
@@ -36,12 +37,7 @@ func (s *Source) Targets(names []string) *Targets {
 	s.targets++
 	t := &Targets{ByField: make([][]Target, len(names)), Number: s.targets, source: s, names: names, members: make([]*column, len(s.named.members))}
 	for _, c := range s.fields {
-		at, best := -1, fitsFolded
-		for i, field := range names {
-			if fit := c.name.fits(field); fit >= best {
-				at, best = i, fit
-			}
-		}
+		at := c.name.index(names)
 		if at < 0 {
 			t.absent = append(t.absent, c)
 			continue
@@ -52,6 +48,17 @@ func (s *Source) Targets(names []string) *Targets {
 		}
 	}
 	return t
+}
+
+// index returns the index of the field that a name stands for, or -1. It chooses as find does.
+func (n name) index(fields []string) int {
+	at, best := -1, fitsFolded
+	for i, field := range fields {
+		if fit := n.fits(field); fit >= best {
+			at, best = i, fit
+		}
+	}
+	return at
 }
 
 // Fill makes d the value of a record whose fields are in Row.

@@ -125,29 +125,59 @@ func (r *avroRow) optional(t avroformat.Type) (only avroformat.Type, isNull func
 
 // fields returns the reader of the record whose fields are the columns.
 func (r *avroRow) fields(t avroformat.Type) func() {
-	fields := t.FieldList()
-	names, readers := make([]string, len(fields)), make([]func(), len(fields))
-	for i, f := range fields {
-		names[i] = f.Name
+	r.targets = r.Source.Targets(avroNames(t))
+	return r.columns(t, r.targets.ByField)
+}
+
+func avroNames(record avroformat.Type) (names []string) {
+	for name := range record.Fields() {
+		names = append(names, name)
 	}
-	r.targets = r.Source.Targets(names)
-	for i, targets := range r.targets.ByField {
+	return names
+}
+
+// columns returns the reader of a record into the columns of its fields.
+func (r *avroRow) columns(t avroformat.Type, byField [][]plan.Target) func() {
+	fields := t.FieldList()
+	readers := make([]func(), len(fields))
+	for i, targets := range byField {
 		for _, target := range targets {
-			readers[i] = r.column(fields[i].Type, target, readers[i])
+			readers[i] = r.both(readers[i], r.column(fields[i].Type, target))
 		}
 	}
 	return r.record(fields, readers)
 }
 
-// column returns the reader of a field into a column. It first calls the reader into other columns, unless that is nil.
-func (r *avroRow) column(t avroformat.Type, target plan.Target, others func()) func() {
+// both returns a reader that gives one value to two others, of which the first may be nil.
+func (r *avroRow) both(first, second func()) func() {
+	if first == nil {
+		return second
+	}
+	return func() {
+		start := r.w.Cursor
+		if first(); !r.w.Failed() {
+			r.w.Cursor = start
+			second()
+		}
+	}
+}
+
+// column returns the reader of a value into a column.
+func (r *avroRow) column(t avroformat.Type, target plan.Target) func() {
+	if only, isNull := r.optional(t); isNull != nil && hasFields(only) {
+		if byMember := target.Split(avroNames(only)); byMember != nil {
+			members := r.columns(only, byMember)
+			return func() {
+				null := isNull()
+				if target.SetRecord(null); !null {
+					members()
+				}
+			}
+		}
+	}
 	set, write := r.setter(t, target), r.json.Compile(t, target.Members())
 	return func() {
 		start := r.w.Cursor
-		if others != nil {
-			others()
-			r.w.Cursor = start
-		}
 		if set() {
 			return
 		}

@@ -26,8 +26,17 @@ type protobufRows struct {
 // protobufRow has what depends on the message of a record.
 type protobufRow struct {
 	targets   *plan.Targets
-	members   []protobufjson.Member // of the message whose fields are the columns
-	op, after *protoread.Field      // for captured()
+	columns   []protobufColumn
+	op, after *protoread.Field // for captured()
+}
+
+// protobufColumn reads a field into a column.
+type protobufColumn struct {
+	plan.Target
+	field   *protoread.Field
+	json    *protobufjson.Member
+	isSplit bool // see plan.Target.Split
+	members []protobufColumn
 }
 
 // marks is what the header of ProtobufConverter says about a message or a field.
@@ -84,15 +93,33 @@ func (r *protobufRows) compile(message *protoread.Message) *protobufRow {
 		}
 		message = row.after.Message
 	}
-	if row.members = r.json.Members(message); row.members == nil {
+	if r.json.Members(message) == nil {
 		return nil
 	}
-	names := make([]string, len(message.Fields))
-	for i := range names {
-		names[i] = string(message.Fields[i].Descriptor.Name())
-	}
-	row.targets = r.Source.Targets(names)
+	row.targets = r.Source.Targets(protobufNames(message))
+	row.columns = r.columns(message, row.targets.ByField)
 	return row
+}
+
+func protobufNames(message *protoread.Message) (names []string) {
+	for i := range message.Fields {
+		names = append(names, string(message.Fields[i].Descriptor.Name()))
+	}
+	return names
+}
+
+func (r *protobufRows) columns(message *protoread.Message, byField [][]plan.Target) (all []protobufColumn) {
+	for i, targets := range byField {
+		for _, target := range targets {
+			c := protobufColumn{Target: target, field: &message.Fields[i], json: &r.json.Members(message)[i]}
+			if inner := c.field.Message; inner != nil && !c.field.List && !c.field.Map && r.json.Members(inner) != nil {
+				byMember := target.Split(protobufNames(inner))
+				c.isSplit, c.members = byMember != nil, r.columns(inner, byMember)
+			}
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 func (r *protobufRows) message(value *plan.Datum, message *protoread.Message, row *protobufRow, header marks) error {
@@ -101,14 +128,12 @@ func (r *protobufRows) message(value *plan.Datum, message *protoread.Message, ro
 	w.Needs, row.targets.Row = r.needs, r.row
 	o := w.Open(message, protoread.Value{Bytes: value.Bytes})
 	if row.after == nil {
-		r.fields(&o, row, header)
+		r.fill(row.columns, &o, header)
 	} else {
 		op, _ := w.Get(&o, row.op)
-		after, hasAfter := w.Get(&o, row.after)
-		if hasAfter = hasAfter && !header.of(row.after).nulls.IsNull(); hasAfter {
-			inner := w.Open(row.after.Message, after)
-			r.fields(&inner, row, header.of(row.after))
-			w.Close(&inner)
+		after, hasAfter := r.inner(&o, row.after, header)
+		if hasAfter {
+			r.fillFrom(row.columns, row.after, after, header)
 		}
 		*value = value.LeftBy(string(op.Bytes), hasAfter)
 	}
@@ -116,13 +141,29 @@ func (r *protobufRows) message(value *plan.Datum, message *protoread.Message, ro
 	return w.Finish()
 }
 
-func (r *protobufRows) fields(o *protoread.Opened, row *protobufRow, header marks) {
-	for i, targets := range row.targets.ByField {
-		for _, target := range targets {
-			f := &o.Fields[i]
-			if marks := header.of(f); !r.w.Failed() && !r.set(target, o, f, marks) {
-				r.setJSON(target, r.w.JSON(&row.members[i], o, &r.Account), f, marks)
+// inner returns the message that a field holds, unless it is null.
+func (r *protobufRows) inner(o *protoread.Opened, f *protoread.Field, header marks) (_ protoread.Value, present bool) {
+	v, present := r.w.Get(o, f)
+	return v, present && !header.of(f).nulls.IsNull()
+}
+
+// fillFrom is fill for the result of inner.
+func (r *protobufRows) fillFrom(columns []protobufColumn, f *protoread.Field, v protoread.Value, header marks) {
+	o := r.w.Open(f.Message, v)
+	r.fill(columns, &o, header.of(f))
+	r.w.Close(&o)
+}
+
+func (r *protobufRows) fill(columns []protobufColumn, o *protoread.Opened, header marks) {
+	for i := 0; i < len(columns) && !r.w.Failed(); i++ {
+		switch c := &columns[i]; {
+		case c.isSplit:
+			v, present := r.inner(o, c.field, header)
+			if c.SetRecord(!present); present {
+				r.fillFrom(c.members, c.field, v, header)
 			}
+		case !r.set(c.Target, o, c.field, header.of(c.field)):
+			r.setJSON(c.Target, r.w.JSON(c.json, o, &r.Account), c.field, header.of(c.field))
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Avro and Protobuf are decoded straight into the row of a statement, and the fields that it does not read are skipped. The JSON of a
-// field defines its value. It is written only for an array, a map or a record, which a row has as JSON, and for the rarer scalars.
+// field defines its value. It is written only where a row has JSON, as of an array, a map or a whole record, and for the rarer scalars.
 
 // rowCodec writes the fields of a record without its prefix into Decoder.row, and says so in value. The index leads to a message of
 // Protobuf. It does nothing and returns false if the schema has no fields of which a row could be made.

@@ -77,7 +77,7 @@ func (r rowReader) compare(t testing.TB, b []byte, headers []record.RecordHeader
 	return direct.Form == plan.Filled
 }
 
-const avroStatement = `select f0, "f0", f1.f0, f1->>'f1', f2, f3.f1, f3 is null, f5, f6, f7, missing from t`
+const avroStatement = `select f0, "f0", f1.f0, f1->>'f1', f2, f3.f1, f3.f0, f3 is null, f4.f0.f0, f4.f1, f5, f6.f0, f6.f2, f7, missing from t`
 
 // avroReader returns a reader of a random schema, and a generator of its records. By the seed, the columns have the types of that schema,
 // those of another one, or none.
@@ -101,7 +101,10 @@ func protobufReader(t testing.TB, seed uint64) (rowReader, func() []byte) {
 	d, message := decoderOf(t, schema, err), schema.File().Messages().Get(0)
 	names := []string{"missing"}
 	for i := range message.Fields().Len() {
-		names = append(names, fmt.Sprintf("value.%q", message.Fields().Get(i).Name()))
+		f := message.Fields().Get(i)
+		if names = append(names, fmt.Sprintf("value.%q", f.Name())); seed%4 == 0 && f.Message() != nil && !f.IsList() && f.Message().Fields().Len() > 0 {
+			names[len(names)-1] += fmt.Sprintf(".%q", f.Message().Fields().Get(0).Name())
+		}
 	}
 	sampled := []plan.Datum{d.Open([]byte(protobufPrefix)), {}}[seed%2]
 	return newRowReader(t, d, "select "+strings.Join(names, ", ")+" from t", sampled), func() []byte {
@@ -115,7 +118,7 @@ func TestARowHasTheValuesOfTheJSON(t *testing.T) {
 	for name, c := range map[string]struct {
 		reader           func(testing.TB, uint64) (rowReader, func() []byte)
 		schemas, records int
-	}{"Avro": {avroReader, testrun.Size(200, 4000), 5}, "Protobuf": {protobufReader, 10, testrun.Size(60, 1500)}} {
+	}{"Avro": {avroReader, testrun.Size(200, 4000), 5}, "Protobuf": {protobufReader, 20, testrun.Size(30, 1000)}} {
 		rows := 0
 		for i := range uint64(c.schemas) {
 			r, next := c.reader(t, first+i)
@@ -177,8 +180,9 @@ func TestARowHasOnlyTheMembersThatAStatementNames(t *testing.T) {
 		{"name":"b","type":["null","R"]}]}`, nil, avroformat.Options{})
 	b := []byte(avroPrefix + "\x02\x02k\x02v\x00\x02\x00\x00")
 	for statement, want := range map[string]string{
-		"select b.b from t":    `[{"b":null}]`,
-		"select b.b, b from t": `[{"a":{},"b":null}]`,
+		"select b.a from t":        `[{} {}]`,
+		"select b->>'b' from t":    `[{"b":null}]`,
+		"select b->>'b', b from t": `[{"a":{},"b":null}]`,
 	} {
 		d := decoderOf(t, schema, err)
 		r := newRowReader(t, d, statement, d.Open(b))
