@@ -101,7 +101,9 @@ func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error
 	in = &input{table: t, name: t.Topic, captured: t.Captured, partial: t.PartialHistory, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Timeout: cfg.LeaderTimeout}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
-	in.decoder.History, in.decoder.Topic = cfg.SchemaHistory, t.Topic
+	if !cfg.Untyped {
+		in.decoder.History, in.decoder.Topic = cfg.SchemaHistory, t.Topic
+	}
 	if cfg.Strict {
 		in.layouts = newLayouts()
 	}
