@@ -14,7 +14,7 @@ import (
 // Readers and flushes run without Log.mu, so every truncation increments Log.truncationGeneration. Work that began at an earlier
 // generation notices that, and is repeated or has no effect.
 
-// TruncateTo truncates the log so that it ends at offset, or before the batch that contains it. The producer state and the leader
+// TruncateTo truncates the log so that it ends with the last batch that lies wholly below offset. The producer state and the leader
 // epochs return to their state at that point. A flush that is in progress has no effect. An offset at or above the log end offset
 // removes no record, but still removes the epochs that begin at or after it.
 func (l *Log) TruncateTo(offset int64) error {
@@ -120,7 +120,7 @@ func (l *Log) truncateTo(offset int64, w writerRole) error {
 	return h.unknownProducers.from(l.start.Load()).err()
 }
 
-// EndAfterTruncation returns the log end offset that TruncateTo(offset) would leave. That is below offset if a batch spans it.
+// EndAfterTruncation returns the log end offset that TruncateTo(offset) would leave. That is below offset if a batch or a gap spans it.
 func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 	err = l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
@@ -140,6 +140,9 @@ func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 
 // findTruncationPoint returns the log end offset after a truncation at offset, which lies in seg. b is the first batch to be removed
 // from seg, if ok is true. The caller holds mu.
+//
+// The log never ends inside a gap that compaction has left, because no file would record that offset. The next load would find an earlier
+// end than the durable floor, the recovery point or the summary, and take the difference for damage.
 func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
 	b, ok, err = seg.Find(offset)
 	if err != nil {
@@ -155,10 +158,13 @@ func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int6
 	if err == nil && ok {
 		first, err = firstOffset(seg, &b)
 	}
+	if err == nil {
+		end, err = seg.EndBelow(min(offset, first))
+	}
 	if err != nil {
 		return 0, b, false, l.fail("truncate", err)
 	}
-	return min(offset, first), b, ok, nil
+	return end, b, ok, nil
 }
 
 // setTruncatedEnd updates the in-memory state that every kind of truncation changes, for the new log end offset end. The caller holds

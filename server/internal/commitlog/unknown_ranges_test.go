@@ -271,3 +271,39 @@ func TestATransactionIndexWithoutAChecksumIsCheckedAtItsFirstUse(t *testing.T) {
 		}
 	}
 }
+
+// The recovery point, the durable floor and the summary all stand for the end of a batch, so a log must not end inside a gap.
+func TestALogThatWasTruncatedInsideAGapIsNotDamaged(t *testing.T) {
+	for _, offset := range []int64{5, 9} {
+		for appends := range 3 {
+			disk, c := vfs.NewMem(), testConfig(func(c *Config) { c.Compact = true })
+			l := newTestLog(t, disk, c)
+			mustAppend(t, l, plain(t0.UnixMilli(), "a"), 1, t0)
+			noError(l.AppendFollower(emptyBatch(9, 1), t0))
+			mustFlush(t, l)
+			predicted := noError(l.EndAfterTruncation(offset))
+			must(t, l.TruncateTo(offset))
+			if l.EndOffset() != predicted {
+				t.Errorf("the log ends at %d, and %d was predicted", l.EndOffset(), predicted)
+			}
+			mustFlush(t, l)
+			o := testOptions(disk, c)
+			o.RecoveryPoint = noError(l.PrepareCheckpoint())
+			for range appends {
+				mustAppend(t, l, plain(t0.UnixMilli(), "b"), 1, t0)
+			}
+			mustFlush(t, l)
+			want := readAll(t, l, 0)
+			o.Handles = testOptions(disk.CrashClone(vfs.CrashOptions{}), c).Handles
+			crashed, err := Open(o, t0)
+			if err != nil {
+				t.Fatalf("truncated to %d, with %d appends: %v", offset, appends, err)
+			}
+			for _, reopened := range []*Log{crashed, OpenCold(testOptions(disk, c), mustClose(t, l))} {
+				if have := readAll(t, reopened, 0); !slices.Equal(have, want) || reopened.Damaged() {
+					t.Errorf("truncated to %d, with %d appends, it serves %v; damaged: %t", offset, appends, have, reopened.Damaged())
+				}
+			}
+		}
+	}
+}

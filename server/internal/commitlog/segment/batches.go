@@ -67,6 +67,7 @@ type Batches struct {
 	end, durableEnd int64
 	next            int64 // the offset after the last good batch
 	position        int64 // where that batch ends
+	previous        int64 // the value of next before that batch
 
 	batch   Batch
 	bytes   []byte // of batch; nil if its CRC was not checked
@@ -171,6 +172,7 @@ func (it *Batches) Next() (*Batch, error) {
 			}
 			it.suspect = nil
 		}
+		it.previous = it.next
 		it.held, it.started, it.next, it.position = false, true, b.NextOffset(), b.End()
 		if b.LastOffset() >= it.walk.From {
 			return b, nil

@@ -618,6 +618,27 @@ func (s *Segment) EndOffset() (end int64, err error) {
 	return end, cmp.Or(err, unknown)
 }
 
+// EndBelow returns the offset after the last batch that ends below offset, or the base offset if there is none. An unknown range counts as
+// a batch that reaches offset.
+func (s *Segment) EndBelow(offset int64) (end int64, err error) {
+	err = s.walk(Walk{From: offset - 1, OffsetsOnly: true}, func(batches *Batches) error {
+		b, err := batches.Next()
+		for errors.Is(err, ErrIndexCorrupt) {
+			b, err = batches.Next()
+		}
+		switch _, unknown := errors.AsType[*UnknownRange](err); {
+		case unknown, err == nil && b.NextOffset() == offset:
+			end, err = offset, nil
+		case err == nil:
+			end = batches.previous
+		default:
+			end = batches.next
+		}
+		return err
+	})
+	return end, err
+}
+
 // walk calls do with an iterator. It returns nil for io.EOF.
 func (s *Segment) walk(w Walk, do func(*Batches) error) error {
 	f, err := s.Log.View()
