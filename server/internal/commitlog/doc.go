@@ -78,8 +78,8 @@
 // checks the CRCs. Since the first 17 bytes of a batch lie outside of its CRC, it also checks that each batch continues the previous
 // one (batchChain in scrub.go): offsets are consecutive, also from segment to segment, lengths lead to the next batch, and epochs
 // agree with the epoch file, which is made durable together with the batches. A bad batch above the durable floor is a torn write,
-// and the log is truncated there. Below the durable floor it is damage, and nothing is truncated. The log then opens only if the batch is
-// also below the recovery point, since it must know its end and its epochs. Before the
+// and the log is truncated there. Below the durable floor it is damage, and nothing is truncated. The log then opens only if its end and its
+// epochs are still known: the unknown range must end at or below the durable floor, and the epoch file must cover it. Before the
 // owner truncates a log, it lowers the durable floor and the recovery point in the checkpoint.
 //
 // Both compaction and a crash can leave gaps between offsets; the topic's cleanup.policy decides which it was. A caller that opens a

@@ -167,8 +167,8 @@ func TestFlippedBitInLog(t *testing.T) {
 		}
 		o := testOptions(disk, c)
 		o.DurableFloor = end
-		if l, err := Open(o, t0); !errors.Is(err, ErrDamaged) {
-			t.Errorf("recovery takes it for good: %v; the log has %d to %d", err, l.StartOffset(), l.EndOffset())
+		if l, err := Open(o, t0); err != nil || !l.Damaged() || l.EndOffset() != end {
+			t.Errorf("recovery refuses the log, takes it for good or truncates it: %v", err)
 		}
 		o = testOptions(disk, c)
 		o.Clean = true
@@ -247,6 +247,9 @@ func TestFlippedBitBesideLog(t *testing.T) {
 				o := testOptions(disk, c)
 				o.DurableFloor = int64(len(want))
 				l, err := Open(o, t0)
+				if err == nil {
+					err = l.KnownDamage()
+				}
 				if errors.Is(err, ErrDamaged) && suffix == EpochFile {
 					return
 				}

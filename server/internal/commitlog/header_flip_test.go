@@ -47,7 +47,7 @@ func eachFlipSubject(t *testing.T, f func(t *testing.T, s *flipSubject, state st
 	for _, kind := range []string{"plain", "compacted", "transactional"} {
 		for _, role := range []string{"leader", "follower"} {
 			s := newFlipSubject(t, kind, role)
-			for _, state := range []string{"hot", "cold", "crashed", "without indexes"} {
+			for _, state := range []string{"hot", "cold", "crashed", "crashed before a checkpoint", "without indexes"} {
 				t.Run(kind+"/"+role+"/"+state, func(t *testing.T) { f(t, s, state) })
 			}
 		}
@@ -197,8 +197,14 @@ func (s *flipSubject) try(t *testing.T, state string, victim, bit int, dice *ran
 	}
 	flip(t, disk, s.batches[victim].file, 8*int(s.batches[victim].Position)+bit)
 	switch state {
-	case "crashed":
+	case "crashed", "crashed before a checkpoint":
 		o.RecoveryPoint, o.DurableFloor = s.summary.EndOffset, s.summary.EndOffset
+		if state != "crashed" {
+			o.RecoveryPoint = 0
+			if intact := dice.IntN(victim + 1); intact > 0 {
+				o.RecoveryPoint = s.batches[intact-1].NextOffset()
+			}
+		}
 		var err error
 		f.log, err = Open(o, t0)
 		must(t, err)

@@ -213,3 +213,11 @@ func (l *Log) mergeDamage(found []error, segs []*segment.Segment) (added bool) {
 
 // Damaged reports whether a part of the log is known to be corrupt or missing, so that reads of it are refused.
 func (l *Log) Damaged() bool { return l.damages.Load() != nil }
+
+// KnownDamage returns the first such range as a *Damage, or nil.
+func (l *Log) KnownDamage() error {
+	if known := l.damages.Load(); known != nil {
+		return new((*known)[0])
+	}
+	return nil
+}

@@ -18,8 +18,7 @@ import (
 // This file loads a log from its files: at startup (open), and when a cold log, whose state is not in memory, is used again
 // (loadCold). After an unclean shutdown it validates every batch above the recovery point. The durable floor, the offset up to which
 // the log is known to have been fsynced, decides what a bad batch means. Above it, the batch is a write that the crash has torn, and
-// the log is truncated there. Below it, the batch is damage, and nothing is truncated. A bad batch below the recovery point does not keep
-// the log from loading.
+// the log is truncated there. Below it, the batch is damage: nothing is truncated, and the log is loaded around the unknown range.
 
 // recoveryScope says which parts of a log can be trusted when it is loaded from its files.
 type recoveryScope struct {
@@ -412,7 +411,7 @@ func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 		case sc.cold:
 			seg.SetDurableEnd(l.end.Load())
 		default:
-			seg.SetDurableEnd(sc.recoveryPoint)
+			seg.SetDurableEnd(sc.durableFloor)
 		}
 		sc.segs = append(sc.segs, seg)
 		// A segment that ends exactly at the recovery point is validated too, because it may have been sealed after the checkpoint.
@@ -562,7 +561,8 @@ func (sc *recoveryScan) noteHole(i int) {
 // gapsBelow are accepted as the result of compaction.
 func (sc *recoveryScan) read(seg *segment.Segment, gapsBelow int64) (segment.Recovery, error) {
 	size := seg.Size()
-	r, err := seg.Recover(sc.recoveryPoint, sc.config.IndexIntervalBytes, &segmentValidator{recoveryScan: sc, seg: seg, gapsBelow: gapsBelow})
+	v := &segmentValidator{recoveryScan: sc, seg: seg, gapsBelow: gapsBelow}
+	r, err := seg.Recover(sc.recoveryPoint, sc.durableFloor, sc.config.IndexIntervalBytes, v)
 	if err != nil {
 		return r, ioError(fmt.Errorf("%s: recover: %w", sc.log.tp, err))
 	}
@@ -585,19 +585,42 @@ type segmentValidator struct {
 	begun     bool
 }
 
-func (v *segmentValidator) Unknown(u *segment.UnknownRange) {
+// Unknown takes the epochs of the range from the epoch file. Above the recovery point they would otherwise come from its batches.
+func (v *segmentValidator) Unknown(u *segment.UnknownRange) error {
+	if u.To > v.recoveryPoint && epochAt(v.chain.epochs, u.To-1) < 0 {
+		return u
+	}
+	for _, e := range v.chain.epochs {
+		if max(u.From, v.recoveryPoint) <= e.Start && e.Start < u.To {
+			v.h.recoveredEpochs = append(v.h.recoveredEpochs, epochChange{e, u.From})
+		}
+	}
 	v.begun, v.chain.next = true, u.To
 	v.log.addDamage(v.log.damageOf(u), v.segs)
+	return nil
 }
 
-// Durable leaves a wrong leader epoch to the read or the scrub that meets it, since the epoch file is complete below the recovery point.
+// Durable goes by the epoch file where a batch contradicts it, since that file is complete below the durable floor. Below the recovery
+// point, it leaves the batch to the read or the scrub that meets it.
 func (v *segmentValidator) Durable(b *segment.Batch) error {
-	checked := *b
-	if b.Magic == 2 && v.chain.wrongEpoch(b) != "" {
-		checked.LeaderEpoch = max(v.chain.epoch, epochAt(v.chain.epochs, b.BaseOffset))
+	checked, problem := *b, ""
+	if b.Magic == 2 {
+		problem = v.chain.wrongEpoch(b)
 	}
-	_, err := v.check(&checked)
-	return err
+	known := epochAt(v.chain.epochs, b.BaseOffset)
+	if b.LastOffset() < v.recoveryPoint {
+		if problem != "" {
+			checked.LeaderEpoch = max(v.chain.epoch, known)
+		}
+		_, err := v.check(&checked)
+		return err
+	}
+	if problem != "" && known >= 0 {
+		checked.LeaderEpoch = known
+		u := &segment.UnknownRange{From: b.BaseOffset, To: b.NextOffset(), File: v.seg.Log.Path(), Position: b.Position, Cause: errors.New(problem)}
+		v.log.addDamage(v.log.damageOf(u), v.segs)
+	}
+	return v.Recent(&checked, nil)
 }
 
 func (v *segmentValidator) Recent(b *segment.Batch, _ []byte) error {

@@ -186,6 +186,9 @@ func TestATornTailAfterGaps(t *testing.T) {
 				}
 				return
 			}
+			if err == nil && l.EndOffset() == 12 {
+				err = l.KnownDamage()
+			}
 			if after, _ := vfs.ReadFile(disk, name); !errors.Is(err, ErrDamaged) || len(after) < len(data)-100 {
 				t.Errorf("%d of %d bytes are left: %v", len(after), len(data), err)
 			}

@@ -126,6 +126,9 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	if s.commitLog, err = commitlog.Open(options, s.o.Now()); err != nil {
 		return err
 	}
+	if err := s.commitLog.KnownDamage(); err != nil { // unlike a partition, the metadata is of no use without one of its batches
+		return err
+	}
 	afterSnapshot := raftState{offset: content.id.end, index: content.index + 1, floor: content.id.end, committed: content.id.end}
 	if known && content.index == 0 && s.state.offset == content.id.end { // Join has stored the index that the snapshot lacks
 		afterSnapshot.index = s.state.index

@@ -74,7 +74,7 @@ func TestGapsAtAnUncleanStart(t *testing.T) {
 						n.close()
 						check(t, "its bytes", contentsOf(t, disk, "d1/t-0"), was)
 						_, clean, err := commitlog.ReadCleanShutdown(disk, "d1")
-						check(t, "clean", fmt.Sprint(clean, err), "false <nil>")
+						check(t, "clean", fmt.Sprint(clean, err), fmt.Sprint(wrong, nil)) // that is damage under any policy
 						return
 					}
 					if policy == "stray" {
@@ -100,6 +100,10 @@ func TestGapsAtAnUncleanStart(t *testing.T) {
 							res := n.fetch(fetchOf("t", 2)).Responses[0]
 							check(t, when+": behind the gap", fmt.Sprint(values(t, &res)[0], " ", res.HighWatermark), "3 5")
 							check(t, when+": damage", n.m.Dirs()[0].Damage, 0)
+						case floor && wrong:
+							check(t, when+": damage", n.m.Dirs()[0].Damage, 1)
+							check(t, when+": the batch", kafka.CodeOf(n.fetch(fetchOf("t", 2)).Responses[0].Err), kafka.CorruptMessage)
+							check(t, when+": after it", values(t, &n.fetch(fetchOf("t", 3)).Responses[0]), []string{"3", "4"})
 						case floor:
 							check(t, when+": damage", n.m.Dirs()[0].Damage, 1)
 							check(t, when+": fetch", kafka.CodeOf(n.fetch(fetchOf("t", 0)).Responses[0].Err), kafka.KafkaStorageError)

@@ -37,7 +37,7 @@ func FuzzIndexes(f *testing.F) {
 	}
 	good := open(f, nil, nil, nil)
 	check := acceptAll{}
-	if r, err := good.Recover(0, 1, check); err != nil || r.Size != size {
+	if r, err := good.Recover(0, 0, 1, check); err != nil || r.Size != size {
 		f.Fatal(r, err)
 	}
 	if err := good.Seal(); err != nil {
@@ -70,7 +70,7 @@ func FuzzIndexes(f *testing.F) {
 		if all, err := s.Txns.All(); err != nil && !errors.Is(err, ErrIndexCorrupt) || err == nil && len(all) != len(txns)/TxnEntryBytes {
 			t.Errorf("transaction index: %d of %d bytes, %v", len(all), len(txns), err)
 		}
-		if r, err := s.Recover(0, 1, check); err != nil || r.Size != size || r.Next != batches {
+		if r, err := s.Recover(0, 0, 1, check); err != nil || r.Size != size || r.Next != batches {
 			t.Fatalf("recovery: %+v %v", r, err)
 		}
 		for want := range int64(batches) {
@@ -84,5 +84,5 @@ func FuzzIndexes(f *testing.F) {
 type acceptAll struct{}
 
 func (acceptAll) Durable(*Batch) error        { return nil }
-func (acceptAll) Unknown(*UnknownRange)       {}
+func (acceptAll) Unknown(*UnknownRange) error { return nil }
 func (acceptAll) Recent(*Batch, []byte) error { return nil }

@@ -22,17 +22,17 @@ type Recovery struct {
 
 // A Validator decides for Recover which batches continue the log. An error for which IsBadBatch is true ends the scan before the batch.
 type Validator interface {
-	// Durable is called for a good batch below the recovery point, and Unknown for an unknown range there.
+	// Durable is called for a good batch below the durable floor, and Unknown for an unknown range there.
 	Durable(*Batch) error
-	Unknown(*UnknownRange)
+	Unknown(*UnknownRange) error
 	// Recent is called for each later batch, which a crash may have torn. Its CRC is right.
 	Recent(b *Batch, bytes []byte) error
 }
 
 // Recover scans the segment and rebuilds its indexes. The batches below recoveryPoint are known to be durable with their index
-// entries, so of them only those from the last index entry on are read, and a bad one does not end the scan. Recover changes only index
-// files. The caller decides whether to truncate the bad part.
-func (s *Segment) Recover(recoveryPoint int64, indexInterval int, v Validator) (Recovery, error) {
+// entries, so of them only those from the last index entry on are read. No crash has torn a batch below durableFloor, so a bad one there
+// does not end the scan. Recover changes only index files. The caller decides whether to truncate the bad part.
+func (s *Segment) Recover(recoveryPoint, durableFloor int64, indexInterval int, v Validator) (Recovery, error) {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return Recovery{}, err
@@ -52,7 +52,7 @@ func (s *Segment) Recover(recoveryPoint int64, indexInterval int, v Validator) (
 	}
 	defer batches.Close()
 	x.Recovery = Recovery{Size: x.from.Position, Next: s.Base, FileSize: fileSize}
-	if err = x.addDurable(batches, v); err == nil {
+	if err = x.addDurable(batches, durableFloor, v); err == nil {
 		err = x.addRecent(&batches.sc, v)
 	}
 	if err != nil && !IsBadBatch(err) {
@@ -121,17 +121,18 @@ func (x *indexer) begin(f io.ReaderAt) (*Batches, error) {
 	return batches, nil
 }
 
-// addDurable adds the batches below the recovery point, and passes the unknown ranges that lie wholly below it.
-func (x *indexer) addDurable(batches *Batches, v Validator) error {
-	for x.Next < x.recoveryPoint {
+// addDurable adds the batches below the durable floor, and passes the unknown ranges that lie wholly below it.
+func (x *indexer) addDurable(batches *Batches, floor int64, v Validator) error {
+	for x.Next < floor {
 		b, err := batches.Next()
 		u, unknown := errors.AsType[*UnknownRange](err)
 		switch {
-		case err == io.EOF, err == nil && b.LastOffset() >= x.recoveryPoint, unknown && (u.To > x.recoveryPoint || u.To <= u.From):
+		case err == io.EOF, err == nil && b.LastOffset() >= floor, unknown && (u.To > floor || u.To <= u.From):
 			return nil
 		case unknown:
-			v.Unknown(u)
-			err = x.pass(u)
+			if err = v.Unknown(u); err == nil {
+				err = x.pass(u)
+			}
 		case err == nil:
 			if err = v.Durable(b); err == nil {
 				err = x.add(b)
