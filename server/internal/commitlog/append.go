@@ -38,6 +38,8 @@ type AppendOptions struct {
 	RefuseSequenceGap bool
 	// TransactionVersion is set for a transaction marker. It is the transaction.version that the marker's producer uses.
 	TransactionVersion int8
+	// NewProducers may write even if a corrupt batch has left the state of earlier producers unknown.
+	NewProducers NewProducers
 }
 
 // RecordError says what is wrong with one record of a refused batch (KIP-467).
@@ -100,15 +102,12 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 		return info, err
 	}
 	if v.producer {
-		if err := h.unknownProducers.from(l.start.Load()).err(); err != nil {
-			return info, err
-		}
 		header, err := record.ParseHeader(v.batches)
 		if err != nil {
 			return info, err
 		}
 		m := markerOf(v.batches, &header)
-		duplicate, err := l.checkProducer(h, &header, m, &a)
+		duplicate, err := l.checkProducerAfterUnknown(h, &header, m, &a)
 		if err != nil {
 			return info, err
 		}

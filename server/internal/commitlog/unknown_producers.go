@@ -3,6 +3,9 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
 // ErrProducersUnknown is wrapped, together with ErrDamaged, by the errors of operations that need the state of the producers. The rest of
@@ -13,7 +16,7 @@ var ErrProducersUnknown = errors.New("the state of producers and transactions is
 // a transaction, or a batch that its producer will resend. The log is loaded, read and trimmed all the same, and takes batches without a
 // producer. But until the ranges are repaired or deleted:
 //
-//   - it refuses batches with a producer id, because it cannot recognize a duplicate;
+//   - it refuses the batches of a producer that may have written last in a range, because it cannot recognize a duplicate;
 //   - it knows only a lower bound of the last stable offset;
 //   - it writes no producer snapshot, which the next load would trust.
 //
@@ -41,4 +44,38 @@ func (r *unknownReplay) err() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", ErrProducersUnknown, r.damage)
+}
+
+// NewProducers identifies the producers that have started after a part of the log was written: no batch below the offset Since has a
+// producer id of FirstID or above. The zero value identifies none.
+type NewProducers struct{ FirstID, Since int64 }
+
+// checkProducerAfterUnknown is checkProducer for a log that may have unknown producers. It fails if the result could depend on them. The
+// caller holds mu.
+func (l *Log) checkProducerAfterUnknown(h *hotState, b *record.Header, m txnMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
+	unknown := h.unknownProducers.from(l.start.Load())
+	if unknown == nil {
+		return l.checkProducer(h, b, m, a)
+	}
+	p, err := h.producers.get(b.ProducerID)
+	if err != nil {
+		return nil, ioError(err)
+	}
+	end := h.unknownProducers[len(h.unknownProducers)-1].damage.To
+	hasBatch := p != nil && p.last() != nil
+	if hasBatch && p.last().lastOffset < end {
+		return nil, unknown.err()
+	}
+	if end <= a.NewProducers.Since && b.ProducerID >= a.NewProducers.FirstID {
+		return l.checkProducer(h, b, m, a)
+	}
+	// A later batch gives the epoch and the sequence, but does not say whether a transaction has ended in the range.
+	if !hasBatch || b.Transactional() {
+		return nil, unknown.err()
+	}
+	duplicate, err = l.checkProducer(h, b, m, a)
+	if kafka.CodeOf(err) == kafka.OutOfOrderSequenceNumber && !leavesGap(b, p) { // the original may be in the range
+		return nil, unknown.err()
+	}
+	return duplicate, err
 }

@@ -218,6 +218,7 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 	info, err := p.log.Append(e.Records, commitlog.AppendOptions{
 		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, MayBuffer: s.Durability == DurabilityDisk && p.dir.UnderLoad(),
 		VerifyTransaction: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion, RefuseSequenceGap: refuseGap,
+		NewProducers: r.newProducers,
 	}, now)
 	if err != nil {
 		return info, err

@@ -157,8 +157,11 @@ type role struct {
 	leaderSince int32
 	// leaderSinceTime is the time at which the replica began to lead in the epoch leaderSince.
 	leaderSinceTime time.Time
-	replicas        []int32
-	isr, elr        []int32
+	// newProducers are those whose ids were allocated after that time. Without it: 1. a replay meets a corrupt batch, 2. the first batch of
+	// any producer could be a retry of that one, 3. a sole replica refuses every application that starts.
+	newProducers commitlog.NewProducers
+	replicas     []int32
+	isr, elr     []int32
 	// reassignment has the replicas that a reassignment adds and removes. It may be nil.
 	reassignment *metadata.ReassignmentAndELR
 	linkCopy     metadata.LinkCopy
@@ -222,7 +225,9 @@ func (p *Partition) setRole(r role, w *wakeList) {
 	old := p.role.Load()
 	r.leaderSince, r.leaderSinceTime = r.epoch, p.dir.manager.wallTime()
 	if old.leading && (r.leading || r.removed) {
-		r.leaderSince, r.leaderSinceTime = old.leaderSince, old.leaderSinceTime
+		r.leaderSince, r.leaderSinceTime, r.newProducers = old.leaderSince, old.leaderSinceTime, old.newProducers
+	} else if r.leading && p.log != nil {
+		r.newProducers = commitlog.NewProducers{FirstID: p.dir.manager.Image().NextProducerID(), Since: p.log.EndOffset()}
 	}
 	if mayHaveMissedUsage(old, &r) {
 		p.topic.usage.Watch(time.Now())
