@@ -308,6 +308,8 @@ func (d *Dir) Checkpoint() {
 			again = true
 		}
 	}
+	// The kernel has written an unknown part of these bytes, so their fsync says nothing about the speed of the disk.
+	d.sync.cacheBacklog.SyncBegan()
 	d.StartSync()
 	if again {
 		d.recoveryPointMoved()

@@ -162,7 +162,7 @@ func (j *journal) choose(items []syncItem) {
 	for i := range items {
 		it := &items[i]
 		n, ok := it.flush.JournalBytes()
-		if j.dir.durableFloors.rewriteLimitOf(it.log) != nil {
+		if it.avoidsJournal || j.dir.durableFloors.rewriteLimitOf(it.log) != nil {
 			continue
 		}
 		if _, barred := j.excluded[it.log.key()]; barred {

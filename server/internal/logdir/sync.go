@@ -63,6 +63,10 @@ type syncer struct {
 	// dirty or a leader delays the commit; it is guarded by mu.
 	backlog     *backlog.Backlog
 	backlogFull bool
+	// cacheBacklog and cacheBacklogFull are the same for the appends that queue no fsync, as with durability=cache. Without them:
+	// 1. producers write faster than the disk, 2. a checkpoint fsyncs all of that at once, 3. the disk is taken for hung.
+	cacheBacklog     *backlog.Backlog
+	cacheBacklogFull bool
 
 	// Only the goroutine that runs a round touches these.
 	items     []syncItem
@@ -90,26 +94,38 @@ func (s *syncer) init(d *Dir) {
 	s.goroutineExited.L = &s.mu
 	s.runner = s.run
 	s.direct.init(d)
-	s.backlog = backlog.New(d.config.SyncStallTimeout/fullSyncsPerStallTimeout, s.drainBacklog)
+	target := d.config.SyncStallTimeout / fullSyncsPerStallTimeout
+	s.backlog = backlog.New(target, func() { s.drain(&s.backlogFull) })
+	s.cacheBacklog = backlog.New(target, func() { s.drain(&s.cacheBacklogFull) })
 }
 
 // fullSyncsPerStallTimeout is the factor by which a disk may slow down before the fsync of a full backlog counts as hanging.
 const fullSyncsPerStallTimeout = 8
 
-// Backlog returns the bound on the bytes that wait for an fsync. It is nil in the simulator, in which nothing may block.
-func (d *Dir) Backlog() *backlog.Backlog {
-	if d.tasks.simAfter != nil {
+// Backlog returns the bound on the bytes that wait for an fsync. queued says whether the writer calls QueueSync after its append. The
+// result is nil in the simulator, in which nothing may block.
+func (d *Dir) Backlog(queued bool) *backlog.Backlog {
+	switch {
+	case d.tasks.simAfter != nil:
 		return nil
+	case queued:
+		return d.sync.backlog
 	}
-	return d.sync.backlog
+	return d.sync.cacheBacklog
 }
 
-// drainBacklog requests a full round, because writers wait for it to begin.
-func (s *syncer) drainBacklog() {
+// drain marks a backlog as full and requests a full round, because writers wait for it to begin.
+func (s *syncer) drain(full *bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.backlogFull = true
+	*full = true
 	s.start()
+}
+
+// adaptBacklogs tells both backlogs how fast the disk has written.
+func (s *syncer) adaptBacklogs(bytes int64, took time.Duration) {
+	s.backlog.Observe(bytes, took)
+	s.cacheBacklog.Observe(bytes, took)
 }
 
 // durableFloorSyncDelay is how long durable floor entries wait for their fsync, so that they share it.
@@ -229,7 +245,7 @@ func (s *syncer) hasWork() bool {
 	if s.direct.state == directRunning {
 		return dirty && len(s.removed) == 0
 	}
-	return dirty || len(s.awaitingDirectSync) > 0 || s.fullRoundRequested || s.backlogFull
+	return dirty || len(s.awaitingDirectSync) > 0 || s.fullRoundRequested || s.backlogFull || s.cacheBacklogFull
 }
 
 // nextRound removes the queued work from the syncer, and returns it as the next group commit. During a direct sync it takes only the
@@ -244,6 +260,7 @@ func (s *syncer) nextRound() (r round) {
 		r.removed, s.removed = s.removed, nil
 		r.tasks, s.tasks = s.tasks, nil
 		s.backlogFull = false
+		r.drainsCache, s.cacheBacklogFull = s.cacheBacklogFull, false
 		r.syncDurableFloors, s.fullRoundRequested = s.fullRoundRequested, false
 		s.dirty = slices.Insert(s.dirty, 0, s.awaitingDirectSync...)
 		s.awaitingDirectSync = slices.Delete(s.awaitingDirectSync, 0, len(s.awaitingDirectSync))
@@ -265,6 +282,9 @@ func (s *syncer) run() {
 		s.dir.durableFloors.dropReleasedRewriteLimits()
 		s.runTasks(r.tasks)
 	}
+	if r.drainsCache {
+		r.logs = s.dir.appendUnflushed(r.logs)
+	}
 	s.flush(r, notices)
 	clear(r.logs)
 
@@ -274,6 +294,16 @@ func (s *syncer) run() {
 	s.start()
 	s.mu.Unlock()
 	s.respondAndExit(notices)
+}
+
+// appendUnflushed adds the logs that have unflushed records to those of a round, unless they are queued already.
+func (d *Dir) appendUnflushed(logs []*Log) []*Log {
+	for _, l := range d.Logs() {
+		if l.unflushed() && !l.FilesLost() && !l.dirty.Swap(true) {
+			logs = append(logs, l)
+		}
+	}
+	return logs
 }
 
 // respondAndExit sends the responses of a round or a direct sync. It is the last step of each goroutine that syncer.active counts.

@@ -112,7 +112,7 @@ func (x *directSync) run() {
 // are. Only the time without progress counts then, or a volume at its IOPS limit would get ever smaller writes.
 func (x *directSync) adaptBacklog(took time.Duration) {
 	if turns := (len(x.items) + syncsAtOnce - 1) / syncsAtOnce; turns > 0 {
-		x.dir.sync.backlog.Observe(x.bytes, max(took/time.Duration(turns), x.dir.stall.direct.longestWait()))
+		x.dir.sync.adaptBacklogs(x.bytes, max(took/time.Duration(turns), x.dir.stall.direct.longestWait()))
 	}
 }
 

@@ -19,6 +19,8 @@ type round struct {
 	removed           []removedReplica
 	tasks             []syncerTask
 	syncDurableFloors bool
+	// drainsCache makes the round flush every log, because syncer.cacheBacklog is full.
+	drainsCache bool
 }
 
 type roundKind uint8
@@ -43,6 +45,9 @@ type syncItem struct {
 	overRoundLimit bool
 	// durable is true if the topic had durability=disk when the flush began.
 	durable bool
+	// avoidsJournal is true for a flush that only empties the page cache. Without it, a busy topic with durability=cache and many
+	// partitions would write all its records twice.
+	avoidsJournal bool
 	// removed is true if the log was deleted while its files were being fsynced, so that the error of the fsync is ignored.
 	removed bool
 	// lost is true if err says that files of the log were removed from outside the broker. That affects only this log.
@@ -60,6 +65,9 @@ func (s *syncer) flush(r round, notices Notices) {
 	var backlogBytes int64
 	if r.kind == fullRound {
 		backlogBytes = s.backlog.SyncBegan()
+	}
+	if r.drainsCache {
+		backlogBytes += s.cacheBacklog.SyncBegan()
 	}
 	if len(items) == 0 && r.kind == fullRound {
 		d.journal.releaseBuffer()
@@ -105,7 +113,7 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 			continue
 		}
 		if f, ok := l.log.BeginFlush(); ok {
-			items = append(items, syncItem{log: l, flush: f, durable: durable})
+			items = append(items, syncItem{log: l, flush: f, durable: durable, avoidsJournal: r.drainsCache && !durable})
 		} else if durable && l.log.Flushed() == l.log.EndOffset() {
 			if err := l.clearCacheMark(); err != nil {
 				d.Fail(err)
@@ -181,7 +189,7 @@ func (s *syncer) writeJournal(items []syncItem) error {
 			d.stall.round.progress()
 		}
 	}
-	s.backlog.Observe(loadOf(items).journaledBytes, d.stall.round.longestWait())
+	s.adaptBacklogs(loadOf(items).journaledBytes, d.stall.round.longestWait())
 	s.observeJournal(items, begun)
 	return d.classifyErrors(items)
 }

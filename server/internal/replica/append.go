@@ -118,7 +118,7 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOr
 		t.bytesIn.Add(int64(len(e.Records)))
 		p.bytesProduced.Add(int64(len(e.Records)))
 	}
-	if !info.Duplicate && p.dir == req.admission.dir && p.Durable() {
+	if !info.Duplicate && p.writeTarget() == req.admission.writeTarget {
 		req.admission.appended += len(e.Records)
 	}
 	if !info.Duplicate && !req.marker {

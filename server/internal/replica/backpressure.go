@@ -15,11 +15,19 @@ import (
 // backpressureRecheck is how often a waiting request checks its timeout, and whether this broker still leads its partitions.
 const backpressureRecheck = 100 * time.Millisecond
 
-// dirWrite is what a request is about to append to one log directory.
+// dirWrite is what a request is about to append to one backlog of a log directory.
 type dirWrite struct {
-	dir   *logDir
+	writeTarget
 	bytes int
 }
+
+// writeTarget identifies a backlog.
+type writeTarget struct {
+	dir     *logDir
+	durable bool
+}
+
+func (p *Partition) writeTarget() writeTarget { return writeTarget{p.dir, p.Durable()} }
 
 // admission is a request's reservation in a log directory, while Append runs.
 type admission struct {
@@ -41,32 +49,33 @@ func (m *Manager) admit(req *AppendRequest) {
 	}
 	var few [4]dirWrite
 	a := &req.admission
-	for _, w := range m.durableWrites(req, few[:0]) {
-		// The previous directory counts its bytes at once. Two requests that each held a reservation could wait for each other.
+	for _, w := range m.dirWrites(req, few[:0]) {
+		// The previous backlog counts its bytes at once. Two requests that each held a reservation could wait for each other.
 		a.reservation.Release(a.bytes)
-		*a = admission{dirWrite: w, reservation: w.dir.Backlog().Reserve(backlog.Producer, w.bytes)}
-		if granted := a.reservation.Granted(); granted != nil && !m.awaitGrant(req, w.dir, granted) {
+		*a = admission{dirWrite: w, reservation: w.dir.Backlog(w.durable).Reserve(backlog.Producer, w.bytes)}
+		if granted := a.reservation.Granted(); granted != nil && !m.awaitGrant(req, w.writeTarget, granted) {
 			req.failAll(kafka.RequestTimedOut)
 			return
 		}
 	}
 }
 
-// durableWrites appends to writes what the request has for the partitions with durability=disk that this broker leads.
-func (m *Manager) durableWrites(req *AppendRequest, writes []dirWrite) []dirWrite {
+// dirWrites appends to writes what the request has for the partitions that this broker leads.
+func (m *Manager) dirWrites(req *AppendRequest, writes []dirWrite) []dirWrite {
 	for i := range req.Entries {
 		e := &req.Entries[i]
 		if e.Err != nil {
 			continue
 		}
 		p, err := m.find(e.Topic, e.TopicID, e.Partition)
-		if err != nil || !p.currentRole().leading || !p.Durable() {
+		if err != nil || !p.currentRole().leading {
 			continue
 		}
-		if at := slices.IndexFunc(writes, func(w dirWrite) bool { return w.dir == p.dir }); at >= 0 {
+		target := p.writeTarget()
+		if at := slices.IndexFunc(writes, func(w dirWrite) bool { return w.writeTarget == target }); at >= 0 {
 			writes[at].bytes += len(e.Records)
 		} else {
-			writes = append(writes, dirWrite{p.dir, len(e.Records)})
+			writes = append(writes, dirWrite{target, len(e.Records)})
 		}
 	}
 	return writes
@@ -74,7 +83,7 @@ func (m *Manager) durableWrites(req *AppendRequest, writes []dirWrite) []dirWrit
 
 // awaitGrant returns false if the request has timed out. It also stops waiting when the append would be refused anyway, as after a hung
 // disk has cost this broker its leaderships. A request with acks=0 has no timeout, because its client would not send the records again.
-func (m *Manager) awaitGrant(req *AppendRequest, dir *logDir, granted <-chan struct{}) bool {
+func (m *Manager) awaitGrant(req *AppendRequest, target writeTarget, granted <-chan struct{}) bool {
 	begun := time.Now()
 	defer func() { req.Timeout -= time.Since(begun) }()
 	recheck := time.NewTicker(backpressureRecheck)
@@ -85,7 +94,7 @@ func (m *Manager) awaitGrant(req *AppendRequest, dir *logDir, granted <-chan str
 			return true
 		case <-recheck.C:
 		}
-		if !dir.Active() || !slices.ContainsFunc(m.durableWrites(req, nil), func(w dirWrite) bool { return w.dir == dir }) {
+		if !target.dir.Active() || !slices.ContainsFunc(m.dirWrites(req, nil), func(w dirWrite) bool { return w.writeTarget == target }) {
 			return true
 		}
 		if req.Acks != 0 && time.Since(begun) >= max(req.Timeout, m.broker.SyncStallTimeout) {
@@ -111,8 +120,8 @@ func (a *sourceFetch) Backlog() *backlog.Backlog { return a.leader.p.fetchBacklo
 
 // fetchBacklog returns the backlog in which the records that are fetched for a partition wait. The coordinators' logs have none.
 func (p *Partition) fetchBacklog() *backlog.Backlog {
-	if kafka.IsInternalTopic(p.topic.name) || !p.flushAwaited() {
+	if kafka.IsInternalTopic(p.topic.name) {
 		return nil
 	}
-	return p.dir.Backlog()
+	return p.dir.Backlog(p.flushAwaited())
 }

@@ -47,6 +47,42 @@ func TestABusyDiskSlowsItsProducersAndDoesNotCountAsHung(t *testing.T) {
 	})
 }
 
+func TestABusyDiskSlowsTheProducersOfATopicWithDurabilityCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batches, perBatch = 40, 250 * time.Millisecond // 2 MB/s
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, nil).load()
+		defer n.close()
+		n.apply(topicRecords("t", idT, 2, "durability", "cache")...)
+		n.apply(topicRecords("u", idU, 1)...)
+		bulk, _ := n.m.find("t", kafka.TopicID{}, 0)
+		var written atomic.Int64
+		fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-0/*.log", Hook: func(vfs.Op, string) {
+			end := bulk.log.EndOffset()
+			time.Sleep(time.Duration(end-written.Swap(end)) * perBatch)
+		}})
+		begun := time.Now()
+		for i := range batches {
+			check(t, "a large write", n.append("t", 0, 1, bulkValue).Err, nil)
+			before := time.Now()
+			check(t, "a small write", n.append("t", 1, 1, "small").Err, nil)
+			check(t, "its wait", time.Since(before), time.Duration(0))
+			if i%3 == 0 { // the rounds of another topic do not empty this backlog
+				n.appendAsync("u", 0, -1, batchOf("durable"))
+				synctest.Wait()
+			}
+		}
+		if took := time.Since(begun); took > batches*perBatch {
+			t.Errorf("the disk was idle for a part of %v", took)
+		}
+		n.m.dirs[0].Checkpoint()
+		time.Sleep(batches * perBatch)
+		check(t, "flushed", bulk.log.Flushed(), int64(batches))
+		check(t, "hangs", n.cluster.stalls(), 0)
+		fail.Clear()
+	})
+}
+
 func TestRequestsThatWaitForAHungDiskEndWithoutAnAppend(t *testing.T) {
 	for want, leader := range map[kafka.ErrorCode]int32{kafka.RequestTimedOut: 1, kafka.NotLeaderOrFollower: 2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -90,6 +126,6 @@ func TestRefusedRecordsDoNotSlowAnIdleDisk(t *testing.T) {
 			check(t, "error", kafka.CodeOf(n.append("t", 0, -1, bulkValue).Err), kafka.MessageTooLarge)
 		}
 		check(t, "took", time.Since(begun), time.Duration(0))
-		check(t, "backlog", n.m.dirs[0].Backlog().SyncBegan(), int64(0))
+		check(t, "backlog", n.m.dirs[0].Backlog(true).SyncBegan(), int64(0))
 	})
 }
