@@ -71,7 +71,7 @@ func (n *node) serveOn(socket net.Listener) {
 		if err := <-served; err != nil {
 			n.t.Errorf("Serve: %v", err)
 		}
-		if used := n.budget.InUse(); used != 0 {
+		if used := n.budget.InUse() + n.reserve.InUse(); used != 0 {
 			n.t.Errorf("%d bytes of the budget are lent after Close", used)
 		}
 	})

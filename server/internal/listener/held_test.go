@@ -3,6 +3,7 @@ package listener
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +19,7 @@ import (
 // impatient is a listener with little memory that does not wait long for those who hold it.
 func impatient(t *testing.T, limit int64, h handlerFunc) *node {
 	n := prepare(t, Config{Budget: budget.New(limit)}, h)
-	n.shedAfter = 50 * time.Millisecond
+	n.shedAfter, n.reserve = 50*time.Millisecond, budget.New(0)
 	n.serve()
 	return n
 }
@@ -336,4 +337,38 @@ func TestStallsAreTimedByTheMonotonicClock(t *testing.T) {
 		near.Close()
 		far.Close()
 	}
+}
+
+// Large Produce requests keep their buffers while they wait for a busy disk.
+func TestSmallRequestsDoNotWaitForTheMemoryOfLargeOnes(t *testing.T) {
+	bothEnds(t, func(t *testing.T, dial func(n *node) *client) {
+		disk := make(chan struct{})
+		n := start(t, Config{Budget: budget.New(2 << 20), StallTimeout: time.Hour}, func(r *Request) {
+			if len(r.Body) > smallFrame {
+				<-disk
+			}
+			r.Complete(answer(r))
+		})
+		release := sync.OnceFunc(func() { close(disk) })
+		defer release()
+		var bulk []*client
+		for i := range int32(8) {
+			c := dial(n)
+			bulk = append(bulk, c)
+			go c.Write(produce(i, make([]byte, 500_000)...))
+		}
+		eventually(t, "a wait for memory", func() bool { return n.budget.Stats().Waiting > 0 })
+		c := dial(n)
+		for id, size := range []int{0, 100, 20_000, 0} {
+			c.send(produce(int32(id), make([]byte, size)...))
+			c.want(int32(id))
+		}
+		go c.Write(slices.Concat(metadata(1), produce(2), produce(3, make([]byte, 5000)...)))
+		c.want(1, 2, 3)
+		release()
+		for i, c := range bulk {
+			c.want(int32(i))
+		}
+		eventually(t, "all buffers given back", func() bool { return n.budget.InUse() == 0 })
+	})
 }

@@ -238,7 +238,9 @@ func TestFrameLargerThanTheBudget(t *testing.T) {
 func TestWaitForMemory(t *testing.T) {
 	bothEnds(t, func(t *testing.T, dial func(n *node) *client) {
 		b := budget.New(128 << 10)
-		n := start(t, Config{Budget: b}, echo)
+		n := prepare(t, Config{Budget: b}, echo)
+		n.reserve.Resize(0)
+		n.serve()
 		c := dial(n)
 		if err := b.Acquire(context.Background(), 128<<10); err != nil {
 			t.Fatal(err)
@@ -358,6 +360,7 @@ func TestNoMemoryInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(128 << 10)
 		n := prepare(t, Config{Budget: b, StallTimeout: 20 * time.Second}, echo)
+		n.reserve.Resize(0)
 		n.serveOn(n.memory)
 		c := n.pipe()
 		if err := b.Acquire(context.Background(), 128<<10); err != nil {

@@ -67,6 +67,9 @@ type Listener struct {
 	ctx     context.Context // ends with Close, and with it every wait for memory
 	cancel  context.CancelFunc
 	stats   stats
+	// reserve lends buffers to small requests while Config.Budget is short. Without it: 1. large Produce requests wait for a busy disk
+	// with their buffers, 2. further ones queue for memory, 3. heartbeats, offset commits and small writes queue behind those.
+	reserve *budget.Budget
 
 	mu      sync.Mutex
 	sockets map[net.Listener]struct{}
@@ -102,7 +105,7 @@ func New(cfg Config, h Handler) *Listener {
 		cfg.Quotas = NewQuotas()
 	}
 	l := &Listener{cfg: cfg, handler: h, log: cfg.Log.With("listener", cfg.Name),
-		sockets: make(map[net.Listener]struct{}), conns: make(map[*Conn]struct{}),
+		sockets: make(map[net.Listener]struct{}), conns: make(map[*Conn]struct{}), reserve: budget.New(reserveBytes),
 		shedAfter: shedAfter, lingerFor: lingerFor, handshakes: handshakes{turns: newTurns()}, logins: newTurns()}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	cfg.Budget.OnShort(l.shed)

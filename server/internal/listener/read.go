@@ -29,6 +29,9 @@ const (
 	// keepMax is how much of an unfinished frame a connection keeps in its own memory, so that a client that sends single bytes holds
 	// no buffer of the budget.
 	keepMax = 1 << 10
+	// smallFrame is the largest frame, with its size field, that may use Listener.reserve. reserveBytes is the size of that reserve.
+	smallFrame   = 32 << 10
+	reserveBytes = 2 << 20
 )
 
 // input is the reading side of a connection. Between the calls of next it holds a buffer only while there is an
@@ -207,6 +210,16 @@ func (in *input) get(c *Conn, n int) (buf *budget.Buffer, err error) {
 	return buf, err
 }
 
+// getLarger is get for a frame that has begun to arrive.
+func (in *input) getLarger(c *Conn, n int) (*budget.Buffer, error) {
+	if n <= smallFrame {
+		if buf, ok := c.l.reserve.TryGet(n); ok {
+			return buf, nil
+		}
+	}
+	return in.get(c, n)
+}
+
 // grow moves the unread bytes to the front of the buffer, or to a larger one.
 func (in *input) grow(c *Conn, want int) error {
 	unread := in.buf.Bytes()[in.at:in.end]
@@ -217,7 +230,7 @@ func (in *input) grow(c *Conn, want int) error {
 	}
 	c.held.began(in.buf.Cap()) // it holds a part of what others, or it itself, may wait for
 	c.held.queued.Store(true)
-	larger, err := in.get(c, want)
+	larger, err := in.getLarger(c, want)
 	c.held.queued.Store(false)
 	if err != nil {
 		return err
@@ -232,29 +245,45 @@ func (in *input) grow(c *Conn, want int) error {
 // size is how large a buffer the next read takes: space for two frames like the last one.
 func (in *input) size() int { return min(max(readMin, 2*(in.usual+wire.FrameHead)), readMax) }
 
-// begin makes sure there is a buffer. Without wait, it may fail because memory is short.
-func (in *input) begin(c *Conn, wait bool) (bool, error) {
+// tryBegin makes sure there is a buffer, unless that needs a wait for memory.
+func (in *input) tryBegin(c *Conn) bool {
 	if in.buf != nil {
-		return true, nil
+		return true
 	}
 	size := invariants.Threshold(in.size(), 2*keepMax)
 	if !c.l.cfg.Budget.Ample() {
 		size = readShort
 	}
 	buf, ok := c.l.cfg.Budget.TryGet(size)
-	if !ok {
-		if !wait {
-			return false, nil
-		}
-		var err error
-		if buf, err = in.get(c, readShort); err != nil {
-			return false, err
+	if !ok && len(in.small) >= wire.FrameHead {
+		if size, err := wire.FrameSize(in.small, smallFrame-wire.FrameHead); err == nil {
+			// The buffer has no space for a following frame, which could be a large one.
+			buf, ok = c.l.reserve.TryGet(max(wire.FrameHead+size, len(in.small)))
 		}
 	}
+	if ok {
+		in.use(buf)
+	}
+	return ok
+}
+
+// begin makes sure there is a buffer, and waits for memory if it must.
+func (in *input) begin(c *Conn) error {
+	if in.tryBegin(c) {
+		return nil
+	}
+	buf, err := in.get(c, readShort)
+	if err == nil {
+		in.use(buf)
+	}
+	return err
+}
+
+// use makes buf the buffer, and moves the unfinished frame into it.
+func (in *input) use(buf *budget.Buffer) {
 	in.buf, in.at = buf, 0
 	in.end = copy(buf.Bytes(), in.small)
 	in.small = nil
-	return true, nil
 }
 
 // rest gives the buffer back while the connection waits, if little or nothing is in it. Otherwise the connection is known
@@ -306,7 +335,7 @@ func (in *input) fill(c *Conn) (int, error) {
 		if !got.short {
 			break
 		}
-		if _, err := in.begin(c, true); err != nil {
+		if err := in.begin(c); err != nil {
 			return 0, err
 		}
 	}
@@ -321,21 +350,30 @@ func (in *input) fill(c *Conn) (int, error) {
 func (in *input) tryRead(c *Conn, fd int) bool {
 	got := &in.got
 	got.n, got.err, got.short = 0, nil, false
-	if ok, _ := in.begin(c, false); !ok {
-		got.short = true
-		return true
-	}
 	for {
-		n, err := unix.Read(fd, in.buf.Bytes()[in.end:])
-		switch err {
-		case unix.EINTR:
-			continue
-		case unix.EAGAIN:
+		var head [wire.FrameHead]byte
+		var into []byte
+		switch {
+		case in.tryBegin(c):
+			into = in.buf.Bytes()[in.end:]
+		case len(in.small) < wire.FrameHead: // the size of the frame decides whether it must wait for memory
+			into = head[len(in.small):]
+		default:
+			got.short = true
+			return true
+		}
+		n, err := unix.Read(fd, into)
+		switch {
+		case err == unix.EINTR:
+		case err == unix.EAGAIN:
 			in.rest(c)
 			return false
+		case in.buf == nil && n > 0:
+			in.small = append(in.small, into[:n]...)
+		default:
+			got.n, got.err = max(n, 0), err
+			return true
 		}
-		got.n, got.err = max(n, 0), err
-		return true
 	}
 }
 
@@ -346,10 +384,14 @@ func (in *input) fillPlain(c *Conn) (int, error) {
 		if n == 0 {
 			return 0, err
 		}
-		if _, err := in.begin(c, true); err != nil {
+		if len(in.small) == 0 && in.tryBegin(c) {
+			in.end = copy(in.buf.Bytes(), first[:n])
+			return n, nil
+		}
+		in.small = append(in.small, first[:n]...)
+		if err := in.begin(c); err != nil {
 			return 0, err
 		}
-		in.end += copy(in.buf.Bytes()[in.end:], first[:n])
 		return n, nil
 	}
 	if in.end > in.at {
