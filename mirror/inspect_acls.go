@@ -57,6 +57,7 @@ func (c *comparison) acls(ctx context.Context) error {
 	})
 	c.reportExposures(entriesOf(sourceACLs), target)
 	c.reportInactiveCopies(sourceACLs, targetACLs)
+	err = errors.Join(err, c.reportIgnoredDenies(ctx, sourceACLs, targetACLs))
 	if c.partial {
 		return err
 	}
@@ -97,6 +98,24 @@ func (c *comparison) reportInactiveCopies(source, target []access.Rule) {
 			c.add(warning, "%q is inactive in %s; create it again there", inactive, c.Target)
 		}
 	}
+}
+
+// reportIgnoredDenies reports the copies of denies for a network that the target stores, but does not apply.
+func (c *comparison) reportIgnoredDenies(ctx context.Context, source, target []access.Rule) error {
+	var copies []access.Rule
+	for _, rule := range source {
+		if namesOneTopic(rule) {
+			rule, _ = c.copiedACL(rule)
+		}
+		if acl.IsNetwork(rule.Host) && slices.Contains(target, rule) {
+			copies = append(copies, rule)
+		}
+	}
+	ignored, err := access.IgnoredDenies(ctx, c.source.client, c.target.client, copies)
+	for _, rule := range ignored {
+		c.add(blocker, "%q has no effect in %s, which ignores networks in ACLs; upgrade that cluster, or deny single addresses instead", rule, c.Target)
+	}
+	return err
 }
 
 // reportExposures reports the remote topics on which the target allows what the source denies by a prefixed or wildcard ACL. It ignores a

@@ -40,10 +40,38 @@ func activateIfKafka(ctx context.Context, to kmsg.Requestor, rules []Rule) error
 
 func (r Rule) awaitsActivation() bool { return r.Inactive && acl.CheckHost(r.Host) == nil }
 
+// IgnoredDenies returns those of the rules that deny a network, if they apply in the cluster source and have no effect in target.
+func IgnoredDenies(ctx context.Context, source, target kmsg.Requestor, rules []Rule) ([]Rule, error) {
+	denies := slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool {
+		return r.Permission != kmsg.ACLPermissionTypeDeny || !acl.IsNetwork(r.Host) || acl.CheckHost(r.Host) != nil
+	})
+	if len(denies) == 0 {
+		return nil, nil
+	}
+	if features, err := ProbeFeatures(ctx, target); err != nil || features.matchesNetworks() {
+		return nil, kafkaerr.Explain(err)
+	}
+	if features, err := ProbeFeatures(ctx, source); err != nil || !features.matchesNetworks() {
+		return nil, kafkaerr.Explain(err)
+	}
+	return denies, nil
+}
+
+// networksLevel is the lowest millrace.version of a node that matches networks. Release 0.10.0 has acl.NetworksVersion, but ignores them.
+const networksLevel = 9
+
+func (f Features) matchesNetworks() bool {
+	if f.IsMillrace {
+		return f.millraceLevel >= networksLevel
+	}
+	return f.MetadataVersion >= acl.NetworksVersion
+}
+
 // Features say what a cluster does with ACLs and credentials.
 type Features struct {
 	IsMillrace      bool
 	MetadataVersion int16 // 0 with ZooKeeper
+	millraceLevel   int16
 }
 
 // ProbeFeatures asks a node for its features.
@@ -55,7 +83,9 @@ func ProbeFeatures(ctx context.Context, to kmsg.Requestor) (features Features, _
 		return features, err
 	}
 	for _, f := range response.SupportedFeatures {
-		features.IsMillrace = features.IsMillrace || f.Name == "millrace.version"
+		if f.Name == "millrace.version" {
+			features.IsMillrace, features.millraceLevel = true, f.MaxVersion
+		}
 	}
 	for _, f := range response.FinalizedFeatures {
 		if f.Name == "metadata.version" {
