@@ -6,9 +6,6 @@ import (
 	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
-// relapse is the time within which a finding that has cleared and returns keeps its original start time.
-const relapse = 10 * time.Minute
-
 // Round collects what one source observes in one call of its Check. Only the first report of each code and subject counts.
 type Round struct {
 	seen map[key]observation
@@ -140,7 +137,7 @@ func (s *source) end(r *Round, err error, now time.Time) {
 			continue
 		}
 		c.last = observation{}
-		if now.Sub(c.confirmed) >= relapse {
+		if !s.listed(c, now) {
 			delete(s.conditions, k)
 		}
 	}
@@ -164,7 +161,7 @@ func (c *condition) see(k key, seen observation, listed bool, elapsed time.Durat
 		return
 	}
 	since := c.began
-	if listed || now.Sub(c.confirmed) < relapse {
+	if listed {
 		since = c.finding.Since
 	}
 	c.finding = draft(k.code, k.subject, seen.text)

@@ -67,14 +67,9 @@ func TestAConditionAppearsAfterItsDelayAndLingers(t *testing.T) {
 		after(t, b, Interval)
 
 		set(sees("a"))
-		if again := after(t, b, DefaultDelay+Interval, "unknown a")[0]; !again.Since.Equal(first.Since) {
-			t.Errorf("a finding that returns soon begins at %v, want %v", again.Since, first.Since)
-		}
-		set(nothing)
-		after(t, b, relapse+Interval)
-		set(sees("a"))
-		if again := after(t, b, DefaultDelay+Interval, "unknown a")[0]; again.Since.Equal(first.Since) {
-			t.Error("a finding that returns late keeps its first time")
+		returned := time.Now()
+		if again := after(t, b, DefaultDelay+Interval, "unknown a")[0]; again.Since.Before(returned) {
+			t.Errorf("a finding that had cleared, and returned at %v, begins at %v", returned, again.Since)
 		}
 	})
 }
