@@ -188,7 +188,7 @@ func (r *Roster) absence(name string, entry Entry, now time.Time) (finding.Servi
 		f.Text = fmt.Sprintf("%s has stopped reporting, without a clean stop", name)
 	default:
 		f.Since = r.listening
-		f.Text = fmt.Sprintf("%s has not reported to this active controller", name)
+		f.Text = fmt.Sprintf("%s has stopped reporting, without a clean stop, before this controller became active", name)
 	}
 	return state, f
 }

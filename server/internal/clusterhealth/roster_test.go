@@ -139,6 +139,9 @@ func TestANewControllerWaitsForTheServices(t *testing.T) {
 	l.expect("after two reports were due", "awaited unknown"+silent)
 	l.pass(finding.ReportSilence - expectedWithin)
 	l.expect("later", "silent error"+silent)
+	if found, _, _ := l.roster.Evaluate(l.notes().Services, l.now); !strings.Contains(found[0].Text, "has stopped reporting, without a clean stop") {
+		t.Errorf("a service that was killed before the failover: %s", found[0].Text)
+	}
 
 	l.report(workers, "a", finding.Running)
 	l.now = l.now.Add(time.Hour)
