@@ -135,7 +135,7 @@ func (d *Decider) noteDrains(m *model) {
 // underway describes a reassignment in progress. Of one that it did not begin the decider infers the reason from the brokers' states.
 func (d *Decider) underway(m *model, i int, now time.Time) Move {
 	p := &m.Partitions[i]
-	move := Move{Index: i, At: p.At, Replicas: m.ids(&m.parts[i]), Why: Why{Reason: ByHand}}
+	move := Move{Index: i, At: p.At, Replicas: m.ids(&m.parts[i]), Why: Why{Reason: ByHand, Inferred: true}}
 	for _, r := range p.Replicas {
 		state := m.broker(r.Broker).State
 		switch {

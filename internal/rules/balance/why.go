@@ -58,6 +58,7 @@ type Why struct {
 	Broker, Other int32
 	Has, OtherHas int    // percent; for TooFewReplicas and TopicLeaders a count
 	Text          string // the sentence of Misfit
+	Inferred      bool   // of ByHand: this controller has not seen the request, so the balancer of an earlier one may have begun the move
 }
 
 // String returns the reason as a sentence.
@@ -83,7 +84,10 @@ func (w Why) String() string {
 	case TopicLeaders:
 		return fmt.Sprintf("broker %d leads %d partitions of the topic, broker %d leads %d", w.Broker, w.Has, w.Other, w.OtherHas)
 	case ByHand:
-		return "reassigned by hand, or by an earlier controller"
+		if w.Inferred {
+			return "reassigned by hand, or by an earlier controller"
+		}
+		return "reassigned by hand"
 	case TargetFull:
 		return fmt.Sprintf("the disk of its target, broker %d, is %d %% full", w.Broker, w.Has)
 	case TargetLost:

@@ -240,6 +240,7 @@ func (o *roundOutcome) reassignmentRows(image *metadata.Image) (rows []moveRow) 
 			move, known := o.moving[at]
 			if !known || !slices.Equal(move.Replicas, assignmentOf(p).target()) {
 				move = balance.Move{At: at, Adding: p.Adding, Removing: p.Removing, Why: balance.Why{Reason: balance.ByHand}}
+				move.Why.Inferred = o.moving == nil // before the first round
 			}
 			state := wire.MoveUnderway
 			if move.Why.Reason == balance.ByHand {
