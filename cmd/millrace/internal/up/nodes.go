@@ -94,6 +94,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	if err != nil {
 		fmt.Fprintf(&notes, "millrace: `up stop-node` will not work, because its socket cannot be created: %v\n", err)
 	}
+	services.security.announce(&notes, local.nodes()...)
 	o.started(cmd, &notes, dir)
 	// The services outlive any node, so their memory is not part of a node's budget.
 	services.serve(local.nodes, httpserver.NewMemory(configs[0].MemoryBudget/4, nil))

@@ -28,10 +28,11 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/network/keystore"
 	"github.com/millrace-io/millrace/internal/system/atomicfile"
+	"github.com/millrace-io/millrace/server"
 )
 
-// What `up --secure` keeps in the data directory, next to ClientFile. An edited file is never overwritten, so users can
-// replace it with their own.
+// What `up --secure` keeps in the data directory, next to ClientFile. What a user has edited is never overwritten, so users can
+// replace a file with their own.
 const (
 	authorityFile = "authority.pem" // the key that signs certificates, and its own certificate
 	trustFile     = "ca.pem"        // only that certificate, which clients use to trust the node
@@ -118,7 +119,7 @@ func openSafe(dir, listen, registry, connect string) (*nodeSecurity, error) {
 	if err := s.addServices(string(ca), registry, connect); err != nil {
 		return nil, err
 	}
-	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+command.ClientFile+".\n"+s.librdkafka())
+	return s, s.writeLibrdkafka(p["bootstrap.servers"])
 }
 
 // renewal says how to replace a certificate that clients would not trust. A new one from an expired CA would fail in the same way.
@@ -135,10 +136,70 @@ func renewal(ca []byte, now time.Time) string {
 // addServices completes a ClientFile that a start without services has written, as for a restore. It leaves an edited file alone.
 func (s *nodeSecurity) addServices(ca, registry, connect string) error {
 	text, err := os.ReadFile(s.path(command.ClientFile))
-	if err != nil || registry+connect == "" || string(text) != clientProperties(ca, s.password, "", "") {
+	if rest, _ := withoutBootstrap(string(text)); err != nil || registry+connect == "" || rest != clientProperties(ca, s.password, "", "") {
 		return err
 	}
 	return s.write(command.ClientFile, 0o600, clientProperties(ca, s.password, registry, connect))
+}
+
+// bootstrapLines end a ClientFile. The comment repeats the addresses, so that a later start can tell whether a user has edited them.
+func bootstrapLines(addresses string) string {
+	return bootstrapComment + addresses + ", and updates the next line unless you edit it.\nbootstrap.servers=" + addresses + "\n"
+}
+
+const bootstrapComment = "\n# `millrace up` last started at "
+
+// withoutBootstrap returns the text of a ClientFile without its bootstrapLines, unless they are missing or edited.
+func withoutBootstrap(text string) (rest string, found bool) {
+	_, comment, _ := strings.Cut(text, bootstrapComment)
+	addresses, _, _ := strings.Cut(comment, ", ")
+	before, after, found := strings.Cut(text, bootstrapLines(addresses))
+	return before + after, found
+}
+
+// nameBrokers writes the addresses of the nodes, which are known once these listen, into the files of clients. It leaves a
+// bootstrap.servers alone that a user has written.
+func (s *nodeSecurity) nameBrokers(addresses string) error {
+	text, err := os.ReadFile(s.path(command.ClientFile))
+	if err != nil {
+		return err
+	}
+	p, err := dial.Load(s.path(command.ClientFile), "")
+	if err != nil {
+		return err
+	}
+	rest, generated := withoutBootstrap(string(text))
+	if own := p["bootstrap.servers"]; own != "" && (!generated || !strings.Contains(string(text), bootstrapLines(own))) {
+		return s.writeLibrdkafka(own)
+	}
+	if next := strings.TrimSuffix(rest, "\n") + "\n" + bootstrapLines(addresses); next != string(text) {
+		if err := s.write(command.ClientFile, 0o600, next); err != nil {
+			return err
+		}
+	}
+	return s.writeLibrdkafka(addresses)
+}
+
+// announce calls nameBrokers for the nodes that have started.
+func (s *nodeSecurity) announce(notes io.Writer, nodes ...*server.Server) {
+	if s == nil {
+		return
+	}
+	var addresses []string
+	for _, node := range nodes {
+		addresses = append(addresses, clientAddress(node, s))
+	}
+	if err := s.nameBrokers(strings.Join(addresses, ",")); err != nil {
+		fmt.Fprintf(notes, "millrace: %s may not name this cluster's address, so pass --bootstrap-server with it: %v\n", command.ClientFile, err)
+	}
+}
+
+func (s *nodeSecurity) writeLibrdkafka(bootstrap string) error {
+	text := "# For kcat and other clients built on librdkafka. Each start writes this file from " + command.ClientFile + ".\n" + s.librdkafka()
+	if bootstrap != "" {
+		text += "bootstrap.servers=" + bootstrap + "\n"
+	}
+	return s.write(librdkafkaFile, 0o600, text)
 }
 
 // librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/network/keystore"
 )
 
@@ -70,5 +71,40 @@ func TestTheAdviceForAnExpiredCAWorks(t *testing.T) {
 	}
 	if _, after := openSafe(dir, "127.0.0.1:0", "", ""); after != nil {
 		t.Errorf("after the advice %q: %v", err, after)
+	}
+}
+
+func TestTheClientFileNamesTheBrokersUnlessAUserHas(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, command.ClientFile)
+	// start returns the file after a start at an address.
+	start := func(address, registry, want string) string {
+		t.Helper()
+		s, err := openSafe(dir, "127.0.0.1:0", registry, "")
+		if err == nil {
+			err = s.nameBrokers(address)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{librdkafkaFile, command.ClientFile} {
+			if text, _ := os.ReadFile(s.path(name)); strings.Count(string(text), "\nbootstrap.servers=") != 1 || !strings.Contains(string(text), "servers="+want+"\n") {
+				t.Errorf("%s does not name %s alone:\n%s", name, want, text)
+			}
+		}
+		text, _ := os.ReadFile(file)
+		return string(text)
+	}
+	start("127.0.0.1:1,127.0.0.1:2", "", "127.0.0.1:1,127.0.0.1:2")
+	text := start("127.0.0.1:3", "127.0.0.1:8", "127.0.0.1:3")
+	if !strings.Contains(text, "schema.registry.url=https://127.0.0.1:8") {
+		t.Errorf("a start with a registry has not added it:\n%s", text)
+	}
+	edited := strings.Replace(text, "servers=127.0.0.1:3", "servers=localhost:3", 1)
+	if err := os.WriteFile(file, []byte(edited), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if after := start("127.0.0.1:4", "127.0.0.1:8", "localhost:3"); after != edited {
+		t.Errorf("an edited file has become\n%s", after)
 	}
 }

@@ -133,6 +133,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 	}
 	options := []server.Option{server.AutoFormat(), server.SpareDescriptors(services.spareDescriptors())}
 	err = node.Run(cmd, cfg, services.log, options, func(s *server.Server) (leave func()) {
+		services.security.announce(&notes, s)
 		o.started(cmd, &notes, dir)
 		services.serve(func() []*server.Server { return []*server.Server{s} }, s.GuestMemory())
 		greet(cmd.OutOrStdout(), s, services, dir)
