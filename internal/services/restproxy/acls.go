@@ -79,24 +79,23 @@ type aclResource struct {
 	Metadata metadata `json:"metadata"`
 	Cluster  string   `json:"cluster_id"`
 	aclV3
+	// Inactive marks a stored entry for a network that matches no client until it is created again. Confluent's proxy has no such field.
+	Inactive bool `json:"inactive,omitempty"`
 }
 
 func (l resourceLinks) ofACLs(rules []access.Rule) []aclResource {
-	var all []aclV3
+	all := []aclResource{}
 	for _, r := range rules {
-		all = append(all, aclV3{nameAt(aclResources, r.Kind), r.Name, nameAt(aclPatterns, r.Pattern), r.Principal, r.Host,
-			nameAt(aclOperations, r.Operation), nameAt(aclPermissions, r.Permission)})
+		a := aclV3{nameAt(aclResources, r.Kind), r.Name, nameAt(aclPatterns, r.Pattern), r.Principal, r.Host,
+			nameAt(aclOperations, r.Operation), nameAt(aclPermissions, r.Permission)}
+		all = append(all, aclResource{"KafkaAcl", metadata{Self: l.aclURL(a)}, l.cluster, a, r.Inactive})
 	}
-	slices.SortFunc(all, func(a, b aclV3) int {
+	slices.SortFunc(all, func(a, b aclResource) int {
 		return cmp.Or(cmp.Compare(slices.Index(aclResources, a.Resource), slices.Index(aclResources, b.Resource)), strings.Compare(a.Name, b.Name),
 			cmp.Compare(slices.Index(aclPatterns, a.Pattern), slices.Index(aclPatterns, b.Pattern)), strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
 			cmp.Compare(slices.Index(aclOperations, a.Operation), slices.Index(aclOperations, b.Operation)), strings.Compare(a.Permission, b.Permission))
 	})
-	out := []aclResource{}
-	for _, a := range all {
-		out = append(out, aclResource{"KafkaAcl", metadata{Self: l.aclURL(a)}, l.cluster, a})
-	}
-	return out
+	return all
 }
 
 // filter reads the query of a request. otherwise stands for enumerations that are left out.
