@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/admin/txns"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/connect/herder"
@@ -168,8 +169,7 @@ func (d *diagnosis) addState(u unitState) {
 	case !u.known:
 		d.add(u, finding.ConnectorStalled, "has not started yet: it waits for a worker.", "has not started")
 	case u.State == store.Failed:
-		reason, _, _ := strings.Cut(u.Trace, "\n")
-		d.add(u, finding.ConnectorFailed, "has failed on "+u.Worker+": "+reason, "has failed")
+		d.add(u, finding.ConnectorFailed, "has failed on "+u.Worker+": "+connectors.Cause(u.Trace), "has failed")
 	case u.State == store.Unassigned && u.Trace == "" || u.orphaned:
 		d.add(u, finding.ConnectorStalled,
 			"has no worker: "+u.Worker+" was the last. The tasks of a departed worker stay unassigned for scheduled.rebalance.max.delay.ms.",

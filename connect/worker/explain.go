@@ -35,6 +35,9 @@ func (a *api) Explain(connector string) rest.Explanation {
 		find("%s", sentence)
 	}
 	out.Summary = d.summary()
+	if d.isRunning() {
+		a.explainMissingTopics(&out)
+	}
 	type event struct {
 		task.Event
 		unit herder.Unit
@@ -54,6 +57,11 @@ func (a *api) Explain(connector string) rest.Explanation {
 		out.Events = append(out.Events, fmt.Sprintf("%s %s: %s", e.Time.UTC().Format(time.RFC3339), e.unit, e.Event))
 	}
 	return out
+}
+
+// isRunning reports whether the connector has tasks, and all of them run without a retry.
+func (d *diagnosis) isRunning() bool {
+	return d.target == herder.Started && d.tasks > 0 && d.running == d.tasks && len(d.retrying) == 0
 }
 
 func (d *diagnosis) summary() string {

@@ -151,52 +151,30 @@ func (a *api) scanClient(props map[string]string, id string) (*kgo.Client, error
 	return transport.NewClient(opts...)
 }
 
-func (r *replay) group() string { return "millrace-replay-" + r.connector }
+func (r *replay) group() string { return connectors.ReplayGroup(r.connector) }
 
 // positions returns where to resume in the unfinished partitions, and notes the ends of the queue at the first request.
 func (r *replay) positions(ctx context.Context, out *rest.Replayed) ([]scan.Range, error) {
-	ends, err := r.admin.ListCommittedOffsets(ctx, r.queue)
-	if err == nil {
-		err = ends.Error()
-	}
-	if errors.Is(err, kerr.UnknownTopicOrPartition) { // the worker makes it with the first task
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the end of the dead-letter queue %s: %w", r.queue, err)
-	}
-	starts, err := r.admin.ListStartOffsets(ctx, r.queue)
-	if err == nil {
-		err = starts.Error()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the start of the dead-letter queue %s: %w", r.queue, err)
-	}
-	committed, err := committedOffsets(ctx, r.admin, r.group())
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("the offsets of the group %s: %w", r.group(), err)
+	partitions, err := connectors.ReadQueue(ctx, r.admin, r.queue, func() (kadm.OffsetResponses, error) {
+		return committedOffsets(ctx, r.admin, r.group())
+	})
+	if len(partitions) == 0 {
+		return nil, err
 	}
 	first := out.Until == nil
 	if first {
 		out.Until = map[int32]int64{}
 	}
 	var from []scan.Range
-	ends.Each(func(end kadm.ListedOffset) {
+	for _, p := range partitions {
 		if first {
-			out.Until[end.Partition] = end.Offset
+			out.Until[p.Partition] = p.End
 		}
-		at := int64(0)
-		if o, found := committed.Lookup(r.queue, end.Partition); found && o.At <= end.Offset { // beyond the end: the topic was recreated
-			at = o.At
+		r.expired = r.expired || p.Expired
+		if until := min(out.Until[p.Partition], p.End); p.Next < until {
+			from = append(from, scan.Range{Partition: p.Partition, From: p.Next, To: until})
 		}
-		if start, found := starts.Lookup(r.queue, end.Partition); found {
-			r.expired = r.expired || start.Offset > at
-			at = max(at, start.Offset)
-		}
-		if until := min(out.Until[end.Partition], end.Offset); at < until {
-			from = append(from, scan.Range{Partition: end.Partition, From: at, To: until})
-		}
-	})
+	}
 	return from, nil
 }
 
@@ -371,6 +349,9 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 		}
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil, false, badRequest("the topic %s, where records of %s belong, is not there: create it, or name another", back.Topic, r.queue)
+		}
+		if errors.Is(err, kerr.InvalidTopicException) {
+			return nil, false, badRequest("%q is not a valid name of a topic", back.Topic)
 		}
 		if err != nil {
 			return nil, false, fmt.Errorf("looking for the topic %s: %w", back.Topic, err)

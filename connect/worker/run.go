@@ -54,6 +54,9 @@ type unitHistory struct {
 	secrets secrets                     // are hidden in errors
 	health  atomic.Pointer[task.Health] // nil while no task runs
 	turn    chan struct{}               // holds a token while a run executes the unit, so a run that hangs while stopping blocks all later runs
+	// failed says that the unit has failed since it last ran. Each `connect skip` restarts a failed task, whose status would otherwise
+	// count only the last of the skipped records.
+	failed atomic.Bool
 
 	// Of a connector, not of a task.
 	inspected atomic.Pointer[connect.Report]
@@ -90,7 +93,7 @@ func (w *Worker) start(e herder.Start) {
 			}
 		}
 		defer func() { <-r.turn }()
-		r.stats.Skips.Clear()
+		r.stats.Skips.Restart(r.failed.Load())
 		r.awaitAdmission()
 		r.main()
 	})
@@ -219,6 +222,9 @@ func (r *run) write(state store.State, trace string) {
 	same := r.state == state && r.trace == trace && state != store.Failed
 	r.state, r.trace = state, trace
 	r.mu.Unlock()
+	if state == store.Failed || state == store.Running {
+		r.failed.Store(state == store.Failed)
+	}
 	if !same {
 		r.publish()
 	}

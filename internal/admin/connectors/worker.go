@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -104,15 +103,7 @@ type deployment struct {
 	name   string
 	Config map[string]string // nil: the worker has no such connector
 	Type   string            // source, sink, or unknown for a class that the worker lacks
-	status status
-}
-
-type status struct {
-	Connector struct {
-		State  string
-		Worker string `json:"worker_id"`
-	}
-	Tasks []struct{ State string }
+	status Status
 }
 
 func (w *Worker) find(ctx context.Context, name string) (*deployment, error) {
@@ -134,13 +125,11 @@ func (p *deployment) stopped() bool { return p.state() == "STOPPED" }
 func (p *deployment) marked() bool  { return p.Config[markKey] != "" }
 
 // failed reports whether the instance or a task has failed.
-func (p *deployment) failed() bool {
-	return p.state() == "FAILED" || slices.Contains(p.status.Tasks, struct{ State string }{"FAILED"})
-}
+func (p *deployment) failed() bool { return p.status.State() == Failed }
 
 // read reads the status. A new connector has none yet.
 func (p *deployment) read(ctx context.Context) error {
-	p.status = status{}
+	p.status = Status{}
 	if err := p.call(ctx, "GET", "/status", nil, &p.status); !missing(err) {
 		return err
 	}

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -231,40 +229,4 @@ func (h *Health) topicFailed(err error) {
 		h.seen, h.waiting = acked, time.Time{}
 	}
 	h.writeErr = err
-}
-
-// Skips counts the records that a task has given up, by reason.
-type Skips struct {
-	mu     sync.Mutex
-	counts map[string]int64
-}
-
-func (s *Skips) add(records int64, why string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.counts == nil {
-		s.counts = map[string]int64{}
-	}
-	s.counts[why] += records
-}
-
-// Clear forgets the counts.
-func (s *Skips) Clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.counts = nil
-}
-
-// Lines returns a line for each reason.
-func (s *Skips) Lines() (lines []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, why := range slices.Sorted(maps.Keys(s.counts)) {
-		noun := "records"
-		if s.counts[why] == 1 {
-			noun = "record"
-		}
-		lines = append(lines, fmt.Sprintf("skipped %d %s, %s", s.counts[why], noun, why))
-	}
-	return lines
 }

@@ -218,21 +218,15 @@ func (r *run) validate(c *manifest.Connector) action {
 	})
 }
 
-const failed = "failed"
+const failed = connectors.Failed
 
-type connectorStatus struct {
-	Connector unitStatus
-	Tasks     []unitStatus
-}
+type connectorStatus struct{ connectors.Status }
 
-type unitStatus struct{ State string }
-
-func (s connectorStatus) state() string { return strings.ToLower(s.Connector.State) }
+// state returns the state of the connector itself, which follows the state that a manifest asks for.
+func (s connectorStatus) state() string { return s.Connector.Shown() }
 
 // failed reports whether the connector or one of its tasks has failed.
-func (s connectorStatus) failed() bool {
-	return s.state() == failed || slices.Contains(s.Tasks, unitStatus{"FAILED"})
-}
+func (s connectorStatus) failed() bool { return s.State() == failed }
 
 // restarts are the automatic restarts of a connector by this process.
 type restarts struct {

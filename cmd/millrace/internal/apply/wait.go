@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/system/parallel"
 	"github.com/millrace-io/millrace/internal/system/retry"
 )
@@ -68,7 +69,7 @@ func (s connectorStatus) progress(wanted string) string {
 		return "it has no state yet"
 	case s.state() != wanted:
 		return "it is " + s.state()
-	case slices.ContainsFunc(s.Tasks, func(t unitStatus) bool { return t.State != s.Connector.State }):
+	case slices.ContainsFunc(s.Tasks, func(t connectors.TaskStatus) bool { return t.State != s.Connector.State }):
 		return "not all tasks are " + wanted
 	}
 	return ""

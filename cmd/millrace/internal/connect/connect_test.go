@@ -12,6 +12,7 @@ func TestConnectListNamesTrouble(t *testing.T) {
 		fine + skipped:                         "running 2 of 2 run; task 1 has skipped 2 records, why",
 		fine + skipped + retrying:              "retrying 2 of 3 run; task 2 is retrying since noon: down",
 		`{"id":0,"state":"FAILED"}` + retrying: "failed 0 of 2 run",
+		fine + `{"id":1,"state":"UNASSIGNED"}`: "unassigned 1 of 2 run",
 	} {
 		var s connectStatus
 		err := json.Unmarshal([]byte(`{"connector":{"state":"RUNNING"},"tasks":[`+tasks+`]}`), &s)

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,47 +12,29 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 )
 
-type connectStatus struct {
-	Name      string
-	Type      string
-	Connector connectState
-	Tasks     []struct {
-		ID int
-		connectState
-	}
-}
-
-type connectState struct {
-	State, Trace string
-	Worker       string `json:"worker_id"`
-}
+type connectStatus struct{ connectors.Status }
 
 // summary returns the worst state of a connector and its tasks, and what the tasks do.
 func (s connectStatus) summary() (state, tasks string) {
-	state = strings.ToLower(s.Connector.State)
-	running, problem := 0, ""
+	state = s.State()
+	running, retries, skips := 0, "", ""
 	for _, task := range s.Tasks {
 		line, _, _ := strings.Cut(task.Trace, "\n")
+		shown := task.Shown()
+		if shown == connectors.Running {
+			running++
+		}
 		switch {
-		case task.State == "FAILED": // the connector's own state stays RUNNING
-			state = "failed"
-		case service.Retrying(line):
-			if state == "running" {
-				state, problem = "retrying", fmt.Sprintf("; task %d is %s", task.ID, line)
-			}
-		case task.State == "RUNNING" || task.State == "PAUSED":
-			if task.State == "RUNNING" {
-				running++
-			}
-			if line != "" && problem == "" {
-				problem = fmt.Sprintf("; task %d has %s", task.ID, line)
-			}
+		case shown == connectors.Retrying && shown == state:
+			retries = cmp.Or(retries, fmt.Sprintf("; task %d is %s", task.ID, line))
+		case line != "" && (shown == connectors.Running || shown == "paused"):
+			skips = cmp.Or(skips, fmt.Sprintf("; task %d has %s", task.ID, line))
 		}
 	}
-	return state, fmt.Sprintf("%d of %d run%s", running, len(s.Tasks), problem)
+	return state, fmt.Sprintf("%d of %d run%s", running, len(s.Tasks), cmp.Or(retries, skips))
 }
 
 func (c workerClient) list() *cobra.Command {
@@ -59,8 +42,8 @@ func (c workerClient) list() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the connectors", Args: command.Arguments(0, 0, "no argument"),
 		Example: "  millrace connect list --output json",
-		Long: `List prints each connector with its state. The state is failed if the connector or any of its tasks has failed,
-and retrying if a task moves no data because of an error. Skipped records are named beside the tasks.
+		Long: `List prints each connector with the worst state among itself and its tasks: failed if one of them has failed, retrying if a
+task moves no data because of an error, and unassigned if a task has no worker. Skipped records are named beside the tasks.
 "millrace connect explain NAME" says more.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out, err := c.call(cmd, "GET", "/connectors?expand=status", nil)
@@ -104,7 +87,7 @@ func (c workerClient) status() *cobra.Command {
 			table := command.NewTable("PART", "STATE", "WORKER")
 			table.Add("connector", strings.ToLower(s.Connector.State), s.Connector.Worker)
 			for _, t := range s.Tasks {
-				table.Add(fmt.Sprintf("task %d", t.ID), strings.ToLower(t.State), t.Worker)
+				table.Add(fmt.Sprintf("task %d", t.ID), t.Shown(), t.Worker)
 			}
 			table.Print(cmd.OutOrStdout())
 			for _, trace := range s.traces() {
