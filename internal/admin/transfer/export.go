@@ -80,6 +80,7 @@ type File struct {
 	buffer  bytes.Buffer
 	held    int64 // records in the buffer
 	written int64
+	commits *commitColumn // nil unless MarkUncommitted was called
 }
 
 // fileBytes is how much a File collects before it writes.
@@ -90,8 +91,24 @@ func NewJSON(to io.Writer, topic string) *File {
 	f := &File{to: to}
 	e := json.NewEncoder(&f.buffer)
 	e.SetEscapeHTML(false)
-	f.format = func(r *scan.Record) error { return e.Encode(NewLine(topic, r)) }
+	f.format = func(r *scan.Record) error {
+		l := exportedLine{Line: NewLine(topic, r)}
+		if l.KeyBase64 == nil {
+			l.Key = &l.Line.Key
+		}
+		if l.ValueBase64 == nil {
+			l.Value = &l.Line.Value
+		}
+		return e.Encode(l)
+	}
 	return f
+}
+
+// exportedLine is a Line without the null beside a key or a value in base64, which a reader would take for a tombstone.
+type exportedLine struct {
+	Line
+	Key   **string `json:"key,omitempty"`
+	Value **string `json:"value,omitempty"`
 }
 
 // NewCSV returns a table for people. show returns a record with its key and its value as text. Null is an empty cell, and an empty
@@ -119,6 +136,13 @@ func NewCSV(to io.Writer, show func(*scan.Record) record.Record) *File {
 		return nil
 	}
 	return f
+}
+
+// MarkEncoding begins a new CSV file with a byte-order mark, without which spreadsheets do not read it as UTF-8.
+func (f *File) MarkEncoding() {
+	header := f.buffer.String()
+	f.buffer.Reset()
+	f.buffer.WriteString("\ufeff" + header)
 }
 
 var (
@@ -158,6 +182,10 @@ func (f *File) Write(ctx context.Context, r *scan.Record) error {
 		return err
 	}
 	f.held++
+	if f.commits != nil { // the check reads the topic, so it waits until the scan has ended its round and calls Flush
+		f.commits.add(positionOf(r), f.buffer.Len()-1)
+		return nil
+	}
 	if f.buffer.Len() < fileBytes {
 		return nil
 	}
@@ -165,7 +193,12 @@ func (f *File) Write(ctx context.Context, r *scan.Record) error {
 }
 
 // Flush implements Sink.
-func (f *File) Flush(context.Context) error {
+func (f *File) Flush(ctx context.Context) error {
+	if f.commits != nil {
+		if err := f.commits.fill(ctx, &f.buffer); err != nil {
+			return fmt.Errorf("cannot tell which records are committed: %w", err)
+		}
+	}
 	if _, err := f.buffer.WriteTo(f.to); err != nil {
 		return fmt.Errorf("cannot write the records: %w", err)
 	}
