@@ -57,3 +57,30 @@ func AlterQuotas(ctx context.Context, to kmsg.Requestor, of kadm.ClientQuotaEnti
 	}
 	return err
 }
+
+// Owner returns the entity that a user means. ACLs name a user as the principal User:NAME, and quotas as NAME, so Owner removes that
+// prefix. It keeps it if the entity has quotas under the name as given, which could otherwise be neither changed nor removed.
+func Owner(ctx context.Context, from kmsg.Requestor, given kadm.ClientQuotaEntity) (kadm.ClientQuotaEntity, error) {
+	at := slices.IndexFunc(given, func(part kadm.ClientQuotaEntityComponent) bool {
+		return part.Type == "user" && part.Name != nil && strings.HasPrefix(*part.Name, userPrefix) && *part.Name != userPrefix
+	})
+	if at < 0 {
+		return given, nil
+	}
+	var exactly []Owners
+	for _, part := range given {
+		filter := Owners{EntityType: part.Type, Match: part.Name, MatchType: kmsg.QuotasMatchTypeExact}
+		if part.Name == nil {
+			filter.MatchType = kmsg.QuotasMatchTypeDefault
+		}
+		exactly = append(exactly, filter)
+	}
+	if stored, err := Quotas(ctx, from, exactly...); err != nil || len(stored) > 0 {
+		return given, err
+	}
+	meant := slices.Clone(given)
+	meant[at].Name = new(strings.TrimPrefix(*given[at].Name, userPrefix))
+	return meant, nil
+}
+
+const userPrefix = "User:"

@@ -2,6 +2,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/rules/acl"
 )
@@ -149,12 +151,32 @@ func AddRules(ctx context.Context, to kmsg.Requestor, rules []Rule) error {
 	if err != nil {
 		return kafkaerr.Explain(err)
 	}
+	var created []Rule
 	for i, r := range response.Results {
-		if err := kafkaerr.Code(r.ErrorCode, r.ErrorMessage); err != nil {
-			return fmt.Errorf("%s: %w", rules[min(i, len(rules)-1)], err)
+		rule := rules[min(i, len(rules)-1)]
+		if refusal := kafkaerr.Code(r.ErrorCode, r.ErrorMessage); refusal == nil {
+			created = append(created, rule)
+		} else if err == nil {
+			err = fmt.Errorf("%s: %w", rule, refusal)
 		}
 	}
-	return nil
+	return afterRules(err, "created", created)
+}
+
+// afterRules adds to an error the rules that the same request has changed.
+func afterRules(err error, verb string, changed []Rule) error {
+	if len(changed) == 0 {
+		return err
+	}
+	const maxNamed = 10
+	var names []string
+	for _, r := range changed[:min(len(changed), maxNamed)] {
+		names = append(names, "`"+r.String()+"`")
+	}
+	if more := len(changed) - maxNamed; more > 0 {
+		names = append(names, fmt.Sprint(more, " more"))
+	}
+	return partial.After(err, "these ACLs were %s: %s", verb, strings.Join(names, ", "))
 }
 
 // RemoveRules removes the rules that equal the given ones, and returns them. An empty host matches every host, and the permission
@@ -194,18 +216,17 @@ func RemoveMatching(ctx context.Context, to kmsg.Requestor, filters ...Filter) (
 		return nil, kafkaerr.Explain(err)
 	}
 	for _, r := range response.Results {
-		if err := kafkaerr.Code(r.ErrorCode, r.ErrorMessage); err != nil {
-			return removed, err
-		}
+		err = cmp.Or(err, kafkaerr.Code(r.ErrorCode, r.ErrorMessage))
 		for _, m := range r.MatchingACLs {
-			if err := kafkaerr.Code(m.ErrorCode, m.ErrorMessage); err != nil {
-				return removed, err
+			if refusal := kafkaerr.Code(m.ErrorCode, m.ErrorMessage); refusal != nil {
+				err = cmp.Or(err, refusal)
+				continue
 			}
 			about := Resource{m.ResourceType, m.ResourceName, m.ResourcePatternType}
 			removed = append(removed, Rule{Resource: about, Principal: m.Principal, Host: m.Host, Operation: m.Operation, Permission: m.PermissionType})
 		}
 	}
-	return removed, nil
+	return removed, afterRules(err, "deleted", removed)
 }
 
 // Warning says why a valid rule probably matches nothing, or returns "".

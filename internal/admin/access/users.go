@@ -2,10 +2,12 @@ package access
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 )
 
@@ -14,10 +16,10 @@ const iterations = 8192
 
 // SetPassword gives a user a password for the mechanisms, in their order.
 func SetPassword(ctx context.Context, admin *kadm.Client, user, password string, mechanisms ...kadm.ScramMechanism) error {
-	for _, m := range mechanisms { // a request may name a user once
+	for i, m := range mechanisms { // a request may name a user once
 		upsert := kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: iterations, Password: password}
 		if err := AlterCredentials(ctx, admin, nil, []kadm.UpsertSCRAM{upsert}); err != nil {
-			return err
+			return afterMechanisms(err, "set", mechanisms[:i])
 		}
 	}
 	return nil
@@ -25,12 +27,20 @@ func SetPassword(ctx context.Context, admin *kadm.Client, user, password string,
 
 // RemovePassword removes the password that a user has for the mechanisms.
 func RemovePassword(ctx context.Context, admin *kadm.Client, user string, mechanisms ...kadm.ScramMechanism) error {
-	for _, m := range mechanisms {
+	for i, m := range mechanisms {
 		if err := AlterCredentials(ctx, admin, []kadm.DeleteSCRAM{{User: user, Mechanism: m}}, nil); err != nil {
-			return err
+			return afterMechanisms(err, "removed", mechanisms[:i])
 		}
 	}
 	return nil
+}
+
+// afterMechanisms adds to an error the mechanisms whose password was changed before it.
+func afterMechanisms(err error, verb string, changed []kadm.ScramMechanism) error {
+	if len(changed) == 0 {
+		return err
+	}
+	return partial.After(err, "the password for %s was %s", strings.Trim(fmt.Sprint(changed), "[]"), verb)
 }
 
 // AlterCredentials deletes and sets credentials of one user in one request.

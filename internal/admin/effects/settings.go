@@ -58,7 +58,9 @@ func OfUnits(changes []configs.Change) []string {
 		n, err := config.ParseInt64(text(c.Value))
 		hoursInSeconds := n%3600 == 0 && n%time.Minute.Milliseconds() != 0
 		switch key := strings.TrimPrefix(c.Name, "log."); {
-		case err != nil || n <= 0:
+		case err != nil || n < 0:
+		case n == 0 && (key == retentionMs || key == retentionBytes):
+			p.warnf("%s=0 deletes records as soon as the brokers check, even unread ones; -1 means unlimited", c.Name)
 		case key == retentionMs && (n < minPlausible || hoursInSeconds):
 			p.warnf("%s is in milliseconds, so %d keeps records for only %s", c.Name, n, amount.Millis(n))
 		case key == retentionBytes && n < minPlausible:

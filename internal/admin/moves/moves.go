@@ -63,6 +63,14 @@ type Broker struct {
 	Bytes              int64
 }
 
+// Activity returns what the balancer does with a broker: draining, drained, filling, held or demoted, or "" for an ordinary broker.
+func (b Broker) Activity() string {
+	if b.Setting == "drain" && b.Replicas == 0 {
+		return "drained"
+	}
+	return map[string]string{"drain": "draining", "fill": "filling", "hold": "held", "demote": "demoted"}[b.Setting]
+}
+
 // Read asks the active controller.
 func Read(ctx context.Context, client *kgo.Client) (*Status, error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()

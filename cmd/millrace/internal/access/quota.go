@@ -222,6 +222,9 @@ func alterQuota(cmd *cobra.Command, c *command.Connection, of kadm.ClientQuotaEn
 		return err
 	}
 	defer cl.Close()
+	if of, err = access.Owner(cmd.Context(), cl.Client, of); err != nil {
+		return err
+	}
 	preview := effects.OfQuotas(cmd.Context(), cl.Client, of, ops)
 	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, command.DryRun(cmd)); err != nil {
 		return err

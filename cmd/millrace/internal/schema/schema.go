@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -411,10 +412,10 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 				path = versionPath(args[0])
 			}
 			var err error
+			get := func(path string, out any) error {
+				return callRegistry(cmd.Context(), client, http.MethodGet, path, nil, out)
+			}
 			if permanent && found && version < 0 { // after the first request, "latest" names the version before it
-				get := func(path string, out any) error {
-					return callRegistry(cmd.Context(), client, http.MethodGet, path, nil, out)
-				}
 				if err := subjects.CheckLatest(subject, get); err != nil {
 					return explainSubject(cmd.Context(), client, args[0], err)
 				}
@@ -428,6 +429,13 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 			}
 			if err == nil && permanent {
 				err = callRegistry(cmd.Context(), client, http.MethodDelete, path+"?permanent=true", nil, nil)
+			}
+			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.ErrorCode == subjects.ReferenceExists {
+				named := ""
+				if found {
+					named = strconv.Itoa(version)
+				}
+				return fmt.Errorf("%s was not deleted: %w", args[0], subjects.Referenced(subjects.Referrers(subject, named, get)))
 			}
 			if err != nil {
 				return explainSubject(cmd.Context(), client, args[0], err)
