@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -38,6 +39,8 @@ type aclLine struct {
 	ResourceType string `json:"resourceType"` // TOPIC, GROUP, CLUSTER …
 	ResourceName string `json:"resourceName"`
 	PatternType  string `json:"patternType"` // LITERAL or PREFIXED
+	// Inactive marks a stored entry for a network that matches no client until it is created again.
+	Inactive bool `json:"inactive,omitempty"`
 }
 
 func (a *aclLine) parse() (p access.Rule, err error) {
@@ -64,7 +67,8 @@ func (c *Console) listACLs(r *call) (any, error) {
 	}
 	list := []aclLine{}
 	for _, a := range rules {
-		list = append(list, aclLine{a.Principal, a.Host, a.Operation.String(), a.Permission.String(), a.Kind.String(), a.Name, a.Pattern.String()})
+		list = append(list, aclLine{a.Principal, a.Host, a.Operation.String(), a.Permission.String(), a.Kind.String(), a.Name, a.Pattern.String(),
+			a.Inactive})
 	}
 	slices.SortFunc(list, func(a, b aclLine) int {
 		return cmp.Or(strings.Compare(a.Principal, b.Principal), strings.Compare(a.ResourceType, b.ResourceType), strings.Compare(a.ResourceName, b.ResourceName), strings.Compare(a.Operation, b.Operation))
@@ -85,6 +89,9 @@ func (r *call) acls() ([]access.Rule, error) {
 	}
 	var all []access.Rule
 	for i := range request.ACLs {
+		if request.ACLs[i].Inactive && r.Method == http.MethodPost { // a script that copies a list would widen access
+			return nil, errInvalid.with("An ACL is marked as inactive, and creating it would activate it. Omit inactive to do that.")
+		}
 		p, err := request.ACLs[i].parse()
 		if err != nil {
 			return nil, err
@@ -204,6 +211,10 @@ func (c *Console) putUser(r *call) (any, error) {
 		return nil, errInvalid.with("The password is empty.")
 	}
 	name := r.PathValue("user")
+	if r.creates() && strings.Contains(name, ":") {
+		return nil, errInvalid.with("The name has a colon, so this user could not sign in to the console or any other HTTP service: " +
+			"Basic authentication ends a name there. Leave out a prefix such as User:.")
+	}
 	users, _ := c.admin.DescribeUserSCRAMs(r.ctx, name) // only for the warning
 	return filePassword(users[name]), access.SetPassword(r.ctx, c.admin, name, request.Password, mechanisms...)
 }
@@ -217,12 +228,11 @@ func (c *Console) deleteUser(r *call) (any, error) {
 	if u := users[name]; u.Err != nil {
 		return nil, withMessage(u.Err, u.ErrMessage)
 	}
+	var stored []kadm.ScramMechanism
 	for _, by := range users[name].CredInfos {
-		if err := access.RemovePassword(r.ctx, c.admin, name, by.Mechanism); err != nil {
-			return nil, err
-		}
+		stored = append(stored, by.Mechanism)
 	}
-	return filePassword(users[name]), nil
+	return filePassword(users[name]), access.RemovePassword(r.ctx, c.admin, name, stored...)
 }
 
 // quotaLine is what holds for some clients.
@@ -243,8 +253,8 @@ func (c *Console) listQuotas(r *call) (any, error) {
 
 // quotaBasis has all limits of the entity that a request names.
 func (c *Console) quotaBasis(r *call) (basis, error) {
-	var request quotaLine
-	if err := r.decode(&request); err != nil {
+	request, err := c.quotaRequest(r)
+	if err != nil {
 		return basis{}, err
 	}
 	list, err := c.quotas(r)
@@ -287,18 +297,34 @@ func (q *quotaLine) owner() string {
 	return b.String()
 }
 
-func (c *Console) putQuota(r *call) (any, error) {
-	var request quotaLine
+func (q *quotaLine) entity() (entity kadm.ClientQuotaEntity) {
+	for _, part := range q.Entity {
+		entity = append(entity, kadm.ClientQuotaEntityComponent{Type: part.Type, Name: part.Name})
+	}
+	return entity
+}
+
+// quotaRequest reads the body of a request, with the entity that its user means.
+func (c *Console) quotaRequest(r *call) (request quotaLine, _ error) {
 	if err := r.decode(&request); err != nil {
+		return request, err
+	}
+	meant, err := access.Owner(r.ctx, c.client, request.entity())
+	for i, part := range meant {
+		request.Entity[i].Name = part.Name
+	}
+	return request, err
+}
+
+func (c *Console) putQuota(r *call) (any, error) {
+	request, err := c.quotaRequest(r)
+	if err != nil {
 		return nil, err
 	}
 	if len(request.Entity) == 0 || len(request.Values) == 0 {
 		return nil, errInvalid.with("A quota has an entity, and values.")
 	}
-	var entry kadm.AlterClientQuotaEntry
-	for _, part := range request.Entity {
-		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: part.Type, Name: part.Name})
-	}
+	entry := kadm.AlterClientQuotaEntry{Entity: request.entity()}
 	for key, value := range request.Values {
 		op := kadm.AlterClientQuotaOp{Key: key, Remove: value == nil}
 		if value != nil {

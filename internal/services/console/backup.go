@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/services/backup"
 	"github.com/millrace-io/millrace/internal/services/backup/format"
 	"github.com/millrace-io/millrace/internal/services/backup/store"
@@ -30,22 +31,25 @@ func (c *Console) backupRoutes() []route {
 // backupStatus is the state of a backup at a time.
 type backupStatus struct {
 	backup.Status
-	asOf time.Time
+	asOf    time.Time
+	service string // the name under which a backup to this location reports to the cluster
 }
 
 // backupView is a backup as one user may see it. Times are in milliseconds since 1970.
 type backupView struct {
-	Configured bool           `json:"configured"`
-	AsOf       int64          `json:"asOf"`
-	Oldest     *backupPoint   `json:"oldest"`
-	Newest     *backupPoint   `json:"newest"`
-	Loose      *backupPoint   `json:"loose"` // the newest restore point that is exact, or loose (may have incomplete transactions)
-	Exact      *backupPoint   `json:"exact"`
-	KeepMs     int64          `json:"keepMs"`
-	Damaged    bool           `json:"damaged"`
-	Warned     bool           `json:"warned"`
-	Deleted    []deletedTopic `json:"deleted"`
-	Details    *backupDetails `json:"details"`
+	Configured bool `json:"configured"`
+	// State is that of the backup in the cluster's list of services, as `cluster status` prints it, or null if the list lacks it.
+	State   *finding.ServiceState `json:"state"`
+	AsOf    int64                 `json:"asOf"`
+	Oldest  *backupPoint          `json:"oldest"`
+	Newest  *backupPoint          `json:"newest"`
+	Loose   *backupPoint          `json:"loose"` // the newest restore point that is exact, or loose (may have incomplete transactions)
+	Exact   *backupPoint          `json:"exact"`
+	KeepMs  int64                 `json:"keepMs"`
+	Damaged bool                  `json:"damaged"`
+	Warned  bool                  `json:"warned"`
+	Deleted []deletedTopic        `json:"deleted"`
+	Details *backupDetails        `json:"details"`
 }
 
 // backupPoint is a restore point.
@@ -109,7 +113,7 @@ func readBackupStatus(ctx context.Context, from store.Store) (backupStatus, erro
 	if err != nil {
 		return backupStatus{}, err
 	}
-	return backupStatus{*s, now}, nil
+	return backupStatus{*s, now, finding.BackupKind + "/" + from.String()}, nil
 }
 
 // backupOfCluster returns the backup, and the cluster that it must belong to.
@@ -134,6 +138,7 @@ func (c *Console) getBackup(r *call) (any, error) {
 	v := backupView{Configured: true, AsOf: max(s.asOf.UnixMilli(), 0), KeepMs: s.Keep.Milliseconds(), Deleted: []deletedTopic{},
 		Oldest: backupPointOf(s.Oldest), Newest: backupPointOf(s.Newest), Loose: backupPointOf(s.Loose), Exact: backupPointOf(s.Exact),
 		Damaged: len(s.Faults) > 0, Warned: len(s.Warnings) > 0 || s.Missed > 0}
+	v.State = c.serviceState(r.ctx, s.service)
 	listed := map[string]bool{} // `topic undelete` takes the last topic of a name
 	for _, d := range slices.Backward(s.Deleted) {
 		if !listed[d.Name] && r.may(viewTopic, d.Name) {
@@ -144,6 +149,22 @@ func (c *Console) getBackup(r *call) (any, error) {
 		v.Details = &backupDetails{c.cfg.Backup, s.Topics, s.Groups, s.Bytes, s.Missed, s.Lock.Milliseconds(), s.Reasons, s.Warnings, s.Faults}
 	}
 	return v, nil
+}
+
+// serviceState returns the state of a service that reports to the cluster, or nil if it is unknown.
+func (c *Console) serviceState(ctx context.Context, name string) *finding.ServiceState {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout) // restore points matter most while the cluster is down
+	defer cancel()
+	report, err := c.health(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, s := range report.Services {
+		if s.Name == name {
+			return &s.State
+		}
+	}
+	return nil
 }
 
 // backedUpTopics has the newest point for each of its topics.

@@ -43,10 +43,11 @@ type balanceBroker struct {
 	Replicas int    `json:"replicas"`
 	Leaders  int    `json:"leaders"`
 	Bytes    int64  `json:"bytes"`
+	Activity string `json:"activity,omitempty"`
 }
 
 func newBalanceBroker(b moves.Broker) balanceBroker {
-	return balanceBroker{b.ID, b.Setting, b.Registered && !b.Fenced, b.Replicas, b.Leaders, b.Bytes}
+	return balanceBroker{b.ID, b.Setting, b.Registered && !b.Fenced, b.Replicas, b.Leaders, b.Bytes, b.Activity()}
 }
 
 // balance returns nil for a cluster without a balancer.
@@ -80,6 +81,7 @@ func (c *Console) demote(r *call) (any, error) {
 	cancel := r.Method == http.MethodDelete
 	_, err = moves.Demotion{Broker: int32(id), Cancel: cancel}.Apply(r.ctx, c.client)
 	c.changed()
+	c.quorum.forget()
 	if errors.Is(err, moves.ErrUnsupported) {
 		return nil, errInvalid.with("No broker can be demoted, because %v.", err)
 	}
@@ -139,5 +141,6 @@ func (c *Console) drain(r *call) (any, error) {
 		next = balance.Fill
 	}
 	defer c.changed()
+	defer c.quorum.forget()
 	return emptyResponse{}, moves.SetBroker(r.ctx, c.client, b.ID, next.String())
 }

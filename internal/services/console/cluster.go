@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
@@ -59,14 +61,16 @@ type brokerLine struct {
 	Port       *int32    `json:"port"`
 	Rack       *string   `json:"rack"`
 	Online     bool      `json:"online"`
-	Controller bool      `json:"controller"`
-	Leaders    int       `json:"leaders"`  // partitions that it leads
-	Replicas   int       `json:"replicas"` // partitions that it has
+	Activity   string    `json:"activity,omitempty"` // of the balancer: moves.Broker.Activity
+	Controller *bool     `json:"controller"`         // null if the controller is unknown
+	Leaders    int       `json:"leaders"`            // partitions that it leads
+	Replicas   int       `json:"replicas"`           // partitions that it has
 	InSync     int       `json:"inSync"`
 	Size       *int64    `json:"size"`
 	Rate       *float64  `json:"rate"`      // bytes a second, of all its replicas
 	LastHeard  *int64    `json:"lastHeard"` // by the controller, if the broker is down
 	Dirs       []dirLine `json:"dirs"`
+	DirsHidden bool      `json:"dirsHidden,omitempty"` // the console's Kafka user may not describe them
 }
 
 type dirLine struct {
@@ -97,13 +101,14 @@ func (c *Console) showCluster(r *call) (any, error) {
 		v.Connect = append(v.Connect, s.Name)
 	}
 	var (
-		disks []moves.Dir
-		wg    sync.WaitGroup
+		disks    []moves.Dir
+		disksErr error
+		wg       sync.WaitGroup
 	)
 	wg.Go(func() { // it needs a permission of its own, and waits for brokers that are down; unknown sizes are null
 		ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
 		defer cancel()
-		disks, _ = c.disk(ctx)
+		disks, disksErr = c.disk(ctx)
 	})
 	q, _ := c.quorum.getWithin(r.ctx, c.refreshes, minFresh, healthFresh, c.fetchQuorum) // the page is worth showing without it
 	wg.Wait()
@@ -114,7 +119,10 @@ func (c *Console) showCluster(r *call) (any, error) {
 	slices.SortFunc(v.Brokers, func(a, b brokerLine) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range v.Brokers {
 		b := &v.Brokers[i]
-		b.Controller = v.Controller != nil && *v.Controller == b.ID
+		if v.Controller != nil {
+			b.Controller = new(*v.Controller == b.ID)
+		}
+		b.Activity, b.DirsHidden = q.activities[b.ID], errors.Is(disksErr, kerr.ClusterAuthorizationFailed)
 		if seen, is := c.watch.broker(b.ID); is {
 			b.Host, b.Port, b.Rack = &seen.Host, &seen.Port, seen.Rack
 		}
@@ -288,10 +296,11 @@ const (
 	healthFresh = 5 * time.Second
 )
 
-// quorum is what the nodes say beyond metadata. Both parts may be unknown.
+// quorum is what the nodes say beyond metadata. Each part may be unknown.
 type quorum struct {
-	health  *health.Status
-	version *string
+	health     *health.Status
+	version    *string
+	activities map[int32]string // of the balancer, by broker
 }
 
 // fetchQuorum asks which nodes work, and guesses the version of Kafka.
@@ -303,6 +312,17 @@ func (c *Console) fetchQuorum(ctx context.Context) (q quorum, err error) {
 	q.health, _ = health.Read(ctx, c.client, m, nodeTimeout) // old brokers and missing permissions leave parts out
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
+	var balancer sync.WaitGroup // it needs the active controller, and the brokers' versions do not
+	activities := map[int32]string{}
+	balancer.Go(func() {
+		if s, err := moves.Read(ctx, c.client); err == nil {
+			for _, b := range s.Brokers {
+				activities[b.ID] = b.Activity()
+			}
+		}
+	})
+	defer balancer.Wait()
+	q.activities = activities
 	var guesses []string
 	for _, b := range m.Brokers { // each directly: kadm would retry a broker that is down
 		request := kmsg.NewPtrApiVersionsRequest()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	connectapi "github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/network/httpserver"
 	"github.com/millrace-io/millrace/internal/system/redact"
 )
@@ -34,15 +34,19 @@ func (c *Console) connectRoutes() []route {
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/offsets", viewConnector, c.withWorker(connectorOffsets)),
 		jsonRoute("DELETE /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(resetConnector)).
 			on(c.offsetsBasis),
-		jsonRoute("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)).
+		jsonRoute("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(c.moveConnector)).
 			on(c.offsetsBasis),
 		jsonRoute("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)).on(c.queueBasis),
+		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/replay", viewConnector, c.withWorker(c.showQueue)),
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/skip", viewConnector, c.withWorker(badRecords)),
 		jsonRoute("POST /api/connect/{cluster}/connectors/{connector}/skip", manageConnector, c.withWorker(skipRecord)),
 		jsonRoute("POST /api/connect/{cluster}/connectors/{connector}/dismiss", manageConnector, c.withWorker(dismissFindings)).
 			on(c.dismissalBasis),
 	}
 }
+
+// maxCause is the length of a connector's cause in characters.
+const maxCause = 1000
 
 // connectorView is a connector with its tasks.
 type connectorView struct {
@@ -67,65 +71,31 @@ type taskLine struct {
 	Trace  *string `json:"trace"`
 }
 
-// connectorStatus is the answer of GET /connectors/NAME/status.
-type connectorStatus struct {
-	Name      string      `json:"name"`
-	Type      string      `json:"type"`
-	Connector workerState `json:"connector"`
-	Tasks     []struct {
-		ID int `json:"id"`
-		workerState
-	} `json:"tasks"`
-}
-
-type workerState struct {
-	State  string `json:"state"`
-	Worker string `json:"worker_id"`
-	Trace  string `json:"trace"`
-}
-
 type connectorInfo struct {
 	Config map[string]string `json:"config"`
 	Type   string            `json:"type"`
 }
 
 // connector returns a connector without its configuration. Errors may have passwords in addresses, which it hides.
-func (r *call) connector(name string, s connectorStatus, i connectorInfo) connectorView {
+func (r *call) connector(name string, s connectors.Status, i connectorInfo) connectorView {
 	trace := func(text string) *string {
 		if text == "" {
 			return nil
 		}
 		return new(redact.Text(text, redact.Secrets(i.Config)...))
 	}
-	v := connectorView{Name: name, Type: s.Type, Class: i.Config["connector.class"], State: strings.ToLower(s.Connector.State), Worker: s.Connector.Worker, Trace: trace(s.Connector.Trace), Tasks: []taskLine{}}
-	if v.Type == "" {
-		v.Type = i.Type
-	}
-	worst, failure := v.State, v.Trace
+	v := connectorView{Name: name, Type: cmp.Or(s.Type, i.Type), Class: i.Config["connector.class"], State: s.Connector.Shown(), Worst: s.State(),
+		Worker: s.Connector.Worker, Trace: trace(s.Connector.Trace), Tasks: []taskLine{}}
 	for _, t := range s.Tasks {
-		task := taskLine{t.ID, strings.ToLower(t.State), t.Worker, trace(t.Trace)}
-		if task.State != "failed" && connectapi.Retrying(t.Trace) {
-			task.State = "retrying"
-		}
-		if severity(task.State) > severity(worst) {
-			worst, failure = task.State, task.Trace
-		} else if task.State == worst {
-			failure = cmp.Or(failure, task.Trace)
-		}
-		v.Tasks = append(v.Tasks, task)
+		v.Tasks = append(v.Tasks, taskLine{t.ID, t.Shown(), t.Worker, trace(t.Trace)})
 	}
-	if v.Worst = worst; failure != nil {
-		v.Cause = causeOf(*failure)
+	if failure := trace(s.Worst().Trace); failure != nil {
+		v.Cause = shortened(connectors.Cause(*failure), maxCause)
 	}
 	if group := cmp.Or(i.Config["consumer.override.group.id"], "connect-"+name); v.Type == "sink" && r.may(viewGroup, group) {
 		v.Group = &group
 	}
 	return v
-}
-
-// severity orders the states of connectors and tasks.
-func severity(state string) int {
-	return slices.Index([]string{"running", "paused", "stopped", "restarting", "unassigned", "retrying", "failed"}, state)
 }
 
 // withWorker is for operations of a Connect cluster.
@@ -157,8 +127,8 @@ func listConnectors(r *call, w *service) (any, error) {
 
 // expandedConnectors is a worker's list of connectors, by name.
 type expandedConnectors map[string]struct {
-	Status connectorStatus `json:"status"`
-	Info   connectorInfo   `json:"info"`
+	Status connectors.Status `json:"status"`
+	Info   connectorInfo     `json:"info"`
 }
 
 func fetchConnectors(ctx context.Context, w *service) (all expandedConnectors, err error) {
@@ -182,7 +152,7 @@ func showConnector(r *call, w *service) (any, error) {
 	name := r.PathValue("connector")
 	var (
 		info      connectorInfo
-		status    connectorStatus
+		status    connectors.Status
 		topics    map[string]struct{ Topics []string }
 		statusErr error
 		wg        sync.WaitGroup

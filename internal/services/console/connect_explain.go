@@ -1,11 +1,10 @@
 package console
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/admin/rowdiff"
 	"github.com/millrace-io/millrace/internal/system/redact"
 )
@@ -27,9 +26,9 @@ func explanationOf(r *call, w *service) (connectorExplanation, error) {
 	name, e := r.PathValue("connector"), connectorExplanation{Findings: []string{}, Events: []string{}}
 	err := w.call(r.ctx, "GET", pathOf("connectors", name, "explain"), nil, &e)
 	if missing(err) {
-		var status connectorStatus
+		var status connectors.Status
 		if err = w.call(r.ctx, "GET", pathOf("connectors", name, "status"), nil, &status); err == nil {
-			e.Findings = status.failures()
+			e.Findings = append(e.Findings, status.Failures()...)
 		}
 	}
 	if err == nil {
@@ -52,19 +51,6 @@ func explanationOf(r *call, w *service) (connectorExplanation, error) {
 	return e, err
 }
 
-func (s connectorStatus) failures() []string {
-	all := []string{}
-	if s.Connector.State == "FAILED" {
-		all = append(all, "The connector has failed: "+causeOf(s.Connector.Trace))
-	}
-	for _, t := range s.Tasks {
-		if t.State == "FAILED" {
-			all = append(all, fmt.Sprintf("Task %d has failed: %s", t.ID, causeOf(t.Trace)))
-		}
-	}
-	return all
-}
-
 // dismissalBasis has the lasting findings of a connector, each of which names the command that clears it.
 func (c *Console) dismissalBasis(r *call) (basis, error) {
 	w, err := c.worker(r)
@@ -85,18 +71,6 @@ func dismissFindings(r *call, w *service) (any, error) {
 	var response rowdiff.Response
 	err := w.call(r.ctx, "POST", pathOf("connectors", name, "verify"), rowdiff.Request{Step: rowdiff.Dismiss, Sink: name}, &response)
 	return map[string]int{"dismissed": response.Dismissed}, err
-}
-
-// stackStart matches the line at which the message of a Java exception or of a Go panic ends.
-var stackStart = regexp.MustCompile(`\n(\tat |\s*\.\.\. \d+ more|goroutine \d+ )`)
-
-// causeOf returns the message of the first cause in a stack trace, in one line. Java's first line mostly says only that the task has
-// ended, and a database driver may give its reason on a later line.
-func causeOf(trace string) string {
-	if _, cause, found := strings.CutLast(trace, "\nCaused by: "); found {
-		trace = cause
-	}
-	return shortened(strings.Join(strings.Fields(stackStart.Split(trace, 2)[0]), " "), 1000)
 }
 
 // shortened leaves out the middle of a long error, because an error ends with its cause.

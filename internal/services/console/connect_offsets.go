@@ -1,9 +1,17 @@
 package console
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/millrace-io/millrace/internal/admin/connectors"
+	"github.com/millrace-io/millrace/internal/admin/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/kafka"
 )
 
 // connectorOffset is a partition and its offset. Both are JSON objects, passed as strings because a browser would round their large numbers.
@@ -39,12 +47,12 @@ func (c *Console) offsetsBasis(r *call) (basis, error) {
 		return basis{}, err
 	}
 	name := r.PathValue("connector")
-	var status connectorStatus
+	var status connectors.Status
 	if err := w.call(r.ctx, "GET", pathOf("connectors", name, "status"), nil, &status); err != nil {
 		return basis{}, err
 	}
 	list, err := readOffsets(r, w)
-	return basis{what: "The position of the connector " + name, shown: offsetsState{strings.ToLower(status.Connector.State), list}, fixed: list}, err
+	return basis{what: "The position of the connector " + name, shown: offsetsState{status.Connector.Shown(), list}, fixed: list}, err
 }
 
 func readOffsets(r *call, w *service) ([]connectorOffset, error) {
@@ -64,7 +72,7 @@ func resetConnector(r *call, w *service) (any, error) {
 }
 
 // moveConnector sets the offset of one partition of a stopped connector. The text null deletes it.
-func moveConnector(r *call, w *service) (any, error) {
+func (c *Console) moveConnector(r *call, w *service) (any, error) {
 	var request struct {
 		Of     string `json:"of"` // the partition, under another name because the audit log would record a field named partition
 		Offset string `json:"offset"`
@@ -76,36 +84,38 @@ func moveConnector(r *call, w *service) (any, error) {
 	if !json.Valid(change.Partition) || !json.Valid(change.Offset) {
 		return nil, errInvalid.with("The partition and the offset must be JSON.")
 	}
+	if err := c.checkSinkOffset(r, w, change); err != nil {
+		return nil, err
+	}
 	body := map[string][]workerOffset{"offsets": {change}}
 	return emptyResponse{}, w.call(r.ctx, "PATCH", pathOf("connectors", r.PathValue("connector"), "offsets"), body, nil)
 }
 
-// queueBasis has the name of a sink's dead-letter topic, which is "" if it has none.
-func (c *Console) queueBasis(r *call) (basis, error) {
-	w, err := c.worker(r)
-	if err != nil {
-		return basis{}, err
+// checkSinkOffset refuses an offset that its partition has not reached. Apache Kafka's worker would store it, and the sink would then
+// start again at auto.offset.reset. What cannot be checked here is left to the worker.
+func (c *Console) checkSinkOffset(r *call, w *service, change workerOffset) error {
+	var given struct {
+		Topic     string      `json:"kafka_topic"`
+		Partition json.Number `json:"kafka_partition"`
+		Offset    json.Number `json:"kafka_offset"`
 	}
-	name := r.PathValue("connector")
-	config, err := storedConfig(r, w, name)
-	queue := strings.TrimSpace(config["errors.deadletterqueue.topic.name"])
-	return basis{what: "The dead-letter queue of the connector " + name, shown: queue, fixed: queue}, err
-}
-
-// replayConnector puts a part of a sink's dead letters back. While the answer has more, the next request passes on its until.
-func replayConnector(r *call, w *service) (any, error) {
-	var request struct {
-		Topic string          `json:"topic,omitempty"`
-		Until map[int32]int64 `json:"until,omitempty"`
+	err := cmp.Or(json.Unmarshal(change.Partition, &given), json.Unmarshal(change.Offset, &given))
+	partition, errPartition := strconv.ParseInt(given.Partition.String(), 10, 32)
+	offset, errOffset := given.Offset.Int64()
+	if cmp.Or(err, errPartition, errOffset) != nil || !r.may(viewTopic, given.Topic) {
+		return nil
 	}
-	if err := r.decode(&request); err != nil {
-		return nil, err
+	var info connectorInfo
+	err = w.call(r.ctx, "GET", pathOf("connectors", r.PathValue("connector")), nil, &info)
+	if err != nil || info.Type != "sink" || info.Config["consumer.override.bootstrap.servers"] != "" {
+		return nil
 	}
-	name := r.PathValue("connector")
-	var response json.RawMessage
-	err := w.call(r.ctx, "POST", pathOf("connectors", name, "replay"), request, &response)
-	if missing(err) && w.call(r.ctx, "GET", pathOf("connectors", name), nil, nil) == nil {
-		return nil, errInvalid.with("This worker cannot replay dead-letter records: it is an Apache Kafka worker or an older Millrace worker.")
+	ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
+	defer cancel()
+	tp := kafka.TopicPartition{Topic: given.Topic, Partition: int32(partition)}
+	ends, _ := offsets.Leaders{Client: c.client}.List(ctx, []kafka.TopicPartition{tp}, kafka.TimestampLatest)
+	if end, known := ends[tp]; known && offset > end {
+		return errInvalid.with("The %v.", groups.BeyondEnd{TopicPartition: tp, Offset: offset, End: end})
 	}
-	return response, err
+	return nil
 }

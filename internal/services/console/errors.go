@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 )
@@ -25,6 +26,12 @@ type problem struct {
 }
 
 func (p *problem) Error() string { return p.Message }
+
+// unconfirmed returns the problem of a change that was sent, and has got no response.
+func (p *problem) unconfirmed() *problem {
+	const warning = " The change may have been made nevertheless, so check before you try again."
+	return &problem{p.status, p.Code, strings.TrimSuffix(strings.TrimSuffix(p.Message, warning), ".") + "." + warning}
+}
 
 // fault is an HTTP status with an error code. Its method with adds a message, which gives a problem.
 type fault struct {
@@ -84,6 +91,10 @@ var statuses = map[*kerr.Error]int{
 
 // problem turns any error into what browsers see.
 func (c *Console) problem(err error) *problem {
+	if part, is := errors.AsType[*partial.Error](err); is {
+		rest := c.problem(part.Err)
+		return &problem{rest.status, rest.Code, fmt.Sprintf("The change was applied in part: %s. The rest failed: %s", part.Applied, rest.Message)}
+	}
 	if known, ok := errors.AsType[*problem](err); ok {
 		return known
 	}

@@ -118,7 +118,10 @@ func (c *Console) exportRecords(r *call) (any, error) {
 		j.file = topic + extension
 		j.work = func(file io.Writer, report func(transfer.Progress) error) (transfer.Progress, error) {
 			if request.Format == "csv" {
-				return s.run(j.ctx, transfer.NewCSV(file, s.asText), report)
+				table := transfer.NewCSV(file, s.asText)
+				table.MarkUncommitted(s.Topic)
+				table.MarkEncoding()
+				return s.run(j.ctx, table, report)
 			}
 			return s.run(j.ctx, unmasked{transfer.NewJSON(file, topic), s.searchQuery}, report)
 		}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -34,10 +35,15 @@ type muteLine struct {
 	Subject string       `json:"subject"`
 }
 
+// health returns a recent report of the check that `millrace doctor` runs.
+func (c *Console) health(ctx context.Context) (*health.Report, error) {
+	return c.report.getWithin(ctx, c.refreshes, minFresh, healthFresh, c.examiner.Check)
+}
+
 // listFindings returns the cluster's list, with what the console has seen of groups, connectors and flows.
 func (c *Console) listFindings(r *call) (any, error) {
 	c.requestSamples()
-	report, err := c.report.getWithin(r.ctx, c.refreshes, minFresh, healthFresh, c.examiner.Check)
+	report, err := c.health(r.ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/admin/groups"
 	"github.com/millrace-io/millrace/internal/admin/health"
 	"github.com/millrace-io/millrace/internal/rules/finding"
@@ -137,19 +138,17 @@ func (c *Console) fetchWorkerReports(ctx context.Context) ([]workerReport, error
 	return reports, nil
 }
 
-// connectorFindings returns a worker's findings, and the connectors that have failed, retry or skip records. Where all workers report to
-// the cluster, they say when retries have lasted too long, and these are notes.
+// connectorFindings returns a worker's findings, and the connectors that have failed or retry. Where all workers report to the cluster,
+// they say when retries have lasted too long, and these are notes. Only a worker knows whether skipped records still need attention:
+// a task's trace keeps counting them after they were replayed or dismissed.
 func (r *call) connectorFindings(w workerReport, report *health.Report) []finding.Finding {
 	list := slices.Clone(w.findings)
 	for _, c := range r.connectors(w.connectors) {
-		code, state := finding.ConnectorNeedsAttention, "needs attention"
-		switch {
-		case c.Worst == "failed":
-			code, state = finding.ConnectorFailed, "has failed"
-		case c.Cause == "":
-			continue
-		case c.Worst == "retrying":
+		code, state := finding.ConnectorFailed, "has failed"
+		if c.Worst == connectors.Retrying {
 			code, state = finding.ConnectorStalled, "retries"
+		} else if c.Worst != connectors.Failed {
+			continue
 		}
 		text := fmt.Sprintf("connector %s %s: %s", c.Name, state, shortened(c.Cause, 300))
 		f := finding.New(code, finding.Subject("connector", c.Name), strings.TrimSuffix(text, ": "))

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/admin/groups"
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
@@ -49,6 +51,7 @@ type resetLine struct {
 	After     int64  `json:"after"`
 	Skipped   int64  `json:"skipped,omitempty"` // unread offsets that the reset passes
 	Clamped   bool   `json:"clamped,omitempty"` // the offset that was asked for is outside the log
+	End       int64  `json:"end"`
 }
 
 // plannedReset is a reset that has not been committed.
@@ -78,9 +81,26 @@ func (c *Console) resetGroup(r *call) (any, error) {
 	refused, err := groups.Commit(r.ctx, c.groupAdmin(), reset.group, reset.plan.Offsets())
 	if len(refused) > 0 {
 		err = refused[0].Err
+		done := reset.plan.Offsets()
+		for _, p := range refused {
+			delete(done, p.TopicPartition)
+		}
+		err = afterPartitions(err, "reset", done.Sorted())
 	}
 	c.changed()
 	return reset.view, err
+}
+
+// afterPartitions adds to an error the partitions whose offsets the same request has changed.
+func afterPartitions(err error, verb string, changed []kafka.TopicPartition) error {
+	if len(changed) == 0 {
+		return err
+	}
+	var names []string
+	for _, t := range byTopic(changed) {
+		names = append(names, fmt.Sprint(t.Topic, " ", t.Partitions))
+	}
+	return partial.After(err, "the offsets of %s were %s", strings.Join(names, ", "), verb)
 }
 
 // resetBasis has the committed offsets that a reset replaces. The ends of the partitions may move meanwhile.
@@ -159,7 +179,7 @@ func (c *Console) prepareReset(r *call, request resetRequest) (*plannedReset, er
 	reset.plan, err = c.planReset(r.ctx, g, scope, request.target())
 	for _, s := range reset.plan {
 		reset.ids[s.Topic] = m.Topics[s.Topic].ID
-		reset.view.Offsets = append(reset.view.Offsets, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After})
+		reset.view.Offsets = append(reset.view.Offsets, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After, s.End})
 	}
 	return reset, err
 }

@@ -383,5 +383,11 @@ func (c *Console) deleteGroupOffsets(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return emptyResponse{}, deleted.Error()
+	var done []kafka.TopicPartition
+	for _, p := range slices.Sorted(maps.Keys(deleted[topic])) {
+		if deleted[topic][p] == nil {
+			done = append(done, kafka.TopicPartition{Topic: topic, Partition: p})
+		}
+	}
+	return emptyResponse{}, afterPartitions(deleted.Error(), "deleted", done)
 }

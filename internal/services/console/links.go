@@ -125,7 +125,15 @@ func (c *Console) createLink(r *call) (any, error) {
 	}
 	defer c.changed()
 	_, err = links.Create(r.ctx, c.client, request.Name, settings, request.DryRun)
-	return map[string]any{"ignored": append([]string{}, ignored...)}, linkProblem(err)
+	response := struct {
+		Ignored []string `json:"ignored"`
+		warningsResponse
+	}{Ignored: append([]string{}, ignored...)}
+	if strings.TrimSpace(settings[kafka.LinkTopics]) == "" {
+		response.Warnings = []string{"the link names no topics, so it copies none until you link topics back, " +
+			"or add some with `millrace link alter --topics`; the console cannot edit a link"}
+	}
+	return response, linkProblem(err)
 }
 
 // onLink makes an operation of a function on the link that the path names.

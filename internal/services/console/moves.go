@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/balance"
 )
 
 func (c *Console) moveRoutes() []route {
@@ -66,7 +67,7 @@ func (c *Console) electLeaders(r *call) (any, error) {
 			}
 		})
 	}
-	elected, failed := 0, []failedPartition{}
+	elected, failed := []kafka.TopicPartition{}, []failedPartition{}
 	if len(set) > 0 {
 		results, err := moves.Elect(r.ctx, c.client, set, false)
 		c.changed()
@@ -75,14 +76,15 @@ func (c *Console) electLeaders(r *call) (any, error) {
 		}
 		for tp, err := range results {
 			if err == nil {
-				elected++
+				elected = append(elected, tp)
 			} else if !errors.Is(err, kerr.ElectionNotNeeded) {
 				failed = append(failed, failedPartition{tp.Topic, tp.Partition, c.problem(err)})
 			}
 		}
 	}
 	sortFailed(failed)
-	return map[string]any{"elected": elected, "failed": failed}, nil
+	slices.SortFunc(elected, offsets.Compare)
+	return map[string]any{"elected": len(elected), "applied": byTopic(elected), "failed": failed}, nil
 }
 
 func sortFailed(all []failedPartition) {
@@ -105,8 +107,8 @@ func (c *Console) listMoves(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	balance, err := c.balance(r.ctx)
-	return map[string]any{"reassignments": list, "balance": balance}, err
+	balancer, err := c.balance(r.ctx)
+	return map[string]any{"reassignments": list, "balance": balancer}, err
 }
 
 func (c *Console) moves(r *call) ([]moveLine, error) {
@@ -128,7 +130,8 @@ func (c *Console) move(r *call) (any, error) {
 	return c.assign(r, request)
 }
 
-// moveBasis has the current replicas of the partitions. It refuses a partition that is moving, whose replicas include old and new ones.
+// moveBasis has the current replicas of the partitions. It refuses a partition that is moving, whose replicas include old and new ones,
+// and a new replica on a draining broker, for which the controller would refuse that partition and move the others.
 func (c *Console) moveBasis(r *call) (basis, error) {
 	request, err := r.newReplicas()
 	if err != nil {
@@ -138,16 +141,30 @@ func (c *Console) moveBasis(r *call) (basis, error) {
 	if err != nil {
 		return basis{}, err
 	}
+	balancer, err := moves.Read(r.ctx, c.client)
+	if err != nil {
+		return basis{}, err
+	}
 	m, err := c.clusterNow(r.ctx)
+	if err != nil {
+		return basis{}, err
+	}
 	current := []moveLine{}
 	for _, tp := range slices.SortedFunc(maps.Keys(request), offsets.Compare) {
 		if _, is := moving[tp]; is {
 			return basis{}, withMessage(kerr.ReassignmentInProgress,
 				fmt.Sprintf("Partition %d of %s is already moving. Wait for that reassignment, or cancel it.", tp.Partition, tp.Topic))
 		}
-		current = append(current, moveLine{Topic: tp.Topic, Partition: tp.Partition, Replicas: m.Topics[tp.Topic].Partitions[tp.Partition].Replicas})
+		replicas := m.Topics[tp.Topic].Partitions[tp.Partition].Replicas
+		for _, id := range request[tp] {
+			if b := balancer.Broker(id); b != nil && b.Setting == balance.Drain.String() && !slices.Contains(replicas, id) {
+				return basis{}, withMessage(kerr.InvalidReplicaAssignment,
+					fmt.Sprintf("Broker %d is %s, so it takes no new replica. Leave it out, or end its drain.", id, b.Activity()))
+			}
+		}
+		current = append(current, moveLine{Topic: tp.Topic, Partition: tp.Partition, Replicas: replicas})
 	}
-	return basis{what: "The assignment of these partitions", shown: current, fixed: current}, err
+	return basis{what: "The assignment of these partitions", shown: current, fixed: current}, nil
 }
 
 // newReplicas reads the body of a reassignment.
@@ -234,10 +251,11 @@ func (c *Console) assign(r *call, request moves.Replicas) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	accepted, failed := len(request)-len(refused), []failedPartition{}
+	failed := []failedPartition{}
 	for tp, err := range refused {
 		failed = append(failed, failedPartition{tp.Topic, tp.Partition, c.problem(err)})
 	}
 	sortFailed(failed)
-	return map[string]any{"accepted": accepted, "failed": failed}, nil
+	applied := slices.DeleteFunc(slices.SortedFunc(maps.Keys(request), offsets.Compare), func(tp kafka.TopicPartition) bool { return refused[tp] != nil })
+	return map[string]any{"accepted": len(applied), "applied": byTopic(applied), "failed": failed}, nil
 }

@@ -50,6 +50,8 @@ type recordLine struct {
 	Value         *datum       `json:"value"`
 	Headers       []headerLine `json:"headers"`
 	Size          int          `json:"size"` // of key, value and headers in bytes
+	// HeadersOmitted counts the last headers, for which a list of records has no space.
+	HeadersOmitted int `json:"headersOmitted,omitempty"`
 	// Uncommitted is set by a search if the record is aborted, or follows the start of an open transaction.
 	Uncommitted bool `json:"uncommitted,omitempty"`
 

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/internal/services/console/example"
 	"github.com/millrace-io/millrace/internal/services/console/rights"
@@ -236,9 +238,13 @@ func checkSchema(r *call, g *registry) (any, error) {
 		Compatible bool     `json:"is_compatible"`
 		Messages   []string `json:"messages"`
 	}
-	err := g.call(r.ctx, "POST", pathOf("compatibility", "subjects", r.PathValue("subject"), "versions")+"?verbose=true", request, &response)
+	at := pathOf("compatibility", "subjects", r.PathValue("subject"), "versions")
+	err := g.call(r.ctx, "POST", at+"?verbose=true", request, &response)
 	if missing(err) {
 		response.Compatible, err = true, nil
+	}
+	if err == nil && !response.Compatible { // only without verbose does a registry tell an invalid schema from an incompatible one
+		err = g.call(r.ctx, "POST", at, request, nil)
 	}
 	result := map[string]any{"compatible": response.Compatible, "messages": append([]string{}, response.Messages...)}
 	if w := checkSubject(r, g); w.Warnings != nil {
@@ -297,11 +303,25 @@ func deleteSchemas(r *call, g *registry) (any, error) {
 	if version, one := deleted.(float64); one { // "latest" now names the version before it
 		at = subject + pathOf("versions", strconv.Itoa(int(version)))
 	}
-	if !permanent {
-		return emptyResponse{}, err
+	if !permanent || err != nil && !missing(err) { // what is missing was deleted before
+		return emptyResponse{}, namingReferrers(r, g, err)
 	}
-	if err != nil && !missing(err) { // else it was deleted before
-		return nil, err
+	softDeleted := err == nil
+	err = namingReferrers(r, g, g.call(r.ctx, "DELETE", at+"?permanent=true", nil, nil))
+	if softDeleted {
+		err = partial.After(err, "the schemas were soft-deleted")
 	}
-	return emptyResponse{}, g.call(r.ctx, "DELETE", at+"?permanent=true", nil, nil)
+	return emptyResponse{}, err
+}
+
+// namingReferrers rewords the refusal to delete a referenced schema, in which a registry names only that schema itself.
+func namingReferrers(r *call, g *registry, err error) error {
+	refusal, is := errors.AsType[*problem](err)
+	if !is || !strings.HasSuffix(refusal.Code, fmt.Sprint("_", subjects.ReferenceExists)) {
+		return err
+	}
+	get := func(path string, out any) error { return g.call(r.ctx, "GET", path, nil, out) }
+	referrers := subjects.Referrers(r.PathValue("subject"), r.PathValue("version"), get)
+	referrers = slices.DeleteFunc(referrers, func(v subjects.Referrer) bool { return !r.may(viewSubject, v.Subject) })
+	return fault{refusal.status, refusal.Code}.with("The deletion was refused: %v.", subjects.Referenced(referrers))
 }

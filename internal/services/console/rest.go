@@ -131,11 +131,17 @@ func enter(ctx context.Context, slots chan struct{}) error {
 	}
 }
 
+// onlyReads matches the routes that change nothing, although their method is not GET.
+var onlyReads = regexp.MustCompile(` /api/preview/|/(sql|validate|check|export)$`)
+
 func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
 		return // the browser has disconnected
 	}
 	p := c.problem(err)
+	if p.status == http.StatusGatewayTimeout && r.Method != http.MethodGet && !onlyReads.MatchString(r.Pattern) {
+		p = p.unconfirmed()
+	}
 	if p.status >= http.StatusInternalServerError {
 		// Verdict: harmless.
 		c.cfg.Log.Warn("an HTTP request to the console failed", "method", r.Method, "path", r.URL.Path, "err", err)

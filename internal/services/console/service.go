@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	connectapi "github.com/millrace-io/millrace/internal/client/service"
@@ -32,6 +33,8 @@ type service struct {
 	client         *http.Client
 	user, password string
 	others         []*service // more addresses of the same service
+	// answered is the index of the address that has answered last. Without it, each request would first wait for an address that hangs.
+	answered atomic.Int32
 
 	// administering is the permission that lets a Kafka principal do everything in the service. It is nil until the service has responded.
 	administering atomic.Pointer[tenancy.Permission]
@@ -103,21 +106,31 @@ type warningsResponse struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// call sends a request, whose path may have a query, and reads the answer. Either may be nil. It tries the addresses in turn. A change
-// goes to the next address only if no connection was made, because a repeated replay or skip would act twice.
-func (s *service) call(ctx context.Context, method, path string, in, out any) error {
+// call sends a request, whose path may have a query, and reads the answer. Either may be nil. It tries the addresses in turn, beginning
+// with the one that has answered last. A change goes to the next address only if no connection was made, because a repeated replay or
+// skip would act twice.
+func (s *service) call(ctx context.Context, method, path string, in, out any) (err error) {
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	err := s.callAddress(ctx, method, path, in, out)
-	for _, next := range s.others {
-		p, failed := errors.AsType[*problem](err)
-		pending := failed && (p.Code == s.away.code || p.Code == errTimeout.code)
-		if !pending || ctx.Err() != nil || connected.Load() && method != http.MethodGet {
-			break
+	addresses, first := append([]*service{s}, s.others...), int(s.answered.Load())
+	for tried := range addresses {
+		at := (first + tried) % len(addresses)
+		attempt, cancel := ctx, func() {}
+		if deadline, bounded := ctx.Deadline(); bounded && method == http.MethodGet { // an address that hangs leaves time for the others
+			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(addresses)-tried))
 		}
-		err = next.callAddress(ctx, method, path, in, out)
-		if err == nil {
-			s.administering.Store(next.administering.Load())
+		err = addresses[at].callAddress(attempt, method, path, in, out)
+		cancel()
+		p, failed := errors.AsType[*problem](err)
+		switch {
+		case err == nil:
+			s.administering.Store(addresses[at].administering.Load())
+			fallthrough
+		case failed && p.Code != s.away.code && p.Code != errTimeout.code:
+			s.answered.Store(int32(at))
+			return err
+		case !failed, ctx.Err() != nil, connected.Load() && method != http.MethodGet:
+			return err
 		}
 	}
 	return err

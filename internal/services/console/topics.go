@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/configs"
 	"github.com/millrace-io/millrace/internal/admin/effects"
 	"github.com/millrace-io/millrace/internal/admin/moves"
+	"github.com/millrace-io/millrace/internal/admin/partial"
 	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -413,9 +414,7 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		return nil, cmp.Or(policy.CheckTrim(), err)
 	}
 	if err != nil && len(purged) > 0 {
-		refused := c.problem(err) // after a timeout, the others may be purged, too
-		return nil, fault{refused.status, refused.Code}.with("The partitions %v were purged. The others got an error: %v",
-			purged, refused)
+		return nil, partial.After(err, "the partitions %v were purged", purged)
 	}
 	return map[string]any{"partitions": starts}, err
 }

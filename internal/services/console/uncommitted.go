@@ -2,15 +2,14 @@ package console
 
 import (
 	"context"
-	"slices"
 
 	"github.com/millrace-io/millrace/internal/admin/transfer"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 )
 
-// commitCheck marks the records of a search whose transactions are aborted or open. Brokers list aborted transactions only for
-// read_committed, so it reads the results a second time, in the partitions where the search has seen a transaction.
+// commitCheck marks the records of a search whose transactions are aborted or open. It reads the results a second time, but only
+// in the partitions where the search has seen a transaction.
 type commitCheck struct {
 	topic         *scan.Topic
 	transactional map[int32]bool
@@ -33,35 +32,18 @@ func (c commitCheck) fetch(ctx context.Context, requests []scan.PartitionRequest
 }
 
 // mark sets Uncommitted in the lines that a read_committed consumer does not get. After an error it has set none.
-func (c commitCheck) mark(ctx context.Context, lines []*recordLine) (err error) {
-	committed := *c.topic
-	committed.Committed = true
-	s := transfer.Selection{Topic: &committed}
-	unseen := map[transfer.Position]*recordLine{}
-	var partitions []int32
+func (c commitCheck) mark(ctx context.Context, lines []*recordLine) error {
+	var positions []transfer.Position
 	for _, line := range lines {
 		if c.transactional[line.Partition] {
-			position := transfer.Position{Partition: line.Partition, Offset: line.Offset}
-			unseen[position] = line
-			s.Chosen = append(s.Chosen, position)
-			partitions = append(partitions, line.Partition)
+			positions = append(positions, transfer.Position{Partition: line.Partition, Offset: line.Offset})
 		}
-	}
-	if len(unseen) == 0 {
-		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	slices.Sort(partitions)
-	if s.Ranges, err = committed.Ranges(ctx, slices.Compact(partitions)); err != nil {
-		return err
-	}
-	_, err = s.Run(ctx, transfer.Each(func(r *scan.Record) error {
-		delete(unseen, transfer.Position{Partition: r.Partition, Offset: r.Offset})
-		return nil
-	}), nil)
-	for _, line := range unseen {
-		line.Uncommitted = err == nil
+	uncommitted, err := transfer.Uncommitted(ctx, c.topic, positions)
+	for _, line := range lines {
+		line.Uncommitted = uncommitted[transfer.Position{Partition: line.Partition, Offset: line.Offset}]
 	}
 	return err
 }

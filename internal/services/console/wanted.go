@@ -183,7 +183,8 @@ func (w *searchQuery) show(d *decoder, read *scan.Record, r *record.Record, key,
 	for _, h := range r.Headers {
 		line.Size += len(h.Key) + len(h.Value)
 		if maxLength <= 0 {
-			continue // counted in the size, but not shown
+			line.HeadersOmitted++
+			continue
 		}
 		value := content{raw: h.Value, format: asHex}
 		if decode.Textual(h.Value) {

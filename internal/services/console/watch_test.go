@@ -142,7 +142,7 @@ func TestPartitionsWithoutAnOffsetCount(t *testing.T) {
 	if s.get("/api/groups/g", &g); *g.Lag != 6 || len(g.Offsets) != 2 || g.Offsets[1].Committed != nil {
 		t.Errorf("the group is %+v", g)
 	}
-	want := `{"topic":"t","partition":1,"before":null,"start":0,"after":1,"skipped":1}`
+	want := `{"topic":"t","partition":1,"before":null,"start":0,"after":1,"skipped":1,"end":5}`
 	if _, answer := s.send("POST", "/api/groups/g/reset", `{"to": "shift", "value": 1, "dryRun": true}`); !strings.Contains(answer, want) {
 		t.Errorf("the preview is %s", answer)
 	}

@@ -118,6 +118,9 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		if errors.Is(err, kerr.InvalidRecord) && record.Key == nil && policy.Compacted() { // the client drops the broker's message
 			err = withMessage(err, "A compacted topic rejects records without a key.")
 		}
+		if code, answered := errors.AsType[*kerr.Error](err); !answered || code.Retriable { // an earlier attempt may have been appended
+			return nil, c.problem(err).unconfirmed()
+		}
 		return nil, err
 	}
 	return map[string]int64{"partition": int64(record.Partition), "offset": record.Offset, "timestamp": record.Timestamp.UnixMilli()}, nil

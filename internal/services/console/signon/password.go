@@ -126,6 +126,10 @@ func (p *Passwords) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name, check := r.PostFormValue("name"), r.Clone(r.Context())
+	if strings.Contains(name, ":") { // Basic authentication would take the rest of the name for a part of the password
+		p.page(w, r, http.StatusUnauthorized, name, "A user whose name has a colon cannot sign in. Leave out a prefix such as User:.")
+		return
+	}
 	check.SetBasicAuth(name, r.PostFormValue("password"))
 	check.URL.Path = "/api/session" // the address of the form may be one that needs no login
 	server := p.server

@@ -56,6 +56,7 @@ func TestSigningInAndOutWithAPassword(t *testing.T) {
 	}
 	expect(200, `"user":"ada","signOut":false`, "GET /api/session", "", "Authorization", "Basic YWRhOnRlYQ==")
 	page := expect(401, "<form", "GET /topics/t", "", "Accept", "text/html")
+	expect(401, "has a colon", "POST /topics/t", "name=a:b&password=tea", form...)
 	if page.Get(challenge)+expect(401, "SIGN_IN", "GET /api/session", "").Get(challenge) != "" {
 		t.Error("a browser would open its own dialog")
 	}

@@ -38,17 +38,26 @@ export const url = address => `${location.origin}${root}/api${address}`
 
 // request returns the response if it is a success, and otherwise throws its error.
 export async function request(address, options) {
-  const answer = await fetch(url(address), options).catch(unreachable)
+  const answer = await fetch(url(address), options).catch(e => unreachable(e, changes(address, options?.method)))
   if (answer.ok) return answer
   const { error } = await answer.json().catch(() => ({}))
   if (error?.code === 'SIGN_IN') location.reload() // the session has ended; the console sends the browser to sign in, and back here
   const message = error?.message ?? messages[answer.status] ?? `The console answered ${answer.status} ${answer.statusText}.`
-  throw new Failure(error?.code, message, answer.status)
+  const lost = !error && [502, 504].includes(answer.status) && changes(address, options?.method) // a proxy has given up waiting
+  throw new Failure(error?.code, lost ? `${message} ${lost}` : message, answer.status)
 }
 
-function unreachable(e) {
+// changes returns the warning for a request that changes something and has got no response, and false for a request that only reads.
+function changes(address, method = 'GET') {
+  const route = address.split('?')[0]
+  if (method === 'GET' || /^\/preview\/|^\/sql$/.test(route) || method === 'POST' && /\/(validate|check|export)$/.test(route)) return false
+  return /^\/topics\/[^/]+\/records$/.test(route) ? 'The record may have been written, so look for it before you try again.'
+    : 'The change may have been made nevertheless, so check before you try again.'
+}
+
+function unreachable(e, warning) {
   if (e.name === 'AbortError') throw e
-  throw new Failure('CONSOLE_UNREACHABLE', 'The console does not answer. Check that it is running.', 0)
+  throw new Failure('CONSOLE_UNREACHABLE', `The console does not answer. ${warning || 'Check that it is running.'}`, 0)
 }
 
 async function call(method, address, body, signal, conditions) {
@@ -56,7 +65,7 @@ async function call(method, address, body, signal, conditions) {
     method, signal, body: body === undefined ? undefined : JSON.stringify(body),
     headers: { Accept: 'application/json', ...body !== undefined && { 'Content-Type': 'application/json' }, ...conditions },
   })
-  return answer.json().catch(unreachable)
+  return answer.json().catch(e => unreachable(e, changes(address, method)))
 }
 
 export const get = (address, signal) => call('GET', address, undefined, signal)

@@ -35,7 +35,7 @@ function classes(plugins) {
 function form({ title, label, workers, name }) {
   const editing = name !== undefined, addressOf = (worker, name) => path('connect', worker, 'connectors', name, 'config')
   let settings = {}, base = {} // base is what the user has begun to edit
-  let asText = false, unreadable, errors = {}, overtaken = []
+  let asText = false, revealed = false, unreadable, errors = {}, overtaken = []
   const pinned = new Set() // settings that stay in view
   const answers = new Map()
 
@@ -75,6 +75,7 @@ function form({ title, label, workers, name }) {
       const { config } = await get(addressOf(workers[0], name))
       if (asText) settings = read(now.config)
       rebase(Object.fromEntries(Object.entries(base).map(([key, value]) => [key, value.includes('[hidden]') ? config[key] ?? '' : value])))
+      revealed = true
       unreadable = undefined
     } catch (e) {
       unreadable = e
@@ -118,7 +119,7 @@ function form({ title, label, workers, name }) {
       switcher(now, redraw),
       failure && problem(failure),
       asText ? field('Configuration', area('config', write(settings), { rows: 14 }), 'One name=value per line, or JSON')
-        : known.answer ? settingFields(known.answer.configs, settings, pinned, errors) : kind && !failure && loading(),
+        : known.answer ? settingFields(known.answer.configs, settings, pinned, errors, revealed) : kind && !failure && loading(),
     ]
   }
 

@@ -67,12 +67,14 @@ const move = (page, address, of) => change(page, {
 async function queueOf(address) {
   const { state: name, apply } = await preview('POST', `${address}/replay`)
   if (!name) throw new Error('The connector has no dead-letter queue.')
-  const { records = null, partitionList = [] } = await get(path('topics', name)).catch(e => {
+  const unlessForbidden = e => {
     if (e.status !== 403) throw e
     return {}
-  })
+  }
+  const { records = null, partitionList = [] } = await get(path('topics', name)).catch(unlessForbidden)
+  const { pending } = await get(`${address}/replay`).catch(unlessForbidden)
   const until = records === null ? undefined : Object.fromEntries(partitionList.map(p => [p.partition, p.end]))
-  return { apply, state: { name, records, until } }
+  return { apply, state: { name, records: pending ?? records, until } }
 }
 
 export async function replay(page, address) {

@@ -17,7 +17,9 @@ function failedRecord(task) {
 }
 
 // failedRecordLinks links the records on which the tasks of a connector have failed, if the user may read them.
-export const failedRecordLinks = ({ tasks }) => tasks.map(failedRecord).filter(at => at && may('topics', 'read', at.topic))
+// A record fails each task to which its partition moves, and gets one link.
+export const failedRecordLinks = ({ tasks }) => [...new Map(tasks.map(failedRecord).filter(Boolean).map(at => [placeOf(at.topic, at), at])).values()]
+  .filter(at => may('topics', 'read', at.topic))
   .map(at => link(placeOf(at.topic, at), `Open record ${at.partition}/${at.offset} of `, named(at.topic)))
 
 const content = r => [

@@ -3,7 +3,7 @@
 import { get, path, query, url } from './api.js'
 import { dialog } from './dialog.js'
 import { h } from './dom.js'
-import { bytes, cut, time, visible } from './format.js'
+import { bytes, cut, plural, time, visible } from './format.js'
 import { colored, marked, pretty } from './json.js'
 import { button, changer, copier, facts, link, named, problem } from './parts.js'
 import { produce } from './produce.js'
@@ -34,7 +34,7 @@ export function details(page, r, filters = {}) {
     h('div', { class: 'heading' },
       facts(['Partition', r.partition], ['Offset', r.offset], ['Size', bytes(r.size)], [r.timestampType === 'LogAppendTime' ? 'Log append time' : 'Create time', time(r.timestamp)]),
       h('div', { class: 'actions' },
-        (r.key?.truncated || r.value?.truncated) && button('Load the full record', () => whole(page, r, place + query(filters)), { class: 'main' }),
+        isCut(r) && button('Load the full record', () => whole(page, r, place + query(filters)), { class: 'main' }),
         page.params.offset === undefined && link(place + isolation, 'Link to this record'),
         changer('topics', 'write')('Resend', () => resendRecords(page, { records: [r], alone: true })),
         changer('topics', 'write', topic)('Produce a copy', () => copy(page, r, place)))),
@@ -42,8 +42,12 @@ export function details(page, r, filters = {}) {
     datum('Value', r.value, place, isolation, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
     r.headers.length > 0 && [h('h3', 'Headers'), h('table', { class: 'narrow' }, h('tbody', r.headers.map(x =>
       h('tr', h('th', { scope: 'row', class: 'mono' }, named(x.key)),
-        h('td', { class: 'mono' }, x.value === null ? h('i', 'null') : h('bdi', marked(x.value.text, marksOf(x.value), 0, visible)))))))])
+        h('td', { class: 'mono' }, x.value === null ? h('i', 'null') : h('bdi', marked(x.value.text, marksOf(x.value), 0, visible)),
+          x.value?.truncated && h('small', { class: 'warn' }, ' truncated'))))))],
+    r.headersOmitted > 0 && h('p', { class: 'warn' }, `${plural(r.headersOmitted, 'more header')} not shown.`))
 }
+
+const isCut = r => r.key?.truncated || r.value?.truncated || r.headersOmitted > 0 || r.headers.some(x => x.value?.truncated)
 
 // The formats with JSON as text. kafka is that of internal topics.
 export const structured = new Set(['json', 'avro', 'protobuf', 'connect', 'kafka'])
@@ -92,7 +96,7 @@ const failed = e => dialog({ title: 'The record cannot be loaded', fields: () =>
 
 async function whole(page, r, address) {
   try {
-    Object.assign(r, await get(address, page.signal))
+    Object.assign(r, { headersOmitted: 0 }, await get(address, page.signal))
     page.draw()
   } catch (e) {
     failed(e)

@@ -46,7 +46,7 @@ export function settings(page, configs, address, own, id = '') {
 // hint shows a large number of milliseconds or bytes in a larger unit.
 function hint({ name, value }) {
   const n = Number(value)
-  if (value === '9223372036854775807' || n === -1 && /retention\.(ms|bytes)$/.test(name)) return h('small', ' unlimited')
+  if (value === '9223372036854775807' || n === -1 && isRetention(name)) return h('small', ' unlimited')
   if (!(n >= 1024) || !Number.isSafeInteger(n)) return null
   const words = /\.ms$/.test(name) ? span(n) : /bytes$/.test(name) ? bytes(n) : null
   return words && h('small', ` ${words}`)
@@ -54,8 +54,13 @@ function hint({ name, value }) {
 
 const readerOf = ({ name, sensitive }) => sensitive ? null : /\.ms$/.test(name) ? readSpan : /bytes$/.test(name) ? readSize : null
 
+// isRetention reports whether -1 means unlimited for a setting.
+const isRetention = name => /(^|log\.|local\.)retention\.(ms|bytes)$/.test(name)
+
+const isUnlimited = ({ name }, typed) => isRetention(name) && typed.trim().toLowerCase() === 'unlimited'
+
 // exact returns the number for a value with a unit, and any other value as it is.
-const exact = (config, typed) => String(readerOf(config)?.(typed) ?? typed)
+const exact = (config, typed) => isUnlimited(config, typed) ? '-1' : String(readerOf(config)?.(typed) ?? typed)
 
 // withUnits returns settings in which each value with a unit is its number.
 export const withUnits = all => Object.fromEntries(Object.entries(all).map(([name, value]) => [name, exact({ name }, value)]))
@@ -63,8 +68,10 @@ export const withUnits = all => Object.fromEntries(Object.entries(all).map(([nam
 function meaning(config, typed) {
   const read = readerOf(config)
   if (!read) return null
+  if (isUnlimited(config, typed)) return 'That is -1.'
   if (read(typed) !== null) return `That is ${read(typed)} ${read === readSpan ? 'ms' : 'bytes'}.`
-  return read === readSpan ? 'Milliseconds, or with a unit: 2 days, 90 min' : 'Bytes, or with a unit: 10 MiB, 1 GB'
+  return (read === readSpan ? 'Milliseconds, or with a unit: 2 days, 90 min' : 'Bytes, or with a unit: 10 MiB, 1 GB') +
+    (isRetention(config.name) ? '; or unlimited' : '')
 }
 
 async function edit(page, listed, address, own) {

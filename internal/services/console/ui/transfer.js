@@ -117,7 +117,7 @@ export async function resendRecords(page, found) {
     button: 'Preview',
     act: async given => {
       const records = found.alone || given.which === 'listed' ? found.records : undefined
-      const send = body => start(page, 'resend', records, { to: given.to, keepTime: Boolean(given.keepTime), ...body })
+      const send = body => start(page, 'resend', records, { to: given.to.trim(), keepTime: Boolean(given.keepTime), ...body })
       const trial = await send({ dryRun: true })
       return await watch(title, trial, t => `This would write ${plural(t.written, 'record')} to ${given.to}.`,
         { label: t => `Send ${plural(t.written, 'record')}`, act: async () => ({ t: await send({ preview: trial.id }), to: given.to }) }) ?? false

@@ -16,5 +16,5 @@ export async function acknowledge({ warnings }) {
 export const previewSettings = async (address, change) => (await patch(address, { ...change, dryRun: true })).warnings ?? []
 
 // accepted reports whether the user wants a change despite its warnings.
-export const accepted = async warnings => warnings.length === 0 ||
-  Boolean(await dialog({ title: 'Check this change', fields: list(warnings), button: 'Change anyway', danger: true, act: () => true }))
+export const accepted = async (warnings, button = 'Change anyway') => warnings.length === 0 ||
+  Boolean(await dialog({ title: 'Check this change', fields: list(warnings), button, danger: true, act: () => true }))

@@ -4,7 +4,7 @@ import { get, post, remove } from '../api.js'
 import { choice, dialog, field, input, nameInput, row, tick } from '../dialog.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
-import { changer, heading, named, nothing, say, state, tabs } from '../parts.js'
+import { changer, heading, named, nothing, notice, say, state, tabs } from '../parts.js'
 import { finder, table } from '../table.js'
 import { acknowledge } from '../warnings.js'
 
@@ -24,16 +24,22 @@ export default {
 export const accessTop = (...actions) => [heading('Access', ...actions), tabs('Access', ['/access', 'ACLs'], ['/access/users', 'Users'], ['/access/quotas', 'Quotas'])]
 
 const list = (page, acls) => [
+  acls.some(a => a.inactive) && notice('warn', 'An inactive ACL names a network, and matches no client. ',
+    'Earlier releases stored such ACLs without applying them, so check whether it should apply before you activate or delete it.'),
   acls.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a principal or a resource')),
   table(page, {
-    name: 'ACLs', rows: acls, key: a => Object.values(a).join('\n'), noun: 'ACL', text: a => Object.values(a).join(' '), empty: 'There are no ACLs.',
+    name: 'ACLs', rows: acls, key: a => Object.values(a).join('\n'), noun: 'ACL',
+    text: a => Object.values({ ...a, inactive: a.inactive ? 'inactive' : '' }).join(' '), empty: 'There are no ACLs.',
     columns: [
       { title: 'Principal', by: a => a.principal, cell: a => [named(a.principal), a.host !== '*' && h('small', ' from ', named(a.host))] },
-      { title: 'Permission', by: a => a.permission, cell: a => state(a.permission, a.permission === 'DENY' ? 'bad' : 'good') },
+      { title: 'Permission', by: a => a.permission,
+        cell: a => a.inactive ? state(`${a.permission}, inactive`, 'idle') : state(a.permission, a.permission === 'DENY' ? 'bad' : 'good') },
       { title: 'Operation', by: a => a.operation, cell: a => a.operation },
       { title: 'Resource', by: a => a.resourceType, cell: a => a.resourceType },
       { title: 'Name', by: a => a.resourceName, cell: a => [named(a.resourceName), a.patternType === 'PREFIXED' && h('small', ' (prefix)')] },
-      { title: '', cell: a => change('Delete', async () => { if (await drop(a)) page.load() }, { class: 'quiet danger', 'aria-label': `Delete the ACL of ${a.principal}` }) },
+      { title: '', cell: a => [
+        a.inactive && change('Activate', async () => { if (await activate(a)) page.load() }, { class: 'quiet', 'aria-label': `Activate the ACL of ${a.principal}` }),
+        change('Delete', async () => { if (await drop(a)) page.load() }, { class: 'quiet danger', 'aria-label': `Delete the ACL of ${a.principal}` })] },
     ],
   }),
 ]
@@ -74,12 +80,20 @@ const add = () => dialog({
   },
 })
 
+const scope = a => [h('strong', a.operation), ` on ${a.resourceType} `, named(a.resourceName), a.patternType === 'PREFIXED' && ' (prefix)',
+  a.host !== '*' && [' from ', named(a.host)]]
+
+const activate = ({ inactive: _, ...a }) => dialog({
+  title: 'Activate ACL',
+  fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is then denied ' : ' is then allowed ', scope(a), '.'),
+  button: 'Activate ACL', act: () => post('/acls', { acls: [a] }),
+})
+
 const drop = async a => {
   const done = await dialog({
     title: 'Delete ACL',
-    fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is no longer denied ' : ' is no longer allowed ', h('strong', a.operation),
-      ` on ${a.resourceType} `, named(a.resourceName), a.patternType === 'PREFIXED' && ' (prefix)', a.host !== '*' && [' from ', named(a.host)],
-      ' by this ACL.'),
+    fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is no longer denied ' : ' is no longer allowed ', scope(a),
+      ' by this ACL.', a.inactive && ' It is inactive, so no client is affected.'),
     button: 'Delete ACL', danger: true, act: () => remove('/acls', { acls: [a] }),
   })
   if (done) say(done.deleted > 0 ? 'Deleted the ACL.' : 'The ACL no longer exists.')

@@ -42,7 +42,16 @@ function problems(b) {
   ]
 }
 
+// states has the word, the remark and the grade for each state of a service that reports to the cluster.
+const states = {
+  reporting: ['running', 'it reports to the cluster'],
+  stopped: ['stopped', 'cleanly', 'bad'],
+  silent: ['not running', 'or it cannot reach the cluster', 'bad'],
+  awaited: ['unknown', 'the active controller is new'],
+}
+
 const totals = b => numbers(
+  ['State', ...states[b.state] ?? ['unknown', 'the cluster has no report of it']],
   ['Newest restore point', `${age(b, b.newest)} old`, `checked at ${clock(b.asOf, true)}`, isOld(b, b.newest) && 'bad'],
   ['Kind', b.newest.kind, promises[b.newest.kind], b.newest.kind === 'partial' && 'bad'],
   b.details && ['Size', bytes(b.details.bytes), 'of all restore points'])

@@ -28,11 +28,13 @@ export default {
 }
 
 const about = (page, b) => [
-  facts(['State', brokerState(b)], b.host && ['Address', named(`${b.host}:${b.port}`)], b.rack && ['Rack', named(b.rack)], ['Controller', b.controller ? 'yes' : 'no'],
+  facts(['State', brokerState(b)], b.host && ['Address', named(`${b.host}:${b.port}`)], b.rack && ['Rack', named(b.rack)],
+    ['Controller', b.controller === null ? 'unknown' : b.controller ? 'yes' : 'no'],
     ['Leaders', count(b.leaders)], ['Replicas', count(b.replicas)], ['In sync', count(b.inSync)], ['Size', bytes(b.size)]),
   may('cluster', 'view') && graphs(page, { ...recordsIn, title: 'Records in, as leader' }, { ...bytesIn, title: 'Bytes written, all replicas' }),
   section('Log directories', table(page, {
-    name: 'Log directories', id: 'dirs.', rows: b.dirs, key: d => d.path, empty: 'The broker did not return its log directories.',
+    name: 'Log directories', id: 'dirs.', rows: b.dirs, key: d => d.path,
+    empty: b.dirsHidden ? 'Your user may not see them: that needs Describe on the cluster.' : 'The broker did not return its log directories.',
     columns: [
       { title: 'Path', by: d => d.path, cell: d => named(d.path) },
       { title: 'State', cell: d => d.error ? state(d.error, 'bad') : state('online', 'good') },

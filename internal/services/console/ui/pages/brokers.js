@@ -32,7 +32,8 @@ export const brokerTable = (page, brokers) => table(page, {
   ].filter(Boolean),
 })
 
-export const brokerState = b => b.online ? state('online', 'good') : state('offline', 'bad')
+export const brokerState = ({ online, activity }) => online ? state(activity ?? 'online', activity ? 'busy' : 'good')
+  : state(activity ? `offline, ${activity}` : 'offline', 'bad')
 
 // used returns the used share of the disks. Two directories on one disk count it twice, which does not change the share much.
 export const used = b => sum(b.dirs, 'total') > 0 ? 1 - sum(b.dirs, 'usable') / sum(b.dirs, 'total') : null

@@ -7,7 +7,7 @@ import { editConnector } from '../connector_form.js'
 import { offsetsSection, replay } from '../connector_offsets.js'
 import { failedOnRecord, failedRecordLinks, skipRecord } from '../connector_skip.js'
 import { h } from '../dom.js'
-import { plural, visible } from '../format.js'
+import { count, plural, visible } from '../format.js'
 import { button, changer, copier, facts, heading, link, menu, more, named, nothing, notice, problem, say, section, worded } from '../parts.js'
 import { write } from '../properties.js'
 import { may } from '../session.js'
@@ -28,7 +28,7 @@ export default {
       ...manages(page) && { offsets: signal => get(address(page, 'offsets'), signal) },
       queue: async signal => {
         const name = queueOf(page.data.connector ?? await connector(signal))
-        return name && may('topics', 'view', name) ? get(path('topics', name), signal) : null
+        return name && may('topics', 'view', name) ? get(address(page, 'replay'), signal) : null
       },
       history: async signal => {
         const of = trafficOf(page.data.connector ?? await connector(signal))
@@ -51,7 +51,7 @@ export default {
         c.group && ['Group', link(path('groups', c.group), named(c.group))],
         c.topics?.length > 0 && ['Topics', c.topics.map((t, i) => [i > 0 && ', ', link(path('topics', t), named(t))])],
         queueOf(c) && ['Dead letters', [link(path('topics', queueOf(c)), named(queueOf(c))),
-          !page.failed.queue && page.data.queue?.records >= 0 && `, ${plural(page.data.queue.records, 'record')}`]],
+          !page.failed.queue && page.data.queue && `, ${letters(page.data.queue)}`]],
         c.class !== '' && ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
       page.data.explanation?.progress && section('Progress', page.data.explanation.progress.map(sentence => h('p', visible(sentence)))),
       c.trace && h('pre', { class: 'value bad', tabindex: 0 }, c.trace),
@@ -67,6 +67,11 @@ export default {
 const manages = ({ params }) => may('connectors', 'manage', params.connector, { worker: params.worker })
 
 const queueOf = c => c.type === 'sink' && c.config?.['errors.deadletterqueue.topic.name']?.trim()
+
+// letters describes a dead-letter queue. A replay leaves its records in the topic.
+const letters = ({ records, pending }) => pending === null ? `${plural(records, 'record')}, of which some may have been replayed`
+  : pending === records ? plural(records, 'record') : pending === 0 ? `${plural(records, 'record')}, all replayed`
+    : `${plural(records, 'record')}, ${count(pending)} not replayed`
 
 const findingsOf = page => !page.failed.explanation && page.data.explanation?.findings || []
 

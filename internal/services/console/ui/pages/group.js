@@ -12,6 +12,7 @@ import { aclsAllow } from '../session.js'
 import { settings } from '../settings.js'
 import { finder, table } from '../table.js'
 import { readTime } from '../typed.js'
+import { loadConnectors } from './connectors.js'
 import { conditions, lagColumns, withoutCommit } from './groups.js'
 
 const address = ({ params }, ...rest) => path('groups', params.group, ...rest)
@@ -149,11 +150,22 @@ const inputsOf = group => topicsOf(group).filter(topic => !group.internal?.inclu
 
 const partitionsOf = m => m.assignment.reduce((all, a) => all + a.partitions.length, 0)
 
-const busy = group => h('p', `The group has ${plural(group.memberList.length, 'member')}. Stop them first: this is only possible for an empty group.`)
+// sinkOf returns the sink whose tasks are the members of a group. A request starts the worker of `millrace up`, so it is sent only if the
+// names are those that Connect gives.
+async function sinkOf({ name, memberList }) {
+  if (memberList.length === 0 || !name.startsWith('connect-') && !memberList.some(m => m.client.startsWith('connector-consumer-'))) return undefined
+  const workers = await loadConnectors(AbortSignal.timeout(3000)).catch(() => [])
+  return workers.flatMap(({ worker, connectors = [] }) => connectors.map(c => ({ ...c, worker }))).find(c => c.group === name)
+}
+
+const busy = (group, sink) => h('p', sink
+  ? ['The group belongs to the connector ', link(path('connectors', sink.worker, sink.name), named(sink.name)), '. Stop that first: ']
+  : `The group has ${plural(group.memberList.length, 'member')}. Stop them first: `, 'this is only possible for an empty group.')
 
 async function reset(page, group) {
   const title = ['Reset offsets of ', named(group.name)]
-  if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group) })
+  const sink = await sinkOf(group)
+  if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group, sink) })
   const topics = inputsOf(group).filter(mayCommit)
   const single = now => now.topic || topics.length <= 1
   const offersChoice = now => {
@@ -177,7 +189,7 @@ async function reset(page, group) {
     ],
     button: 'Preview',
     act: given => previewReset(page, {
-      topics: (given.topic ? [given.topic] : topics).map(topic => ({ topic, partitions: given.partition ? [Number(given.partition)] : undefined })),
+      topics: (given.topic ? [given.topic.trim()] : topics).map(topic => ({ topic, partitions: given.partition ? [Number(given.partition)] : undefined })),
       to: given.to,
       committedOnly: offersChoice(given) && !given.include,
       value: given.to === 'time' ? typedTime(given.time) : given.to === 'offset' ? Number(given.offset) : given.to === 'shift' ? Number(given.shift) : undefined,
@@ -207,6 +219,13 @@ async function previewReset(page, wanted) {
   }) ?? false
 }
 
+// foundByTime says which offsets a reset to a time has found. A partition without a record since then is reset to its end.
+function foundByTime(offsets, since) {
+  const ends = offsets.filter(o => o.after === o.end).length
+  if (ends === offsets.length) return `No partition has a record since ${since}, so they are the ends of the partitions.`
+  return `They are those of the first records since ${since}${ends > 0 ? `, and the end in ${plural(ends, 'partition')} without such a record` : ''}.`
+}
+
 function newOffsets({ offsets, leftOut = [] }, wanted) {
   const moved = offsets.filter(o => o.before !== o.after)
   const sum = sign => moved.reduce((all, o) => all + Math.max(0, sign * (o.after - Math.max(o.before ?? 0, o.start))), 0)
@@ -214,7 +233,7 @@ function newOffsets({ offsets, leftOut = [] }, wanted) {
   const number = (tag, content) => h(tag, { class: 'number' }, content)
   return [
     h('p', `The offsets change in ${plural(moved.length, 'partition')} of ${count(offsets.length)}.`,
-      wanted.to === 'time' && ` They are those of the first records since ${time(wanted.value)}.`),
+      wanted.to === 'time' && ` ${foundByTime(offsets, time(wanted.value))}`),
     leftOut.map(t => notice('warn', `This reset leaves out ${t.partitions.length === 1 ? 'partition' : 'partitions'} ${ranges(t.partitions)} of `,
       named(t.topic), ', where the group has no commit. To reset them too, cancel and choose “Include the partitions without a commit”.')),
     clamped > 0 && notice('warn', `The offset is outside the log in ${plural(clamped, 'partition')}, so its start or end is used.`),
@@ -262,10 +281,11 @@ async function deleteOffsets(page, group) {
 }
 
 async function drop(page, group) {
+  const sink = await sinkOf(group)
   const done = await changeDialog({
     title: ['Delete group ', named(group.name)],
     load: () => preview('DELETE', address(page)),
-    fields: now => now.memberList.length > 0 ? busy(now) : [
+    fields: now => now.memberList.length > 0 ? busy(now, sink) : [
       h('p', `This deletes its committed offsets for ${committedIn(now)}. `,
         'Consumers that join a group with this name again start at their auto.offset.reset.'),
       unread(now.offsets),

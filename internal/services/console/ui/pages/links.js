@@ -10,6 +10,7 @@ import { changer, facts, heading, link, loading, menu, named, nothing, notice, p
 import { read } from '../properties.js'
 import { may } from '../session.js'
 import { finder, table } from '../table.js'
+import { accepted } from '../warnings.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter-configs' })
 
@@ -102,12 +103,27 @@ const findings = all => [...all].sort((a, b) => b.blocks - a.blocks).slice(0, 30
   .map(f => notice(f.blocks ? 'bad' : 'warn', f.topic && [h('strong', named(f.topic)), ': '], worded(f.text)))
   .concat(all.length > 30 ? [h('p', `And ${count(all.length - 30)} more.`)] : [])
 
+// waivers has the label of the option for each flag of `millrace link promote`.
+const waivers = {
+  '--ignore-schemas': 'Promote even if schema ids mean other schemas in the registry of this cluster',
+  '--ignore-members': 'Do not wait for groups that have members at the source',
+  '--ignore-groups': 'Promote without the offsets of groups that the link does not replicate',
+  '--ignore-producer-ids': 'The producers that shared an id with the source were restarted',
+  '--ignore-unchecked': 'Promote although a kind of state could not be checked',
+  '--force': 'The source is lost: do not wait, and accept the loss of unreplicated records',
+}
+
+// withOptions names the dialog's options in a sentence that was written for that command. Other commands stay as they are.
+export const withOptions = text => text.replace(/`millrace link promote (--[a-z-]+)`|`[^`]*`|--[a-z-]+/g, (found, flag = found) =>
+  flag in waivers ? `the option “${waivers[flag]}”` : found)
+
 async function promote(page, l, topics) {
   let plan
   const done = await changeDialog({
     load: () => {
       plan = later(() => send(l, 'promote', { topics, dryRun: true }), p => [
-        p.ready && notice('good', `Ready: ${plural(p.partitions, 'partition')}, ${plural(p.groups, 'group')}.`), findings(p.findings)])
+        p.ready && notice('good', `Ready: ${plural(p.partitions, 'partition')}, ${plural(p.groups, 'group')}.`),
+        findings(p.findings.map(f => ({ ...f, text: withOptions(f.text) })))])
       return previewOf(l, 'promote', topics[0])
     },
     wide: true,
@@ -115,17 +131,13 @@ async function promote(page, l, topics) {
     fields: (_, values, redraw) => [
       h('p', 'Replication stops, and this cluster accepts writes. Stop the producers and consumers at the source first.'),
       h('div', { class: 'fields', key: 'plan' }, plan(values, redraw)),
-      tick('schemas', 'Promote even if schema ids mean other schemas in the registry of this cluster', false),
-      tick('members', 'Do not wait for groups that have members at the source', false),
-      tick('groups', 'Promote without the offsets of groups that the link does not replicate', false),
-      tick('ids', 'The producers that shared an id with the source were restarted', false),
-      tick('unchecked', 'Promote although a kind of state could not be checked', false),
-      tick('force', 'The source is lost: do not wait, and accept the loss of unreplicated records', false),
+      Object.entries(waivers).map(([flag, label]) => tick(flag, label, false)),
     ],
     button: 'Promote',
-    act: (now, { members, groups, schemas, ids, unchecked, force }) =>
-      now.apply({ topics, ignoreMembers: Boolean(members), ignoreGroups: Boolean(groups), ignoreSchemas: Boolean(schemas),
-        ignoreProducerIds: Boolean(ids), ignoreUnchecked: Boolean(unchecked), force: Boolean(force) }),
+    act: (now, given) => now.apply({
+      topics, ignoreMembers: '--ignore-members' in given, ignoreGroups: '--ignore-groups' in given, ignoreSchemas: '--ignore-schemas' in given,
+      ignoreProducerIds: '--ignore-producer-ids' in given, ignoreUnchecked: '--ignore-unchecked' in given, force: '--force' in given,
+    }).catch(e => { throw Object.assign(e, { message: withOptions(e.message) }) }),
   })
   page.load()
   if (!done) return
@@ -137,7 +149,7 @@ async function promote(page, l, topics) {
     title: incomplete ? 'Promoted, but records may be missing' : 'Promoted',
     fields: () => [
       incomplete && h('p', worded(`Stop the source's producers, and keep its topics. \`millrace link verify ${l.link}\` names the records.`)),
-      findings(done.findings)],
+      findings(done.findings.map(f => ({ ...f, text: withOptions(f.text) })))],
   })
 }
 
@@ -224,9 +236,11 @@ async function create(page) {
       field('More settings', area('more', '', { placeholder: 'security.protocol=SASL_SSL' }), 'security.protocol, sasl.* and ssl.* of Kafka’s clients, with certificates as PEM text.'),
     ],
     button: 'Create link',
-    act: ({ name, from, topics, groups, more }) => post('/links', {
-      name, config: { ...read(more), 'bootstrap.servers': from, ...topics && { 'link.topics': topics }, ...groups && { 'link.groups': groups } },
-    }),
+    act: async ({ name, from, topics, groups, more }, isOpen) => {
+      const config = { ...read(more), 'bootstrap.servers': from, ...topics && { 'link.topics': topics }, ...groups && { 'link.groups': groups } }
+      const { warnings = [] } = await post('/links', { name, config, dryRun: true })
+      return await accepted(warnings, 'Create anyway') && isOpen() && post('/links', { name, config })
+    },
   })
   if (done?.ignored.length > 0) say(`Ignored, as they have no effect on a link: ${done.ignored.join(', ')}.`)
   page.load()

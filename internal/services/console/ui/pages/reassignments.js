@@ -5,10 +5,11 @@ import { changeDialog } from '../change.js'
 import { load } from '../cluster.js'
 import { dialog, field, input, tick } from '../dialog.js'
 import { h } from '../dom.js'
-import { bytes, count, lasted, percent, plural } from '../format.js'
+import { bytes, count, lasted, percent, plural, ranges } from '../format.js'
 import { bar, changer, heading, link, menu, named, nothing, notice, numbers, say, section, state, worded } from '../parts.js'
 import { plan } from '../plan.js'
 import { finder, table } from '../table.js'
+import { brokerState } from './brokers.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter' })
 
@@ -54,7 +55,7 @@ const balancing = (page, b) => [
     name: 'Brokers', id: 'brokers.', rows: b.brokers, key: one => one.id, noun: 'broker', empty: 'The cluster has no brokers.',
     columns: [
       { title: 'Broker', whole: true, by: one => one.id, cell: one => link(path('brokers', one.id), one.id) },
-      { title: 'State', whole: true, cell: role },
+      { title: 'State', whole: true, cell: brokerState },
       { title: 'Replicas', number: true, by: one => one.replicas, cell: one => count(one.replicas) },
       { title: 'Leaders', number: true, minor: true, by: one => one.leaders, cell: one => count(one.leaders) },
       { title: 'Size', number: true, by: one => sizeOf(page, one), cell: one => bytes(sizeOf(page, one)) },
@@ -75,17 +76,21 @@ const moveTable = (page, name, rows, empty, ...more) => table(page, {
 
 const progress = m => m.bytes === 0 ? '–' : [h('span', { class: 'minor' }, bar(m.done, m.bytes, `${bytes(m.done)} of ${bytes(m.bytes)}`, false)), ` ${percent(Math.min(m.done, m.bytes), m.bytes)}`]
 
-function role({ setting, online, replicas }) {
-  const doing = { drain: replicas === 0 ? 'drained' : 'draining', fill: 'filling', hold: 'held', demote: 'demoted' }[setting]
-  return !online ? state(doing ? `offline, ${doing}` : 'offline', 'bad') : state(doing ?? 'online', doing ? 'busy' : 'good')
-}
-
 const brokers = ids => ids.length === 0 ? '–' : ids.join(', ')
 
-// done shows a message, or throws an error with the partitions that failed.
-function done({ failed }, message) {
-  if (failed.length > 0) throw new Error(failed.slice(0, 20).map(f => `${f.topic} ${f.partition}: ${f.message}`).join('\n'))
-  say(message)
+// done shows a message, or else for which partitions the change was applied, and why it failed for the others.
+async function done({ applied, failed }, message) {
+  if (failed.length === 0) return say(message)
+  const errors = failed.slice(0, 20).map(f => `${f.topic} ${f.partition}: ${f.message}`)
+  if (failed.length > errors.length) errors.push(`And ${plural(failed.length - errors.length, 'more partition')}.`)
+  if (!applied?.length) throw new Error(['Nothing was changed.', ...errors].join('\n'))
+  await dialog({
+    title: 'Applied in part',
+    fields: () => [
+      h('p', 'The change was applied to ', applied.map((t, i) => [i > 0 && '; ', named(t.topic), ` ${ranges(t.partitions)}`]), '.'),
+      h('p', `It failed for ${plural(failed.length, 'partition')}:`), errors.map(text => notice('bad', text)),
+    ],
+  })
 }
 
 async function elect(page) {
@@ -95,7 +100,7 @@ async function elect(page) {
     button: 'Elect leaders',
     act: async () => {
       const answer = await post('/elections', {})
-      done(answer, answer.elected === 0 ? 'The preferred leaders are the leaders already.' : `Elected the preferred leaders of ${plural(answer.elected, 'partition')}.`)
+      await done(answer, answer.elected === 0 ? 'The preferred leaders are the leaders already.' : `Elected the preferred leaders of ${plural(answer.elected, 'partition')}.`)
     },
   })
   page.load()
@@ -105,7 +110,7 @@ async function elect(page) {
 const roleButton = (page, { method, address, button, title, text, offered }) => change(button, async () => {
   await changeDialog({
     title, load: () => preview(method, address), button: b => offered(b.setting) && button,
-    fields: b => !offered(b.setting) ? h('p', 'The broker is now ', role(b), '.')
+    fields: b => !offered(b.setting) ? h('p', 'The broker is now ', brokerState(b), '.')
       : [h('p', text(b)),
         method === 'POST' && ['fill', 'hold', 'demote'].includes(b.setting) && h('p', `This replaces balance.broker=${b.setting}.`)],
   })
@@ -150,6 +155,9 @@ async function cancel(page, moves) {
   page.load()
 }
 
+// A broker that drains takes no new replica.
+const drains = ({ activity }) => activity === 'draining' || activity === 'drained'
+
 async function reassign(page, online) {
   await changeDialog({
     title: 'Reassign partitions',
@@ -157,7 +165,8 @@ async function reassign(page, online) {
     fields: topics => [
       field('Topic', input('topic', '', { list: 'topics', placeholder: 'all topics', autocomplete: 'off', spellcheck: 'false' })),
       h('datalist', { id: 'topics' }, topics.map(t => h('option', { value: t.name }))),
-      h('fieldset', h('legend', 'Target brokers'), online.map(b => tick(`broker ${b.id}`, [`${b.id} `, h('small', named(b.rack ?? b.host))], true))),
+      h('fieldset', h('legend', 'Target brokers'), online.map(b => tick(`broker ${b.id}`,
+        [`${b.id} `, h('small', named(b.rack ?? b.host), drains(b) && `, ${b.activity}`)], !drains(b), { disabled: drains(b) }))),
       field('Replicas', input('replicas', '', { type: 'number', min: 1, placeholder: 'unchanged' }),
         'An internal topic keeps its number of replicas unless you name it.'),
     ],
@@ -166,7 +175,7 @@ async function reassign(page, online) {
       const chosen = online.filter(b => given[`broker ${b.id}`])
       if (chosen.length === 0) throw new Error('Select at least one broker.')
       return await changeDialog({
-        wide: true, title: 'New replicas', load: () => previewPlan(given.topic, chosen, Number(given.replicas) || null), fields: effect,
+        wide: true, title: 'New replicas', load: () => previewPlan(given.topic.trim(), chosen, Number(given.replicas) || null), fields: effect,
         button: changes => changes.length > 0 && 'Reassign',
         act: async now => done(await now.apply(), `Started ${plural(now.state.length, 'reassignment')}.`),
       }) ?? false // Cancel returns to the form

@@ -39,8 +39,12 @@ export default {
 const text = ({ schemaType, schema }) => schemaType === 'PROTOBUF' ? schema : pretty(schema)
 
 function shown(page, subject, schema) {
-  const pick = (name, value) => { page.ask({ [name]: value }); page.load('schema', 'other') }
-  const versions = [...subject.versions].reverse(), other = page.data.other
+  const pick = (name, value) => {
+    const swaps = name === 'version' && value === page.query.get('beside') // a version is not compared with itself
+    page.ask({ [name]: value, ...swaps && { beside: schema.version } })
+    page.load('schema', 'other')
+  }
+  const versions = [...subject.versions].reverse(), other = page.data.other?.version !== schema.version && page.data.other
   return section(`Version ${schema.version}`,
     h('div', { class: 'tools' },
       h('label', { class: 'tick' }, h('span', 'Version'), choice('version', schema.version, versions, { onchange: e => pick('version', e.target.value) })),
@@ -81,7 +85,7 @@ export function register(subject, like) {
     load: () => preview('POST', path('subjects', subject, 'versions')),
     fields: ({ schema: latest }) => [
       h('p', latest ? `The latest is version ${latest.version}.` : 'The subject has no versions.'),
-      typed && latest && difference(text(latest), typed.schema),
+      typed && latest && difference(text(latest), text({ schemaType: typed.type, schema: typed.schema })),
       schemaFields(typed?.type ?? (like || latest)?.schemaType ?? 'AVRO', typed?.schema ?? (like || latest ? text(like || latest) : '')),
     ],
     act: async (now, given) => {

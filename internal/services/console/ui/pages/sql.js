@@ -79,7 +79,8 @@ export function result({ columns, rows, complete, incomplete, notes, summary }) 
   return [
     warning,
     h('div', { class: 'tools' }, h('span', { class: complete ? 'muted' : 'warn', role: 'status' }, `${plural(rows.length, 'row')}${complete ? '' : ', incomplete'}. ${summary}`),
-      rows.length > 0 && button('Download', () => download(complete ? 'result.csv' : 'result-incomplete.csv', 'text/csv', csv(columns, rows)), { class: 'quiet' })),
+      rows.length > 0 && button('Download', // spreadsheets read UTF-8 only after a byte-order mark
+        () => download(complete ? 'result.csv' : 'result-incomplete.csv', 'text/csv', '\ufeff', csv(columns, rows)), { class: 'quiet' })),
     notes?.map(note => h('p', { class: 'small' }, note)),
     rows.length === 0 ? nothing(complete ? 'No row matches.' : 'No row was found so far.') : h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Result' },
       h('table', { class: 'narrow result' },
