@@ -106,16 +106,16 @@ export const nameInput = (name, props) => input(name, '', {
 })
 
 // area is a text field with several lines.
-export const area = (name, value, props) => h('textarea', { name, value, rows: 6, spellcheck: 'false', onkeydown: leaveOneLine, ...props })
+export const area = (name, value, props) => h('textarea', { name, value, rows: 6, spellcheck: 'false', onkeypress: leaveOneLine, ...props })
 
-// leaveOneLine has Enter go to the next control from a text area that looks like one line, where a line feed would be invisible.
+// leaveOneLine has Enter go to the next text field from a text area that looks like one line, where a line feed would be invisible.
 // Shift+Enter still inserts one.
 function leaveOneLine(event) {
   const { target } = event
-  if (event.key !== 'Enter' || event.shiftKey || event.isComposing || target.rows > 1 || target.value.includes('\n')) return
+  if (event.key !== 'Enter' || event.shiftKey || target.rows > 1 || target.value.includes('\n')) return
   event.preventDefault()
   const controls = [...target.form?.elements ?? []]
-  controls.slice(controls.indexOf(target) + 1).find(e => e.matches('input, select, textarea') && e.checkVisibility())?.focus()
+  controls.slice(controls.indexOf(target) + 1).find(e => e.matches('input:not([type=checkbox]), textarea') && e.checkVisibility())?.focus()
 }
 
 // choice is a select element. Each option is [value, label], or a value that is its own label.
