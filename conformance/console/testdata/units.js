@@ -21,6 +21,8 @@ async () => {
   const { reasons } = await import('/compatibility.js')
   const { topicConfigs } = await import('/pages/topics.js')
   const { named } = await import('/parts.js')
+  const { withOptions } = await import('/pages/links.js')
+  const { failedRecordLinks } = await import('/connector_skip.js')
   const wrong = []
   const same = (what, got, want) => {
     if (JSON.stringify(got) !== JSON.stringify(want)) wrong.push(`${what} is ${JSON.stringify(got)}, not ${JSON.stringify(want)}`)
@@ -34,6 +36,11 @@ async () => {
     }
   }
 
+  same('the flags of a promotion', withOptions('`millrace link promote --ignore-unchecked` accepts that; `millrace link back --force`, --groups'),
+    'the option “Promote although a kind of state could not be checked” accepts that; `millrace link back --force`, --groups')
+  same('a bare flag', withOptions('--ignore-members leaves'), 'the option “Do not wait for groups that have members at the source” leaves')
+  const failedAt = offset => ({ trace: `Tolerance exceeded in error handler at topic t, partition 0, offset ${offset}: bad` })
+  same('the links to bad records', failedRecordLinks({ tasks: [failedAt(1), failedAt(1), {}, failedAt(2)] }).length, 2)
   same('an unknown size', bytes(null), '–')
   same('a size', [0, 1023, 1024, 5_000_000_000].map(bytes), ['0 B', '1023 B', '1.0 KiB', '4.7 GiB'])
   same('a count', [0, 1234567].map(count), ['0', '1,234,567'])
