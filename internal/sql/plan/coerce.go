@@ -42,6 +42,7 @@ func (n node) reads(as Type) bool {
 
 // unify converts the alternatives of an expression, such as the arguments of coalesce, to their common type.
 func (s scope) unify(e *syntax.Expr, alternatives ...*node) Type {
+	s.shareTimes(e, alternatives)
 	t := Type{ID: TypeUnknown}
 	for _, n := range alternatives {
 		t = commonType(t, n.typ)

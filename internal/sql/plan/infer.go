@@ -219,6 +219,17 @@ func (s scope) asContent(e *syntax.Expr, n node) node {
 	return n
 }
 
+// shareTimes converts the alternatives whose sampled strings are times or intervals, if another alternative is one.
+func (s scope) shareTimes(e *syntax.Expr, alternatives []*node) {
+	hasInstant := slices.ContainsFunc(alternatives, func(n *node) bool { return n.typ.ID.isInstant() })
+	hasInterval := slices.ContainsFunc(alternatives, func(n *node) bool { return n.typ.ID == TypeInterval })
+	for _, n := range alternatives {
+		if hasInstant && n.typ.content.isTime() || hasInterval && n.typ.content == intervals {
+			*n = s.asContent(e, *n)
+		}
+	}
+}
+
 // usesAsTime reports whether a comparison reads a string of plain JSON as a time: all its sampled strings are times, or it meets a
 // constant with a time of day. The comparer then also notices the dates that it cannot read.
 func usesAsTime(n, other node) bool {

@@ -192,23 +192,25 @@ func (r *resolver) isField(e *syntax.Expr) bool {
 	return r.element("", nameOf(e)) != nil || slices.ContainsFunc(r.Sources, func(s *Source) bool { return r.has(s, e) })
 }
 
+// isOpen reports whether a source is a topic whose columns no schema lists.
+func (r *resolver) isOpen(s *Source) bool { return s.Inner == nil && !r.shape(s).isDeclared(s) }
+
 // hidesAlias reports whether a name is a column of a source, which goes before the alias of an item, except in order by. Without a
 // schema, a strict plan takes it for one only if the item reads it, as in lower(region) as region.
 func (r *resolver) hidesAlias(e, item *syntax.Expr) bool {
 	n := nameOf(e)
-	isOpen := func(s *Source) bool { return s.Inner == nil && !r.shape(s).isDeclared(s) }
-	if !r.isStrict || partOf(n) != partField || r.element("", n) != nil || !slices.ContainsFunc(r.Sources, isOpen) {
+	if !r.isStrict || partOf(n) != partField || r.element("", n) != nil || !slices.ContainsFunc(r.Sources, r.isOpen) {
 		return r.isField(e)
 	}
 	if !item.Walk(func(part *syntax.Expr) bool { return part.Kind != syntax.Name || n.fits(part.Text) == fitsNot }) {
 		return true
 	}
 	for _, s := range r.Sources {
-		if !isOpen(s) && r.has(s, e) {
+		if !r.isOpen(s) && r.has(s, e) {
 			return true
 		}
 		isItem := item.Kind == syntax.Member && n.fits(item.Text) != fitsNot // as in o.region as region
-		if isOpen(s) && r.shape(s).has(s, n) && !isItem {
+		if r.isOpen(s) && r.shape(s).has(s, n) && !isItem {
 			r.fail(e, "%s is an alias, and also a field of %s; write the number of the column, or %[3]s.%[1]s", e.Text, s.Topic, s.alias)
 		}
 	}

@@ -277,12 +277,22 @@ func (r *resolver) selectOf(e *syntax.Expr) (owner *resolver, column *syntax.Exp
 			return owner, nil
 		}
 	}
-	for owner = r; owner != nil; owner = owner.outer {
-		if owner.isField(root) || !n.quoted && strings.EqualFold(n.text, "ts") && owner.firstTopic() != nil {
+	for owner = r; owner != nil && r.outer.mayOwn(root); owner = owner.outer {
+		if owner.owns(root) {
 			return owner, root
 		}
 	}
 	return r, root
+}
+
+func (r *resolver) owns(column *syntax.Expr) bool {
+	return r.isField(column) || !column.Quoted && strings.EqualFold(column.Text, "ts") && r.firstTopic() != nil
+}
+
+// mayOwn reports whether this select, or one around it, has a column or a topic whose columns no schema lists. If not, the name belongs
+// to the subquery whatever its records have.
+func (r *resolver) mayOwn(column *syntax.Expr) bool {
+	return r != nil && (slices.ContainsFunc(r.Sources, r.isOpen) || r.owns(column) || r.outer.mayOwn(column))
 }
 
 // firstTopic returns the first source that is a topic, nil for none.

@@ -78,7 +78,7 @@ func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
 		noted{"select id from t where sent is not distinct from '2026-12-24 09:00'", "[[1]]", "read as UTC"},
 		noted{"select count(distinct case id when 1 then sent else '2026-12-24 09:00' end) from t", "[[2]]", ""},
 		noted{"select distinct case id when 1 then n else 9 end from t", "[[9] [9]]", "count as different values"},
-		noted{"select count(distinct case id when 1 then sent else rowtime end) from t", "[[2]]", "count as different values"},
+		noted{"select count(distinct case id when 1 then value->>'sent' else rowtime end) from t", "[[2]]", "count as different values"},
 		noted{"select count(*) from t a join t b on a.us = b.sent", "[[0]]", "no key in common"},
 		noted{"select count(*) from t where us = '2026/01/05'", "[[0]]", "dates that are not ISO 8601"},
 		noted{"select max(n) from t", "[[9]]", "::numeric orders them as numbers"},
