@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/system/smallfile"
 )
 
 // Line is a record in JSON, as `consume --output json` prints it and `produce --input json` reads it. Bytes that are not UTF-8 go into a
@@ -142,7 +143,7 @@ func NewCSV(to io.Writer, show func(*scan.Record) record.Record) *File {
 func (f *File) MarkEncoding() {
 	header := f.buffer.String()
 	f.buffer.Reset()
-	f.buffer.WriteString("\ufeff" + header)
+	f.buffer.WriteString(smallfile.MarkUTF8 + header)
 }
 
 var (

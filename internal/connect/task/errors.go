@@ -126,12 +126,12 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 	if s.Errors.DeadLetters != nil {
 		why += ": see the topic " + s.Errors.DeadLetters.Topic
 	}
-	// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
-	// record.
-	s.Stats.Skipped.Add(1)
 	if s.Errors.Tolerate {
-		s.Stats.Skips.add(1, why)
+		// Verdict: setting errors.tolerance: The default fails the task, and so does a refusal that protects data. `connect skip` names one
+		// record.
+		s.Stats.skipped(1, why)
 	} else {
+		s.Stats.Skipped.Add(1)
 		s.Stats.Skips.addRequested(m.String(), why)
 	}
 	s.Losses.Report(s.skipLoss(topic, m, err))
