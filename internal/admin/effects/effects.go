@@ -16,6 +16,8 @@ const timeout = 5 * time.Second
 type Preview struct {
 	Warnings []string
 	NoChange bool // the change only deletes settings that are not set
+	// KeepsLess says that some existing topic then keeps fewer records, now or later, or that this is unknown.
+	KeepsLess bool
 }
 
 func (p *Preview) warnf(format string, args ...any) {

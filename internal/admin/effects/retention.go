@@ -60,6 +60,7 @@ func (e edit) checkRetention(ctx context.Context, p *Preview) error {
 	if len(changes) == 0 {
 		return nil
 	}
+	p.KeepsLess = true // until the topics are known
 	partitions, err := e.partitions(ctx)
 	if err != nil {
 		return err
@@ -81,6 +82,7 @@ func (e edit) checkRetention(ctx context.Context, p *Preview) error {
 			affected[d] = append(affected[d], partitions[topic]...)
 		}
 	}
+	p.KeepsLess = err != nil || len(affected) > 0
 	for _, d := range slices.SortedFunc(maps.Keys(affected), deletion.compare) {
 		err = cmp.Or(err, d.report(ctx, e.client, affected[d], p))
 	}

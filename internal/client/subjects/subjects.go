@@ -117,6 +117,7 @@ type Draft struct {
 	Subject   string
 	Schema    format.Schema
 	Normalize bool // schemas that mean the same are the same
+	Force     bool // Register skips the check of compatibility
 }
 
 func (d Draft) post(ctx context.Context, client *sr.Client, path, query string, out any) error {
@@ -134,7 +135,11 @@ func (d Draft) LookUp(ctx context.Context, client *sr.Client) (v Version, err er
 
 // Register makes the schema the next version of the subject, unless the subject has it.
 func (d Draft) Register(ctx context.Context, client *sr.Client) (v Version, err error) {
-	if err = d.post(ctx, client, Path(d.Subject)+"/versions", "", &v); err == nil && v.Version == 0 { // older registries say the id alone
+	query := ""
+	if d.Force {
+		query = "force=true"
+	}
+	if err = d.post(ctx, client, Path(d.Subject)+"/versions", query, &v); err == nil && v.Version == 0 { // older registries say the id alone
 		return d.LookUp(ctx, client)
 	}
 	return v, err

@@ -58,6 +58,8 @@ type Applier struct {
 	Wait time.Duration
 	// Confirm is asked before a topic is deleted, unless it is nil. Its error fails the resource.
 	Confirm func(topic string) error
+	// ConfirmRetention is asked before the defaults of the cluster make existing topics keep fewer records. If it is nil, they do not.
+	ConfirmRetention func() bool
 
 	passwords *table[[32]byte] // the hashes of the passwords that this process has set, by user
 	restarts  *table[restarts] // by connector
@@ -68,7 +70,7 @@ type run struct {
 	*Applier
 	Targets
 	admin    *kadm.Client
-	versions *table[int]                  // of the schemas of this run, by subject; 0 for one that a dry run would register
+	versions *versionTable
 	away     *table[error]                // the errors of unreachable targets, so that other resources do not wait for them again
 	declared *table[[]connectors.Setting] // the settings of connector classes
 	warnings []string                     // of the worker, about the current resource
@@ -105,8 +107,11 @@ type job struct {
 // target identifies the system that a job talks to by one kind of resource: KindTopic stands for the brokers, and KindConnector for the Connect
 // worker.
 func (j job) target() string {
-	if j.Kind == manifest.KindUser || j.Kind == manifest.KindClientGroup || j.Kind == manifest.KindPolicy {
+	if j.Kind == manifest.KindUser || j.Kind == manifest.KindClientGroup || j.Kind == manifest.KindPolicy || j.Kind == manifest.KindClusterDefaults {
 		return manifest.KindTopic
+	}
+	if j.Kind == manifest.KindRegistryDefaults {
+		return manifest.KindSchema
 	}
 	if ofWorker(j.Kind) {
 		return manifest.KindConnector
@@ -130,10 +135,12 @@ func (r *run) jobs(set *manifest.Set) []job {
 		schemas[i].refers = len(s.Draft.Schema.References) > 0
 	}
 	all := slices.Concat(
+		jobsOf(r, set.ClusterDefaults, func(d *manifest.ClusterDefaults) manifest.Header { return d.Header }, (*run).clusterDefaults),
 		jobsOf(r, set.Policies, func(p *manifest.Policy) manifest.Header { return p.Header }, (*run).policy),
 		jobsOf(r, set.Topics, func(t *manifest.Topic) manifest.Header { return t.Header }, (*run).topic),
 		jobsOf(r, set.Groups, func(g *manifest.ClientGroup) manifest.Header { return g.Header }, (*run).group),
 		jobsOf(r, set.Users, func(u *manifest.User) manifest.Header { return u.Header }, (*run).user),
+		jobsOf(r, set.RegistryDefaults, func(d *manifest.RegistryDefaults) manifest.Header { return d.Header }, (*run).registryDefaults),
 		schemas,
 		jobsOf(r, set.Connectors, func(c *manifest.Connector) manifest.Header { return c.Header }, (*run).connector),
 	)
@@ -147,7 +154,7 @@ func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, repo
 	if a.passwords == nil {
 		a.passwords, a.restarts = new(table[[32]byte]), new(table[restarts])
 	}
-	r := &run{Applier: a, Targets: to, admin: kadm.NewClient(to.Kafka), versions: new(table[int]), away: new(table[error]),
+	r := &run{Applier: a, Targets: to, admin: kadm.NewClient(to.Kafka), versions: new(versionTable), away: new(table[error]),
 		declared: new(table[[]connectors.Setting])}
 	tally, outcomes := Tally{}, map[string]Outcome{} // of the connectors
 	emit := func(result Result) {
@@ -166,7 +173,7 @@ func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, repo
 	var changed []job
 	early := func(ctx context.Context, j job) (*Result, error) {
 		result := &Result{Kind: j.Kind, Name: j.Name, File: j.File, Line: j.Line, Outcome: Unchanged}
-		if j.Absent || j.refers || j.Kind == manifest.KindPolicy {
+		if j.Absent || j.refers || j.Kind == manifest.KindPolicy || j.Kind == manifest.KindClusterDefaults {
 			return result, errInOrder
 		}
 		return result, j.run.reconcile(ctx, j, first, result, concurrently)
@@ -327,7 +334,7 @@ func isUnreachable(err error) bool {
 
 func explain(j job, err error) error {
 	switch j.Kind {
-	case manifest.KindSchema:
+	case manifest.KindSchema, manifest.KindRegistryDefaults:
 		return subjects.Explain(err)
 	case manifest.KindConnector, manifest.KindView:
 		return explainWorker(err)

@@ -42,13 +42,14 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply -f PATH",
 		Short: "Make topics, groups, users, connectors and schemas match YAML files",
-		Long: `Apply reads Strimzi's KafkaTopic, KafkaUser and KafkaConnector, and Millrace's Schema, Group, UserGroup, TopicPolicy and
-MaterializedView, and changes what differs. It reads all files before it changes anything.
+		Long: `Apply reads Strimzi's KafkaTopic, KafkaUser and KafkaConnector, and Millrace's Schema, Group, UserGroup, TopicPolicy,
+MaterializedView, ClusterDefaults and RegistryDefaults, and changes what differs. It reads all files before it changes anything.
 
 It deletes a resource only if its spec has "state: absent". A section that a resource has (config, authorization, quotas) is authoritative:
-settings, ACLs and quotas that it does not list are removed. A section that it lacks is left alone.
+settings, ACLs and quotas that it does not list are removed. A section that it lacks is left alone. Defaults keep the settings
+that they do not list. If they would shorten the retention of existing topics, apply asks on a terminal, and otherwise needs --yes.
 
---export prints what exists as such files, without secrets. Applying them changes nothing.
+--export prints what exists as such files, without secrets. Applying them changes nothing, and gives an empty cluster the same resources.
 
 It exits with 1 if a resource has failed. With --dry-run it exits with --drift-exit-code if none has failed, and one differs.`,
 		Example: `  millrace apply -f topics.yaml --dry-run
@@ -89,6 +90,10 @@ It exits with 1 if a resource has failed. With --dry-run it exits with --drift-e
 }
 
 func (a *applying) run(cmd *cobra.Command) error {
+	a.applier.ConfirmRetention = func() bool {
+		return a.yes.Yes || !a.watch && a.yes.WillPrompt(cmd) &&
+			a.yes.Confirm(cmd, "The new defaults make existing topics keep fewer records; --dry-run counts them. Change the defaults?") == nil
+	}
 	unknown := slices.IndexFunc(a.kinds, func(kind string) bool { return !slices.Contains(ExportedKinds(), kind) })
 	switch {
 	case unknown >= 0 || len(a.kinds) == 0:
@@ -242,7 +247,7 @@ func (a *applying) targets(cmd *cobra.Command, set *manifest.Set) (to Targets, d
 	lists := func(kinds ...string) bool {
 		return (a.export || a.undeclared) && slices.ContainsFunc(kinds, func(kind string) bool { return slices.Contains(a.kinds, kind) })
 	}
-	if len(set.Schemas) > 0 || lists(manifest.KindSchema) {
+	if len(set.Schemas)+len(set.RegistryDefaults) > 0 || lists(manifest.KindSchema, manifest.KindRegistryDefaults) {
 		if to.Registry, err = a.registry.Client(); err != nil {
 			return to, nil, err
 		}
@@ -256,8 +261,8 @@ func (a *applying) targets(cmd *cobra.Command, set *manifest.Set) (to Targets, d
 		}
 		to.Worker.Client.Timeout = 0 // some answers wait for a rebalance; each resource has a deadline
 	}
-	if len(set.Topics)+len(set.Groups)+len(set.Users)+len(set.Policies) > 0 ||
-		lists(manifest.KindTopic, manifest.KindClientGroup, manifest.KindUser, manifest.KindPolicy) {
+	if len(set.Topics)+len(set.Groups)+len(set.Users)+len(set.Policies)+len(set.ClusterDefaults) > 0 ||
+		lists(manifest.KindTopic, manifest.KindClientGroup, manifest.KindUser, manifest.KindPolicy, manifest.KindClusterDefaults) {
 		cl, err := a.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
 			to.Properties = p
 			return nil, nil

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,10 +21,12 @@ var exporters = []struct {
 	kind string
 	read func(*run, context.Context) ([]Document, error)
 }{
+	{manifest.KindClusterDefaults, (*run).exportClusterDefaults},
 	{manifest.KindPolicy, (*run).exportPolicies},
 	{manifest.KindTopic, (*run).exportTopics},
 	{manifest.KindClientGroup, (*run).exportGroups},
 	{manifest.KindUser, (*run).exportUsers},
+	{manifest.KindRegistryDefaults, (*run).exportRegistryDefaults},
 	{manifest.KindSchema, (*run).exportSchemas},
 	{manifest.KindConnector, (*run).exportConnectors},
 	{manifest.KindView, (*run).exportViews},
@@ -78,6 +81,10 @@ func textNodes(values map[string]string) map[string]*yaml.Node {
 	return nodes
 }
 
+func (r *run) warnf(format string, args ...any) {
+	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
+}
+
 // Inventory returns the resources of some kinds that exist, and warnings about what no kind can describe.
 func Inventory(ctx context.Context, to Targets, kinds []string) (all []Document, warnings []string, _ error) {
 	r := &run{Targets: to, admin: kadm.NewClient(to.Kafka), declared: new(table[[]connectors.Setting])}
@@ -92,7 +99,7 @@ func Inventory(ctx context.Context, to Targets, kinds []string) (all []Document,
 			err = explain(job{Header: manifest.Header{Kind: e.kind}}, err)
 			return nil, nil, fmt.Errorf("the resources of the kind %s cannot be listed, and --kinds can leave them out: %w", e.kind, err)
 		}
-		slices.SortFunc(some, func(a, b Document) int { return strings.Compare(a.Metadata.Name, b.Metadata.Name) })
+		slices.SortStableFunc(some, func(a, b Document) int { return strings.Compare(a.Metadata.Name, b.Metadata.Name) })
 		all = append(all, some...)
 	}
 	return all, r.warnings, nil
@@ -110,6 +117,9 @@ func Undeclared(existing []Document, set *manifest.Set) (results []Result) {
 			declared[[2]string{manifest.KindTopic, j.Name}] = true
 		}
 	}
+	for _, d := range set.RegistryDefaults {
+		declared[[2]string{d.Kind, cmp.Or(strings.Trim(d.Scope, ":"), defaultsName)}] = true
+	}
 	for _, s := range set.Skipped {
 		declared[[2]string{s.Kind, s.Name}] = true
 	}
@@ -119,7 +129,8 @@ func Undeclared(existing []Document, set *manifest.Set) (results []Result) {
 		}
 	}
 	for _, d := range existing {
-		if !declared[[2]string{d.Kind, d.Metadata.Name}] {
+		if !declared[[2]string{d.Kind, d.Metadata.Name}] && !(d.Kind == manifest.KindClusterDefaults && len(set.ClusterDefaults) > 0) {
+			declared[[2]string{d.Kind, d.Metadata.Name}] = true // a subject has a document for each version
 			results = append(results, Result{Kind: d.Kind, Name: d.Metadata.Name, Outcome: NotDeclared})
 		}
 	}
@@ -133,7 +144,8 @@ func Export(ctx context.Context, to Targets, kinds []string) (manifests []byte, 
 	if err != nil {
 		return nil, nil, err
 	}
-	all = withoutTopicsOfViews(all)
+	all, ofViews := withoutTopicsOfViews(all)
+	warnings = append(warnings, ofViews...)
 	texts, leftOut := make([][]byte, len(all)), make(map[[2]string]string)
 	var set manifest.Set
 	for i, d := range all {
@@ -145,6 +157,9 @@ func Export(ctx context.Context, to Targets, kinds []string) (manifests []byte, 
 		} else {
 			set.Add(one)
 		}
+	}
+	if err := set.OrderSchemas(); err != nil {
+		warnings = append(warnings, "apply will refuse the exported schemas: "+strings.Join(strings.Fields(err.Error()), " "))
 	}
 	(&Applier{DryRun: true}).Apply(ctx, &set, to, func(r Result) {
 		if r.Outcome != Unchanged {
@@ -158,11 +173,12 @@ func Export(ctx context.Context, to Targets, kinds []string) (manifests []byte, 
 			manifests = append(append(manifests, "---\n"...), texts[i]...)
 		}
 	}
-	return manifests, warnings, ctx.Err()
+	return manifests, slices.Compact(warnings), ctx.Err()
 }
 
 // withoutTopicsOfViews leaves out the topics that the exported views create. In another cluster, a view would refuse a topic that exists.
-func withoutTopicsOfViews(all []Document) []Document {
+// The warnings name the settings that a user has given these topics since.
+func withoutTopicsOfViews(all []Document) (_ []Document, warnings []string) {
 	createdByView := make(map[string]bool)
 	for _, d := range all {
 		if d.Kind == manifest.KindView {
@@ -170,7 +186,30 @@ func withoutTopicsOfViews(all []Document) []Document {
 			createdByView[d.Metadata.Name] = adopts == nil || !strings.EqualFold(adopts.Value, "true")
 		}
 	}
-	return slices.DeleteFunc(all, func(d Document) bool { return d.Kind == manifest.KindTopic && createdByView[d.Metadata.Name] })
+	ofView := func(d Document) bool { return d.Kind == manifest.KindTopic && createdByView[d.Metadata.Name] }
+	for _, d := range all {
+		if !ofView(d) {
+			continue
+		}
+		if changed := changedInViewTopic(d.Spec); len(changed) > 0 {
+			warnings = append(warnings, fmt.Sprintf("the view %s creates its topic, so in another cluster check %s", d.Metadata.Name, strings.Join(changed, ", ")))
+		}
+	}
+	return slices.DeleteFunc(all, ofView), warnings
+}
+
+// changedInViewTopic returns what a topic has other than the settings that a view with the default timeout gives it.
+func changedInViewTopic(s spec) (changed []string) {
+	created := map[string]string{"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}
+	if s.Partitions.Value != "1" {
+		changed = append(changed, "partitions="+s.Partitions.Value)
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.Config)) {
+		if value := s.Config[key].Value; value != created[key] {
+			changed = append(changed, key+"="+value)
+		}
+	}
+	return changed
 }
 
 func (d Document) text() ([]byte, error) {

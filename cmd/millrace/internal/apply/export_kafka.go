@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/access"
 	"github.com/millrace-io/millrace/internal/admin/configs"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
+	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 )
 
@@ -86,11 +87,16 @@ func (r *run) exportTopics(ctx context.Context) (all []Document, _ error) {
 		if err = cmp.Or(t.Err, err); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+		if link := settings[kafka.TopicLink].value; link != "" {
+			r.warnf("the topic %s is a copy of the link %s, and is exported as an ordinary topic", name, link)
+		}
 		maps.DeleteFunc(settings, func(key string, _ setting) bool { return ofCommands(key) })
 		s := spec{Partitions: numberNode(strconv.Itoa(len(t.Partitions))), Config: ownSettings(settings)}
 		replicas := len(t.Partitions[0].Replicas)
 		if !slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return len(p.Replicas) != replicas }) {
 			s.Replicas = numberNode(strconv.Itoa(replicas))
+		} else {
+			r.warnf("the topic %s is exported without replicas, because its partitions have different numbers of them", name)
 		}
 		all = append(all, document(manifest.KindTopic, name, s))
 	}
@@ -172,11 +178,11 @@ func (r *run) exportUsers(ctx context.Context) (all []Document, _ error) {
 	slices.SortFunc(rules, func(a, b access.Rule) int { return strings.Compare(a.String(), b.String()) })
 	for _, rule := range rules {
 		if rule.Inactive {
-			r.warnings = append(r.warnings, fmt.Sprintf("the ACL %q is left out, because it is inactive and apply would activate it", rule))
+			r.warnf("the ACL %q is left out, because it is inactive and apply would activate it", rule)
 		} else if name, ofUser := strings.CutPrefix(rule.Principal, "User:"); ofUser {
 			user(name).allow(rule)
 		} else {
-			r.warnings = append(r.warnings, fmt.Sprintf("no kind describes the ACL %q, whose principal is no user", rule))
+			r.warnf("no kind describes the ACL %q, whose principal is no user", rule)
 		}
 	}
 	quotas, err := access.Quotas(ctx, r.Kafka)
@@ -185,7 +191,7 @@ func (r *run) exportUsers(ctx context.Context) (all []Document, _ error) {
 	}
 	for _, q := range quotas {
 		if len(q.Entity) != 1 || q.Entity[0].Type != "user" || q.Entity[0].Name == nil {
-			r.warnings = append(r.warnings, fmt.Sprintf("no kind describes the quotas of %s, which is not one user", q.Entity))
+			r.warnf("no kind describes the quotas of %s, which is not one user", q.Entity)
 			continue
 		}
 		u := user(*q.Entity[0].Name)
@@ -203,6 +209,8 @@ func (r *run) exportUsers(ctx context.Context) (all []Document, _ error) {
 		if u := user(name); users["CN="+name] == nil &&
 			slices.ContainsFunc(described.CredInfos, func(c kadm.CredInfo) bool { return c.Mechanism == kadm.ScramSha512 }) {
 			u.Authentication = &struct{ Type string }{manifest.SCRAM}
+		} else if len(described.CredInfos) > 0 {
+			r.warnf("the user %q is exported without authentication, so it gets no password in another cluster", name)
 		}
 	}
 	for name, u := range users {

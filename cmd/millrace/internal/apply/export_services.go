@@ -2,48 +2,14 @@ package apply
 
 import (
 	"context"
-	"fmt"
 	"net/http"
-	"net/url"
-	"strings"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/admin/connectors"
-	"github.com/millrace-io/millrace/internal/client/subjects"
-	"github.com/millrace-io/millrace/internal/system/parallel"
 	"github.com/millrace-io/millrace/internal/system/redact"
 )
 
-// This file reads the resources that the registry and the workers have, for Inventory.
-
-type schemaSpec struct {
-	Type          string `yaml:",omitempty" json:"schemaType"`
-	Compatibility string `yaml:",omitempty" json:"compatibilityLevel"`
-	References    []struct {
-		Name, Subject string
-		Version       int
-	} `yaml:",omitempty"`
-	Schema string `yaml:",omitempty"`
-}
-
-// exportSchemas returns the latest version of each subject.
-func (r *run) exportSchemas(ctx context.Context) ([]Document, error) {
-	var names []string
-	if err := subjects.Request(ctx, r.Registry, http.MethodGet, "/subjects", nil, &names); err != nil {
-		return nil, err
-	}
-	return parallel.Map(ctx, names, parallel.Requests, func(ctx context.Context, name string) (Document, error) {
-		s := schemaSpec{Type: "avro"} // the registry leaves that type out
-		if err := subjects.Request(ctx, r.Registry, http.MethodGet, subjects.Path(name)+"/versions/latest", nil, &s); err != nil {
-			return Document{}, fmt.Errorf("%s: %w", name, err)
-		}
-		if err := subjects.Request(ctx, r.Registry, http.MethodGet, "/config/"+url.PathEscape(name), nil, &s); err != nil && !notFound(err) {
-			return Document{}, fmt.Errorf("%s: %w", name, err)
-		}
-		s.Type = strings.ToLower(s.Type)
-		return document(manifest.KindSchema, name, spec{schemaSpec: s}), nil
-	})
-}
+// This file reads the resources that the workers have, for Inventory.
 
 type connectorSpec struct {
 	Class string `yaml:",omitempty"`
@@ -90,6 +56,7 @@ func (r *run) exportConnectors(ctx context.Context) (all []Document, _ error) {
 			delete(config, key)
 		}
 		connectors.HideSalts(config)
+		r.detach(manifest.KindConnector, name, config)
 		s.Config = textNodes(config)
 		all = append(all, document(manifest.KindConnector, name, s))
 	}

@@ -51,7 +51,7 @@ func TestApplyingAnExportChangesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	s.is(s.apply(new(apply.Applier), set), "10 unchanged") // with the policy, and the topic of the registry
+	s.is(s.apply(new(apply.Applier), set), "11 unchanged") // with the defaults, the policy, and the topic of the registry
 	s.is(s.state("x-"), was)
 
 	other := newStage(t)
@@ -73,7 +73,7 @@ func TestApplyingAnExportChangesNothing(t *testing.T) {
 	for _, r := range apply.Undeclared(existing, s.resources("x-", platform)) {
 		undeclared = append(undeclared, r.Kind+" "+r.Name)
 	}
-	if got := strings.Join(undeclared, ", "); err != nil || got != "TopicPolicy x-team, KafkaTopic _schemas, KafkaUser x-odd" {
+	if got := strings.Join(undeclared, ", "); err != nil || got != "ClusterDefaults default, TopicPolicy x-team, KafkaTopic _schemas, KafkaUser x-odd" {
 		t.Errorf("undeclared are %s, %v", got, err)
 	}
 }

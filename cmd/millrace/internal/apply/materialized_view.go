@@ -51,7 +51,7 @@ func (r *run) viewProgress(ctx context.Context, c *manifest.Connector) (string, 
 // command reaches the registry may change from run to run.
 func (r *run) withRegistry(c *manifest.Connector, have map[string]string) (*manifest.Connector, error) {
 	if c.View == nil || c.View.Config[materialized.RegistryKey] != "" {
-		return c, nil
+		return r.withOwnRegistry(c, have)
 	}
 	address := cmp.Or(have[materialized.RegistryKey], r.RegistryURL)
 	if address == "" && c.View.Format == materialized.Avro {
@@ -100,6 +100,9 @@ func (r *run) exportViews(ctx context.Context) (all []Document, _ error) {
 			if !harmless[key] {
 				v.Config[key] = redact.Hidden
 			}
+		}
+		if r.detach(manifest.KindView, name, v.Config); v.Config[materialized.RegistryKey] == ownRegistry {
+			delete(v.Config, materialized.RegistryKey)
 		}
 		all = append(all, document(manifest.KindView, name,
 			spec{ViewSpec: manifest.SpecOfView(v), connectorSpec: connectorSpec{State: c.declaredState()}, Config: textNodes(v.Config)}))

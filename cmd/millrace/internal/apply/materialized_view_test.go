@@ -33,11 +33,12 @@ func TestViews(t *testing.T) {
 		t.Errorf("the plan lacks the new query: %s", said)
 	}
 
+	s.RegistryURL = s.registryURL
 	text, warnings, err := apply.Export(t.Context(), s.Targets, []string{manifest.KindView})
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(warnings, err)
 	}
-	s.is(strings.ReplaceAll(string(text), s.registryURL, "REGISTRY"), `
+	s.is(string(text), `
 ---
 apiVersion: millrace.io/v1
 kind: MaterializedView
@@ -55,8 +56,7 @@ spec:
     select region, count(*) as n, sum(amount) as total
     from captured(orders) group by 1
   config:
-    schema.registry.basic.auth.user.info: '[hidden]'
-    schema.registry.url: REGISTRY`)
+    schema.registry.basic.auth.user.info: '[hidden]'`)
 	if text, _, _ := apply.Export(t.Context(), s.Targets, []string{manifest.KindConnector}); bytes.Contains(text, []byte("revenue")) {
 		t.Errorf("the view is also exported as a connector:\n%s", text)
 	}

@@ -6,15 +6,39 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/client/subjects"
 )
+
+// versionTable has the numbers that the registry has given the declared schemas of a run. A number is 0 until its schema is registered.
+type versionTable struct {
+	numbers sync.Map // by manifest.Label
+	created sync.Map // the subjects that had no version before this run
+}
+
+func (t *versionTable) declare(s *manifest.Schema) {
+	for _, label := range s.Labels() {
+		t.numbers.LoadOrStore(label, 0)
+	}
+}
+
+func (t *versionTable) set(s *manifest.Schema, number int) {
+	for _, label := range s.Labels() {
+		t.numbers.Store(label, number)
+	}
+}
+
+func (t *versionTable) get(label manifest.Label) (number int, declared bool) {
+	stored, _ := t.numbers.Load(label)
+	number, declared = stored.(int)
+	return number, declared
+}
 
 func notFound(err error) bool {
 	refusal, ok := errors.AsType[*sr.ResponseError](err)
@@ -31,6 +55,9 @@ func (r *run) latest(ctx context.Context, subject string) (int, error) {
 }
 
 func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, err error) {
+	if !s.Absent {
+		r.versions.declare(s)
+	}
 	latest, err := r.latest(ctx, s.Name)
 	switch {
 	case err != nil, s.Absent && latest == 0:
@@ -41,10 +68,7 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 		}}}}, nil
 	}
 	p.creates = latest == 0
-	if _, planned := r.versions.get(s.Name); !planned {
-		r.versions.set(s.Name, 0)
-	}
-	if p.steps, err = r.compatibility(ctx, s); err != nil {
+	if p.steps, err = r.configureScope(ctx, s.Name, s.RegistryConfig); err != nil {
 		return p, err
 	}
 	draft, resolved, err := r.resolve(ctx, s)
@@ -53,15 +77,15 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 	}
 	if resolved && latest > 0 {
 		found, err := draft.LookUp(ctx, r.Registry)
-		if err == nil && found.Version < latest {
+		if err == nil && found.Version < latest && !s.Superseded {
 			p.notes = append(p.notes, fmt.Sprintf("the schema is version %d, and the latest version is %d", found.Version, latest))
 		}
-		r.versions.set(s.Name, found.Version)
+		r.versions.set(s, found.Version)
 		if !notFound(err) {
 			return p, err
 		}
 	}
-	register := r.register(draft, latest)
+	register := r.register(s, draft, latest)
 	if r.DryRun && (!resolved || len(p.steps) > 0 && latest > 0) {
 		register.check = nil
 		p.notes = append(p.notes, "the schema is not checked, because it depends on another change")
@@ -70,39 +94,25 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 	return p, nil
 }
 
-func (r *run) compatibility(ctx context.Context, s *manifest.Schema) ([]step, error) {
-	if s.Compatibility == "" {
-		return nil, nil
-	}
-	var have struct {
-		Level string `json:"compatibilityLevel"`
-	}
-	path := "/config/" + url.PathEscape(s.Name)
-	if err := subjects.Request(ctx, r.Registry, http.MethodGet, path, nil, &have); err != nil && !notFound(err) || have.Level == s.Compatibility {
-		return nil, err
-	}
-	return []step{{changes: []Change{{"compatibility", have.Level, s.Compatibility}}, do: func(ctx context.Context) error {
-		return subjects.Request(ctx, r.Registry, http.MethodPut, path, map[string]string{"compatibility": s.Compatibility}, nil)
-	}}}, nil
-}
-
 // resolve gives every reference a version. It reports false if one is to a schema that a dry run has not registered.
 func (r *run) resolve(ctx context.Context, s *manifest.Schema) (draft subjects.Draft, resolved bool, err error) {
 	draft, resolved = s.Draft, true
 	draft.Schema.References = slices.Clone(draft.Schema.References)
 	for i := range draft.Schema.References {
 		ref := &draft.Schema.References[i]
-		version, declared := r.versions.get(ref.Subject)
+		label := s.Referenced(*ref)
+		version, declared := r.versions.get(label)
+		last, ofSubject := r.versions.get(manifest.Label{Subject: label.Subject})
 		switch {
-		case declared && version == 0 && r.DryRun:
+		case r.DryRun && (declared && version == 0 || !declared && ofSubject && last == 0):
 			resolved = false
-		case ref.Version > 0:
+		case !declared && ref.Version > 0:
 		case declared && version == 0:
 			return draft, false, fmt.Errorf("it refers to %s, which has failed", ref.Subject)
 		case declared:
 			ref.Version = version
 		default:
-			if ref.Version, err = r.latest(ctx, ref.Subject); err == nil && ref.Version == 0 {
+			if ref.Version, err = r.latest(ctx, label.Subject); err == nil && ref.Version == 0 {
 				err = fmt.Errorf("it refers to %s, which the registry does not have", ref.Subject)
 			}
 			if err != nil {
@@ -113,7 +123,9 @@ func (r *run) resolve(ctx context.Context, s *manifest.Schema) (draft subjects.D
 	return draft, resolved, nil
 }
 
-func (r *run) register(draft subjects.Draft, latest int) step {
+// register returns the step that adds a version. The declared versions of a subject that this run creates are its history, which the
+// registry does not check: its level may have changed since, and the versions between them may be deleted.
+func (r *run) register(declared *manifest.Schema, draft subjects.Draft, latest int) step {
 	s := step{changes: []Change{{What: "new version"}}}
 	s.check = func(ctx context.Context) error {
 		compatible, reasons, err := draft.Check(ctx, r.Registry)
@@ -126,11 +138,16 @@ func (r *run) register(draft subjects.Draft, latest int) step {
 		return fmt.Errorf("the schema cannot be the next version: %s", strings.Join(reasons, "; "))
 	}
 	s.do = func(ctx context.Context) error {
+		if latest == 0 {
+			r.versions.created.Store(draft.Subject, true)
+		}
+		_, created := r.versions.created.Load(draft.Subject)
+		draft.Force = created && latest > 0 && declared.Version > 0
 		made, err := draft.Register(ctx, r.Registry)
 		if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
 			return cmp.Or(s.check(ctx), err) // the check has the reasons in sentences
 		}
-		r.versions.set(draft.Subject, made.Version)
+		r.versions.set(declared, made.Version)
 		return err
 	}
 	return s

@@ -47,14 +47,14 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newStage(t *testing.T) *stage {
+func newStage(t *testing.T, options ...kafkatest.Option) *stage {
 	const module = "org.apache.kafka.common.security."
-	c := kafkatest.Start(t, kafkatest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+	c := kafkatest.Start(t, append(options, kafkatest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
 		kafkatest.Property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512,SCRAM-SHA-256"),
 		kafkatest.Property("listener.name.plaintext.plain.sasl.jaas.config", module+`plain.PlainLoginModule required user_admin="admin";`),
 		kafkatest.Property("connection.failed.authentication.delay.ms", "0"), kafkatest.Property("offsets.topic.num.partitions", "1"),
 		kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-		kafkatest.Property("super.users", "User:admin;User:ANONYMOUS"))
+		kafkatest.Property("super.users", "User:admin;User:ANONYMOUS"))...)
 	s := &stage{T: t, dir: t.TempDir()}
 	s.Properties = client.Properties{"bootstrap.servers": c.Addrs()[0], "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
 		"sasl.jaas.config": module + `plain.PlainLoginModule required username="admin" password="admin";`, "retry.backoff.ms": "1"}

@@ -37,6 +37,9 @@ func TestApply(t *testing.T) {
 	s.is(s.run(group, "apply", "-f", "-", "--undeclared", "--kinds", "KafkaTopic"),
 		"KafkaTopic orders        undeclared\n1 unchanged, 1 undeclared.\n")
 	s.fails(2, "the kinds are", "", "apply", "--export", "--kinds", "Topic")
+	shorter := "{apiVersion: millrace.io/v1, kind: ClusterDefaults, metadata: {name: d}, spec: {config: {log.retention.ms: 86400000}}}"
+	s.fails(1, "accept that with --yes", shorter, "apply", "-f", "-")
+	s.reports(0, "1 changed", shorter, "apply", "-f", "-", "--yes")
 
 	file := filepath.Join(t.TempDir(), "orders.yaml")
 	if err := os.WriteFile(file, []byte(topicManifest("partitions: 3, replicas: 3, config: {min.insync.replicas: 2}")), 0o600); err != nil {

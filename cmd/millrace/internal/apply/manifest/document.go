@@ -21,6 +21,9 @@ const (
 	KindPolicy      = "TopicPolicy"
 	KindClientGroup = "Group"
 	KindView        = "MaterializedView"
+
+	KindClusterDefaults  = "ClusterDefaults"
+	KindRegistryDefaults = "RegistryDefaults"
 )
 
 const (
@@ -29,11 +32,12 @@ const (
 	millraceV1     = "millrace.io/v1"
 )
 
-var kinds = []string{KindTopic, KindUser, KindConnector, KindSchema, KindGroup, KindPolicy, KindClientGroup, KindView}
+var kinds = []string{KindTopic, KindUser, KindConnector, KindSchema, KindGroup, KindPolicy, KindClientGroup, KindView,
+	KindClusterDefaults, KindRegistryDefaults}
 
 // isOwn reports whether a kind is Millrace's. Other projects may have a kind of the same name.
 func isOwn(kind string) bool {
-	return kind == KindSchema || kind == KindGroup || kind == KindPolicy || kind == KindClientGroup || kind == KindView
+	return slices.Contains(kinds, kind) && kind != KindTopic && kind != KindUser && kind != KindConnector
 }
 
 // VersionOf returns the current apiVersion of a kind.
@@ -153,6 +157,10 @@ func (r *reader) resource(h Header, version string, m mapping) {
 		r.clientGroup(one)
 	case KindView:
 		r.view(one)
+	case KindClusterDefaults:
+		r.clusterDefaults(one)
+	case KindRegistryDefaults:
+		r.registryDefaults(one)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package manifest reads the YAML files of `millrace apply`: Strimzi's KafkaTopic, KafkaUser and KafkaConnector, and Millrace's Schema,
-// Group, UserGroup, TopicPolicy and MaterializedView.
+// Group, UserGroup, TopicPolicy, MaterializedView, ClusterDefaults and RegistryDefaults.
 //
 // Every field is read, noted as having no effect, or refused by name with its file and line. Nothing here talks to a cluster.
 package manifest
@@ -35,6 +35,9 @@ type Skipped struct {
 
 // Set has the resources that the manifest files declare. Resources keep the order of the files, except that a schema follows those that it refers to.
 type Set struct {
+	ClusterDefaults  []ClusterDefaults // at most one
+	RegistryDefaults []RegistryDefaults
+
 	Policies   []Policy
 	Topics     []Topic
 	Groups     []ClientGroup
@@ -49,7 +52,16 @@ func (s *Set) Add(other *Set) {
 	s.Policies, s.Topics = append(s.Policies, other.Policies...), append(s.Topics, other.Topics...)
 	s.Groups, s.Users = append(s.Groups, other.Groups...), append(s.Users, other.Users...)
 	s.Schemas, s.Connectors = append(s.Schemas, other.Schemas...), append(s.Connectors, other.Connectors...)
+	s.ClusterDefaults, s.RegistryDefaults = append(s.ClusterDefaults, other.ClusterDefaults...), append(s.RegistryDefaults, other.RegistryDefaults...)
 	s.Skipped = append(s.Skipped, other.Skipped...)
+}
+
+// OrderSchemas does for the schemas of added sets what Read does for those of its files. The error names the circular references.
+func (s *Set) OrderSchemas() error {
+	r := &reader{set: *s}
+	r.orderSchemas()
+	s.Schemas = r.set.Schemas
+	return errors.Join(r.problems...)
 }
 
 // Source says where the resources are.
