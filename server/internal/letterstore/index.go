@@ -14,7 +14,9 @@ import (
 // The index takes about 150 bytes for a letter, and the list of a group is one response.
 const (
 	maxPerGroup = 100_000
-	maxInAll    = 500_000
+	// Beyond maxInAll, only the groups that have less than an equal share of it get more letters. So full groups do not stop the others,
+	// and the index still grows only with the logarithm of the number of groups.
+	maxInAll = 500_000
 )
 
 // origin is the record that a letter names.
@@ -74,7 +76,12 @@ func (c change) encode(nowMs int64) (r record.Record, err error) {
 type index struct {
 	groups map[string]map[origin]letter
 	size   int
+	// resent counts the resent letters of each group that has some. Without it: 1. a full group keeps adding letters, 2. each attempt
+	// searches all letters for resent ones, 3. the other groups wait for their turn.
+	resent map[string]int
 }
+
+func newIndex() index { return index{groups: map[string]map[origin]letter{}, resent: map[string]int{}} }
 
 // replay applies a record of the topic.
 func (x *index) replay(r *record.Record) {
@@ -89,6 +96,9 @@ func (x *index) replay(r *record.Record) {
 	}
 	at, letters := origin{topic, key.Partition, key.Offset}, x.groups[key.Group]
 	x.size -= len(letters)
+	if letters[at].resent {
+		x.resent[key.Group]--
+	}
 	if r.Value == nil {
 		delete(letters, at)
 	} else {
@@ -104,6 +114,12 @@ func (x *index) replay(r *record.Record) {
 		letters[at] = l
 	}
 	x.size += len(letters)
+	if letters[at].resent {
+		x.resent[key.Group]++
+	}
+	if x.resent[key.Group] == 0 {
+		delete(x.resent, key.Group)
+	}
 	if len(letters) == 0 {
 		delete(x.groups, key.Group)
 	}
@@ -136,28 +152,27 @@ func (x *index) decide(q *Query) ([]change, error) {
 
 // makeSpace returns the tombstones of resent letters if n more letters of a group need their space, or an error if that is not enough.
 func (x *index) makeSpace(group string, n int) (tombstones []change, _ error) {
-	own, all := len(x.groups[group])+n, x.size+n
-	if n == 0 || own <= maxPerGroup && all <= maxInAll {
+	crowded := x.size+n > maxInAll
+	if n == 0 || !crowded && len(x.groups[group])+n <= maxPerGroup {
 		return nil, nil
 	}
-	for name, letters := range x.groups {
-		if name != group && x.size+n <= maxInAll {
+	own, all := len(x.groups[group])-x.resent[group]+n, x.size+n
+	for _, resent := range x.resent {
+		all -= resent
+	}
+	if own > maxPerGroup || all > maxInAll && own-n >= maxInAll/max(1, len(x.groups)) {
+		return nil, kafka.PolicyViolation.Errorf("the cluster keeps at most %d dead letters of a group, or its share of %d in all; resend or "+
+			"dismiss some, or give the group a dead-letter topic", maxPerGroup, maxInAll)
+	}
+	for name := range x.resent {
+		if name != group && !crowded {
 			continue
 		}
-		for at, l := range letters {
-			if !l.resent {
-				continue
-			}
-			tombstones = append(tombstones, change{name, at, nil})
-			all--
-			if name == group {
-				own--
+		for at, l := range x.groups[name] {
+			if l.resent {
+				tombstones = append(tombstones, change{name, at, nil})
 			}
 		}
-	}
-	if own > maxPerGroup || all > maxInAll {
-		return nil, kafka.PolicyViolation.Errorf("the cluster keeps at most %d dead letters of a group, and %d in all; resend or dismiss some, "+
-			"or give the group a dead-letter topic", maxPerGroup, maxInAll)
 	}
 	return tombstones, nil
 }

@@ -20,7 +20,7 @@ func adding(group string, offsets ...int64) *Query {
 
 func TestTheStoredFormat(t *testing.T) {
 	const key = `{"group":"g","topicId":"AAAAAAAAAAAAAAAAAAAAAQ","partition":0,"offset":7}`
-	x := index{groups: map[string]map[origin]letter{}}
+	x := newIndex()
 	x.replay(&record.Record{Key: []byte("written while 0.10.0 led the topic")})
 	for i, step := range []struct {
 		query           *Query
@@ -45,7 +45,7 @@ func TestTheStoredFormat(t *testing.T) {
 			t.Errorf("step %d writes %s %s, %v, and leaves %s", i, r.Key, r.Value, err, backlogs)
 		}
 	}
-	if x.size != 0 || len(x.groups) != 0 {
+	if x.size != 0 || len(x.groups) != 0 || len(x.resent) != 0 {
 		t.Errorf("the index keeps %+v", x)
 	}
 }
@@ -55,7 +55,7 @@ func TestOnlyResentLettersMakeSpace(t *testing.T) {
 	for offset := range int64(maxPerGroup) {
 		full[origin{offset: offset}] = letter{resent: offset == 5}
 	}
-	x := index{groups: map[string]map[origin]letter{"g": full}, size: len(full)}
+	x := index{groups: map[string]map[origin]letter{"g": full}, size: len(full), resent: map[string]int{"g": 1}}
 	if changes, err := x.decide(adding("g", 1)); err != nil || len(changes) != 2 || changes[0].offset != 5 || changes[0].value != nil {
 		t.Errorf("one more letter: %v, %v", changes, err)
 	}
@@ -65,8 +65,28 @@ func TestOnlyResentLettersMakeSpace(t *testing.T) {
 	if changes, err := x.decide(adding("other", 1, 2)); err != nil || len(changes) != 2 {
 		t.Errorf("another group: %v, %v", changes, err)
 	}
-	x.size = maxInAll
-	if _, err := x.decide(adding("other", 1, 2)); kafka.CodeOf(err) != kafka.PolicyViolation {
-		t.Errorf("another group in a full cluster: %v", err)
+}
+
+func TestFullGroupsDoNotStopTheOthers(t *testing.T) {
+	const groups = 10
+	share := map[origin]letter{}
+	for offset := range int64(maxInAll / groups) {
+		share[origin{offset: offset}] = letter{}
+	}
+	x := newIndex()
+	for i := range groups {
+		x.groups[fmt.Sprint("full ", i)] = share
+		x.size += len(share)
+	}
+	if _, err := x.decide(adding("full 0", 1)); kafka.CodeOf(err) != kafka.PolicyViolation {
+		t.Errorf("a group with its share: %v", err)
+	}
+	for offset := range int64(3) {
+		changes, err := x.decide(adding("other", offset))
+		if err != nil || len(changes) != 1 {
+			t.Fatalf("another group: %v, %v", changes, err)
+		}
+		r, _ := changes[0].encode(0)
+		x.replay(&r)
 	}
 }

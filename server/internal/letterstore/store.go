@@ -181,7 +181,7 @@ func (s *Store) withIndex(ctx context.Context, f func(*replica.LeaderLog) error)
 		return err
 	}
 	if s.index.groups == nil || s.topic != t.ID || s.epoch != log.Epoch() {
-		s.index, s.next, s.topic, s.epoch = index{groups: map[string]map[origin]letter{}}, 0, t.ID, log.Epoch()
+		s.index, s.next, s.topic, s.epoch = newIndex(), 0, t.ID, log.Epoch()
 	}
 	// A new leader's high watermark can be behind acknowledged letters. OffsetOf fails until it has caught up.
 	end, err := log.OffsetOf(kafka.TimestampLatest)
