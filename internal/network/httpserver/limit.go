@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,6 +36,8 @@ type connLimiter struct {
 type limitedConn struct {
 	net.Conn
 	of *connLimiter
+	// receipt is that of the last response, if its handler follows it.
+	receipt atomic.Pointer[Receipt]
 
 	// Under the lock of connLimiter.
 	state    http.ConnState
@@ -140,6 +143,9 @@ func (o *limitedConn) enter(state http.ConnState) {
 	if o == nil {
 		return
 	}
+	if state == http.StateActive {
+		o.receipt.Swap(nil).answered()
+	}
 	o.of.mu.Lock()
 	defer o.of.mu.Unlock()
 	if o.state, o.since, o.tick = state, time.Now(), o.of.ticks; state == http.StateIdle {
@@ -194,7 +200,14 @@ func (o *limitedConn) awaitSlot(ctx context.Context) bool {
 	}
 }
 
+// Write first concludes the receipt, because all that can follow a response before the next request is the alert with which TLS closes.
+func (o *limitedConn) Write(b []byte) (int, error) {
+	o.receipt.Load().Fate()
+	return o.Conn.Write(b)
+}
+
 func (o *limitedConn) Close() error {
+	o.receipt.Load().Fate()
 	o.of.mu.Lock()
 	delete(o.of.all, o)
 	o.of.wake()

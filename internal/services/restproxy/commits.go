@@ -41,6 +41,7 @@ func (i *instance) finish() {
 // mark makes the positions eligible for the automatic commit, because the client has sent a new request since it got their records. The
 // caller holds i.work.
 func (i *instance) mark() {
+	i.settle()
 	if i.policy.Commits == cursor.Automatic {
 		i.finish()
 	}
@@ -51,6 +52,7 @@ func (i *instance) commitPositions(ctx context.Context) error {
 	if i.consumer == nil {
 		return nil
 	}
+	i.settle()
 	return i.outlastRebalance(ctx, func() error {
 		if i.consumer.Unstored() != nil {
 			_ = i.consumer.ResolvePositions(ctx) // Unstored has the error, if it lasts

@@ -3,9 +3,10 @@ package restproxy
 import (
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/network/httpserver"
 )
 
-// delivery remembers the positions of a consumer from before a request for records, until the response is written.
+// delivery remembers the positions of a consumer from before a request for records, until the next request.
 // It has the first cursor of each lease in which the request has moved a position.
 type delivery map[cursor.Lease]cursor.Cursor
 
@@ -15,6 +16,35 @@ func (d delivery) remember(consumer *live.Consumer, topic string, partition int3
 	if _, known := d[at.Lease()]; assigned && !known {
 		d[at.Lease()] = at
 	}
+}
+
+// putBack returns the records to the consumer.
+func (d delivery) putBack(consumer *live.Consumer) {
+	for _, before := range d {
+		consumer.PutBack(before)
+	}
+}
+
+// inFlight is the last response with records, until the client's next request. The zero value has none.
+type inFlight struct {
+	delivery delivery
+	receipt  *httpserver.Receipt
+	// wasReset is set if the connection of the response before was reset. Without it: 1. a client or a load balancer ends every connection
+	// with a reset, 2. the records are put back each time, 3. the client never gets any others.
+	wasReset bool
+}
+
+// settle puts the records of the last response back if they have not arrived. It is called before the positions are used or changed.
+// The caller holds i.work.
+func (i *instance) settle() {
+	if i.last.delivery == nil {
+		return
+	}
+	fate := i.last.receipt.Fate()
+	if fate == httpserver.Unreceived || fate == httpserver.Reset && !i.last.wasReset {
+		i.last.delivery.putBack(i.consumer)
+	}
+	i.last = inFlight{wasReset: fate == httpserver.Reset}
 }
 
 // deliver takes the records for a response, and puts them back if the client cannot have got that response.
@@ -27,9 +57,9 @@ func (i *instance) deliver(c *call, b bounds) (any, error) {
 	c.responded = func(err error) {
 		defer i.work.Unlock()
 		if err != nil {
-			for _, before := range d {
-				i.consumer.PutBack(before)
-			}
+			d.putBack(i.consumer)
+		} else if len(d) > 0 {
+			i.last.delivery, i.last.receipt = d, httpserver.Follow(c.Request)
 		}
 	}
 	return i.take(c.ctx, d, b)

@@ -29,7 +29,7 @@ const (
 	// quiet is how long a request that has records waits for more.
 	quiet = 50 * time.Millisecond
 	// maxLinger bounds the sum of those waits. Without it: 1. a busy topic keeps a request open until its timeout, 2. the client has the same
-	// timeout, 3. it gives up while the response is on its way, which the proxy cannot notice.
+	// timeout, 3. it gives up while the response is on its way, which the proxy cannot always notice.
 	maxLinger = 2 * quiet
 	// requestTimeout bounds the requests that an instance makes by itself.
 	requestTimeout = 5 * time.Second
@@ -59,6 +59,7 @@ type instance struct {
 	work     sync.Mutex // held by the request that uses the instance; guards what follows
 	stage    stage
 	commitAt time.Time // when a request for records makes the next automatic commit
+	last     inFlight
 
 	mu       sync.Mutex     // a change of what follows needs both mutexes, so either allows reading
 	consumer *live.Consumer // nil without a subscription or an assignment
@@ -144,6 +145,7 @@ func (i *instance) seek(ctx context.Context, to map[cursor.Partition]int64) erro
 		}
 		return nil
 	}
+	i.settle()
 	if p := i.consumer.Seek(to); p != nil {
 		return unassigned(*p)
 	}
@@ -189,7 +191,7 @@ func (i *instance) leave(read bool) {
 	i.quit(read)
 	i.consumer.Close()
 	i.show(nil, nil)
-	i.stage = unread
+	i.stage, i.last.delivery = unread, nil
 }
 
 // close ends an instance that was removed. read is that of quit.
