@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 )
 
-// topicCheck is the findings about the settings of topics.
+// topicCheck is the findings about the settings or the contents of topics.
 type topicCheck struct {
 	findings []finding.Finding
 	until    time.Time // when it is repeated

@@ -38,6 +38,7 @@ func (l *snapshot) evaluate() *evaluation {
 	l.checkAccess(v)
 	l.checkUsers(v)
 	l.checkSettings(v)
+	v.steady = append(v.steady, l.letters.findings...)
 	return v
 }
 

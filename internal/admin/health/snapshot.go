@@ -33,7 +33,8 @@ type snapshot struct {
 	nodes map[int32]finding.NodeReport
 	mutes []finding.Mute
 
-	topics topicCheck
+	topics  topicCheck
+	letters topicCheck
 
 	// These two are read only if a partition lacks replicas. Each needs its own permission, and is empty without it.
 	moving    map[kafka.TopicPartition]moves.Reassignment
@@ -107,6 +108,7 @@ func (e *Examiner) takeSnapshot(ctx context.Context) (*snapshot, error) {
 	e.explainReplicas(ctx, l)
 	e.readBalancer(ctx, l)
 	l.topics = e.checkTopics(ctx, l)
+	l.letters = e.checkLetters(ctx, l)
 	e.closeProbesBut(l)
 	e.last = l
 	return l, ctx.Err()

@@ -65,15 +65,16 @@ type Queue struct {
 	client *kgo.Client
 }
 
-const queueKey = "errors.deadletterqueue.topic.name"
+// QueueKey is the setting that names the dead-letter topic of a group.
+const QueueKey = "errors.deadletterqueue.topic.name"
 
 // ErrNoQueue is the error of a group that writes no dead letters.
-var ErrNoQueue = errors.New("it has no " + queueKey + ", and the cluster keeps no dead letters for it")
+var ErrNoQueue = errors.New("it has no " + QueueKey + ", and the cluster keeps no dead letters for it")
 
 // FindQueue returns the queue that the settings of a group name, or else the internal one.
 func FindQueue(ctx context.Context, client *kgo.Client, group string) (*Queue, error) {
-	settings, err := configs.Query{Kind: configs.Group, Keys: []string{queueKey}}.Of(ctx, client, group)
-	topic := settings.Value(queueKey)
+	settings, err := configs.Query{Kind: configs.Group, Keys: []string{QueueKey}}.Of(ctx, client, group)
+	topic := settings.Value(QueueKey)
 	if err == nil && (topic == nil || *topic == "") {
 		return InternalQueue(ctx, client, group)
 	}

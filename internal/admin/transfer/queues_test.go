@@ -326,6 +326,27 @@ func TestInternalLettersAreResentOnceOrDismissed(t *testing.T) {
 	}, kafkatest.Brokers(3))
 }
 
+func TestOnlyLettersWithoutAReceiptAreUnhandled(t *testing.T) {
+	inShop(t, 1, func(s *shop) {
+		s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
+		s.configure(transfer.QueueKey, "dlq.jobs")
+		s.begin(false)
+		s.produce(s.client, "jobs", named("invalid", 3)...)
+		time.Sleep(15 * time.Second)
+		q := s.queue()
+		u, err := q.Unhandled(s.Context(), 100)
+		if err != nil || u.Count != 3 || u.Topic != "jobs" {
+			s.Fatalf("%+v, %v; want three letters", u, err)
+		}
+		s.cluster.CreateTopic(q.Receipts(), 1)
+		receipt := &kgo.Record{Topic: q.Receipts(), Key: fmt.Append(nil, "0/0/", u.Oldest.UnixMilli()), Value: []byte("workers")}
+		s.must(s.client.ProduceSync(s.Context(), receipt).FirstErr())
+		if u, err := q.Unhandled(s.Context(), 100); err != nil || u.Count != 2 {
+			s.Errorf("%+v, %v; want two letters", u, err)
+		}
+	})
+}
+
 // The cluster has no authorizer, and the client has the id with which Kafka's tools may write to internal topics.
 func TestClientsCannotUseTheInternalTopic(t *testing.T) {
 	inShop(t, 1, func(s *shop) {

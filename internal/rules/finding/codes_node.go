@@ -320,6 +320,16 @@ var (
 		Remedy: "List them with `millrace group dead-letters {group} --internal`. Fix the cause, and run " +
 			"`millrace group resend {group} --internal`. To give them up, run `millrace group dead-letters {group} --dismiss`.",
 	})
+	// Verdict: harmless.
+	GroupDeadLetterTopicUnread = define(Kind{
+		Code:     "group.dead_letter_topic_unread",
+		Severity: Warning,
+		Meaning: "A share group's own dead-letter topic has letters that were not resent, and no group reads that topic. " +
+			"Retention deletes the letters and their records in time.",
+		Remedy: "List them with `millrace group dead-letters {group}`. Fix the cause, and run `millrace group resend {group}`. " +
+			"To give up all letters in the dead-letter topic, run `millrace topic trim TOPIC --before end`.",
+		OnlyClients: true,
+	})
 	// Verdict: setting share.delivery.count.limit: Without it, a record is retried until the group accepts another one, for up to an hour.
 	GroupDeliveryLimitReached = define(Kind{
 		Code:     "group.delivery_limit_reached",

@@ -191,6 +191,16 @@ func init() {
 			s.follow("group dead-letters workers --dismiss")
 		},
 	}, scenario{
+		code: finding.GroupDeadLetterTopicUnread,
+		play: func(s *scene) {
+			s.queueJobs("errors.deadletterqueue.topic.name=dlq.jobs")
+			s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
+			stop := s.background(func(ctx context.Context) error { return s.work(ctx, 0, reject) })
+			s.seeSaying("group/workers", "3 dead letters in dlq.jobs, the first of whose records expires in jobs by 2000-01-08")
+			stop()
+			s.follow("topic trim TOPIC --before end", "TOPIC", "dlq.jobs")
+		},
+	}, scenario{
 		code: finding.GroupDeliveryLimitReached,
 		play: func(s *scene) {
 			s.queueJobs("share.delivery.count.limit=2")
