@@ -59,11 +59,15 @@ type deploy struct {
 func (i *instance) checkDeploy(ctx context.Context, topics kadm.TopicDetails) (err error) {
 	d := &deploy{instance: i, topics: topics}
 	d.compareTopics(ctx)
-	if len(d.unused) == 0 && len(i.top.logged()) == 0 {
+	restarted := i.app.deployed.Load()
+	if len(d.unused) == 0 && len(i.top.logged()) == 0 || restarted && !slices.ContainsFunc(d.missing, isChangelog) {
 		return nil
 	}
 	d.committed, err = i.awaitCheckpoints(ctx, nil, lastCommitted)
 	if err != nil || len(d.committed) == 0 {
+		return err
+	}
+	if err := d.checkDeleted(); err != nil || restarted { // at a restart, the state of a newer version beside this one is no reason to stop
 		return err
 	}
 	if err := d.findSubscribed(ctx); err != nil {
@@ -81,6 +85,35 @@ func (i *instance) checkDeploy(ctx context.Context, topics kadm.TopicDetails) (e
 		return nil
 	}
 	return fmt.Errorf("%w: %s. %s", ErrStateLoss, strings.Join(d.problems, "; "), d.advice())
+}
+
+// checkDeleted returns ErrStateLoss if a changelog is missing, and a checkpoint of its store's input counts more stores than there are
+// changelogs left. The hashes in the checkpoint cannot tell that, because a restore from a backup changes them too.
+func (d *deploy) checkDeleted() error {
+	left := map[string]int{} // by the topic that feeds them
+	for _, s := range d.top.logged() {
+		if !slices.Contains(d.missing, s.changelog) {
+			for _, topic := range d.topicsOf(s.sources...) {
+				left[topic]++
+			}
+		}
+	}
+	unused := len(slices.DeleteFunc(slices.Clone(d.unused), func(topic string) bool { return !isChangelog(topic) }))
+	for _, s := range d.top.logged() {
+		if !slices.Contains(d.missing, s.changelog) || slices.Contains(d.config.Abandon, s.changelog) {
+			continue
+		}
+		inputs := d.topicsOf(s.sources...)
+		for tp, c := range d.committed {
+			if slices.Contains(inputs, tp.Topic) && len(c.stores) > left[tp.Topic]+unused &&
+				slices.ContainsFunc(c.stores, func(was storeShape) bool { return was.kind == s.kind }) {
+				return fmt.Errorf("%w: the changelog %s does not exist, although the offsets of %s were committed with such a store. Restore "+
+					"the topic, or reset the application. To continue with an empty store, add %q to Config.Abandon. See "+
+					"docs/use/streams-deploys.md", ErrStateLoss, d.name(s.changelog, true), tp.Topic, s.changelog)
+			}
+		}
+	}
+	return nil
 }
 
 // compareTopics finds the missing and the unused topics.
@@ -137,6 +170,16 @@ func (d *deploy) shapesOf(changelog string) map[string]storeShape {
 		}
 	}
 	return shapes
+}
+
+// hasCommitted reports whether some checkpoint has a shape. That of an idle partition can be from an earlier version.
+func (d *deploy) hasCommitted(shape storeShape) bool {
+	for _, c := range d.committed {
+		if slices.Contains(c.stores, shape) {
+			return true
+		}
+	}
+	return false
 }
 
 // processed reports whether an application, and not a reset, has committed an offset of a topic.
@@ -219,10 +262,10 @@ func (d *deploy) checkStore(s *store) {
 		case generatedNumber.MatchString(s.name) && d.sources[topic] != nil && !slices.Contains(d.topicsOf(s.sources...), topic):
 			d.lose(s.changelog, "the changelog %s has state from the topic %s, and its generated name now belongs to an operator with other input", name, topic)
 			return
-		case was.size != s.size:
-			// Verdict: harmless: The application's own windows, grace periods and joins define which records count, as in Kafka Streams.
-			d.app.warn(name, "streams: the window size of a store has changed; its stored windows keep the values of the old size",
-				"store", s.name, "from", time.Duration(was.size)*time.Millisecond, "to", time.Duration(s.size)*time.Millisecond)
+		case was.size != s.size && !d.hasCommitted(storeShape{was.changelog, s.kind, s.size}):
+			d.lose(s.changelog, "the changelog %s has windows of %v, which would count as windows of %v, so the store %s needs a new name",
+				name, time.Duration(was.size)*time.Millisecond, time.Duration(s.size)*time.Millisecond, s.name)
+			return
 		}
 	}
 }

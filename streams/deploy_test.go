@@ -95,6 +95,13 @@ func TestDeploys(t *testing.T) {
 		{"a store is removed", counting(0, named), passOn, nil, "no store uses the changelog app-s-changelog"},
 		{"two stores swap", both("in", "more"), both("more", "in"), nil, "other input"},
 		{"another kind", counting(0, named), windowing(streams.Tumbling(time.Hour)), nil, "another kind"},
+		{"another window size", windowing(streams.Tumbling(time.Hour)), windowing(streams.Tumbling(24 * time.Hour)), nil, "has windows of 1h"},
+		{"a changelog was deleted", counting(0, named), counting(0, named), func(l life) { l.delete("app-s-changelog") }, "does not exist"},
+		{"a second store is added", counting(0, named), func(b *streams.Builder) {
+			grouped := text(b, "in").GroupByKey()
+			grouped.Count(named).ToStream().To("out")
+			grouped.Count(streams.Store("second"))
+		}, nil, ""},
 		{"a stream becomes a table", passOn, func(b *streams.Builder) { streams.TableFrom[string, string](b, "in", named) }, nil, "lack the rows"},
 		{"a drained repartition topic", repartitioning("a"), repartitioning("b"), nil, ""},
 		{"unprocessed records", repartitioning("a"), repartitioning("b"), func(l life) { l.put("app-a-repartition", "k=v") }, "unprocessed"},
@@ -136,6 +143,24 @@ func TestTheAdviceOfARefusedDeployWorks(t *testing.T) {
 		wantIn(l.T, fmt.Sprint(l.tryStart(streams.Config{}, counting(1))), fmt.Sprintf("%#v", keep.Renamed), fmt.Sprintf("%#v", abandon.Abandon))
 		if kept, back, lost := next(keep, 1), next(streams.Config{}, 0), next(abandon, 1); kept != 2 || back != 3 || lost != 1 {
 			l.Errorf("the count is %d with Renamed, %d after the rollback, and %d with Abandon", kept, back, lost)
+		}
+	})
+}
+
+func TestARunningApplicationStopsWhenItsChangelogIsDeleted(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.CreateTopic("in", 1)
+		l.put("in", "k=v")
+		ctx, cancel := context.WithTimeout(l.Context(), 10*time.Minute)
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() {
+			ended <- streams.Run(ctx, counting(0, streams.Store("s")), streams.Config{ApplicationID: "app", Client: l.KafkaOpts()})
+		}()
+		l.results(1)
+		l.delete("app-s-changelog")
+		if err := <-ended; !errors.Is(err, streams.ErrStateLoss) {
+			l.Errorf("Run returned %v", err)
 		}
 	})
 }

@@ -42,10 +42,10 @@ func (i *instance) prepare(ctx context.Context) error {
 		return err
 	}
 	i.tasks = tasks
-	if !i.app.deployed.Load() { // at a restart, the state of a newer version beside this one is no reason to stop
-		if err := i.checkDeploy(ctx, all); err != nil {
-			return err
-		}
+	if err := i.checkDeploy(ctx, all); err != nil {
+		return err
+	}
+	if !i.app.deployed.Load() {
 		if err := i.checkHistories(ctx); err != nil {
 			return restartIfChanged(err)
 		}

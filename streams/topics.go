@@ -39,7 +39,7 @@ func (i *instance) newReader(own ...kgo.Opt) (*live.Reader, error) {
 func (i *instance) tail(client *kgo.Client, topic string) *scan.Tail {
 	return &scan.Tail{Client: client, Topic: topic, ID: i.topicIDs[topic], Isolation: scan.Settled, Deleted: func(r scan.Range) {
 		n := live.Notice{Kind: live.Skipped, Topic: topic, Partition: r.Partition, From: r.From, To: r.To}
-		// Verdict: harmless.
+		// Verdict: elsewhere: Retention or an operator has deleted the skipped records before they were read.
 		i.config.log().Warn("streams: " + n.String())
 	}}
 }
@@ -78,7 +78,7 @@ func (i *instance) notice(notices []live.Notice) error {
 		case live.Dropped:
 			return fmt.Errorf("%w: %s", errTopicChanged, n)
 		case live.Grown, live.Skipped:
-			// Verdict: harmless.
+			// Verdict: elsewhere: Retention or an operator has deleted the skipped records before they were read.
 			i.config.log().Warn("streams: " + n.String())
 		}
 	}

@@ -209,11 +209,11 @@ func TestRunEndsWhenItsInputIsDeleted(t *testing.T) {
 	}
 }
 
-func TestAStoreOfADeletedChangelogIsDropped(t *testing.T) {
+func TestAStoreOfAnAbandonedChangelogIsDropped(t *testing.T) {
 	l := newLife(t)
 	count := func(dir string, pairs ...string) map[string]uint64 {
 		l.put("in", pairs...)
-		stop, _ := l.run(streams.Config{StateDir: dir}, func(b *streams.Builder) {
+		stop, _ := l.run(streams.Config{StateDir: dir, Abandon: []string{"counts-changelog"}}, func(b *streams.Builder) {
 			streams.StreamFrom[string, string](b, "in").GroupByKey().Count(streams.Store("counts")).ToStream().To("out")
 		})
 		defer stop()
