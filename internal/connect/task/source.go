@@ -51,8 +51,9 @@ type source struct {
 	sending context.Context    // of records on their way: it outlives ctx by FlushTimeout
 	abandon context.CancelFunc // ends sending
 
-	deliverer connect.Deliverer // this field and the next are nil unless the task implements their interface
+	deliverer connect.Deliverer // this field and the next two are nil unless the task implements their interface
 	committer connect.Committer
+	holder    holder
 
 	wake chan struct{} // has a token when acknowledgements wait, or positions were committed
 
@@ -132,6 +133,7 @@ func (s *Source) Run(ctx context.Context, control *Control) error {
 	if err == nil {
 		r.deliverer, _ = r.task.(connect.Deliverer)
 		r.committer, _ = r.task.(connect.Committer)
+		r.holder, _ = r.task.(holder)
 		if s.Started != nil {
 			s.Started()
 		}
@@ -146,6 +148,9 @@ func (s *Source) Run(ctx context.Context, control *Control) error {
 func (r *source) end(ctx context.Context, err error) error {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.FlushTimeout)
 	defer cancel()
+	if err == nil {
+		err = r.produceHeld()
+	}
 	if err == nil {
 		for r.inFlight() > 0 && last.Err() == nil {
 			select {
@@ -213,7 +218,7 @@ func (r *source) loop(control *Control) error {
 		}
 		records, err := r.poll()
 		if len(records) > 0 {
-			if r.Owned != nil && r.Owned(r.ctx) != nil { // the records might follow newer ones of the next owner
+			if r.holder == nil && r.Owned != nil && r.Owned(r.ctx) != nil { // the records might follow newer ones of the next owner
 				<-r.ctx.Done()
 				return nil
 			}
@@ -303,12 +308,12 @@ func (r *source) prepareTopic(record *kgo.Record) error {
 		return nil
 	}
 	if r.Create != nil {
-		if err := r.Create(r.ctx, record.Topic, record.Key != nil); err != nil {
+		if err := r.Create(r.producing(), record.Topic, record.Key != nil); err != nil {
 			return fmt.Errorf("creating the topic %s: %w", record.Topic, err)
 		}
 	}
 	if r.Topic != nil {
-		if err := r.Topic(r.ctx, record.Topic); err != nil {
+		if err := r.Topic(r.producing(), record.Topic); err != nil {
 			return err
 		}
 	}
@@ -325,10 +330,10 @@ func (r *source) produce(records []connect.SourceRecord) error {
 		changed = rec.Record // a transform must not change what Delivered shows
 		keep, err := rec.Topic != "", error(nil)
 		if keep {
-			keep, err = r.transform(r.ctx, &changed)
+			keep, err = r.transform(r.producing(), &changed)
 		}
 		if err == nil && keep {
-			err = r.encode(r.ctx, &changed, &f.Record)
+			err = r.encode(r.producing(), &changed, &f.Record)
 		}
 		if err == nil && keep {
 			if err := r.prepareTopic(&f.Record); err != nil {
@@ -337,7 +342,7 @@ func (r *source) produce(records []connect.SourceRecord) error {
 			keep = !r.withholdsKeyless(&f.Record)
 		}
 		if err != nil {
-			if r.ctx.Err() != nil {
+			if r.producing().Err() != nil {
 				return nil
 			}
 			describe := func() []any { return []any{"topic", rec.Topic, "from", fieldsOf(rec.From)} }

@@ -2,13 +2,14 @@ package accept
 
 import (
 	"context"
+	"math"
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
 )
 
-// Queue hands records from the goroutines that receive them to Poll. What it holds is lost when the task ends, so a source that
-// acknowledges to its senders waits for [Queue.Written].
+// Queue hands records from the goroutines that receive them to Poll. What it holds is lost in a crash, so a source that
+// acknowledges to its senders waits for [Queue.Written]. Any other gives the worker [Queue.TakeAll] when it is stopped.
 type Queue struct {
 	capacity, batch int
 	weigh           func(*connect.SourceRecord) int
@@ -97,7 +98,7 @@ func (q *Queue) offer(records []connect.SourceRecord) <-chan struct{} {
 // Poll waits for records until ctx ends. It implements [connect.SourceTask].
 func (q *Queue) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	for {
-		if records := q.take(); len(records) > 0 {
+		if records := q.take(q.batch); len(records) > 0 {
 			return records, nil
 		}
 		select {
@@ -108,10 +109,13 @@ func (q *Queue) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 }
 
-func (q *Queue) take() []connect.SourceRecord {
+// TakeAll empties the queue.
+func (q *Queue) TakeAll() []connect.SourceRecord { return q.take(math.MaxInt) }
+
+func (q *Queue) take(limit int) []connect.SourceRecord {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := min(len(q.records), q.batch)
+	n := min(len(q.records), limit)
 	records := q.records[:n:n]
 	if q.records = q.records[n:]; len(q.records) == 0 {
 		q.records = nil

@@ -3,6 +3,7 @@ package listen
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -81,6 +82,22 @@ func TestTCP(t *testing.T) {
 	expect(t, records, "message", "one", "two", long, "last")
 	expect(t, records[:1], "host", "127.0.0.1")
 	expect(t, records[:1], "port", fmt.Sprint(conn.LocalAddr().(*net.TCPAddr).Port))
+}
+
+func TestAStoppedTaskHoldsItsWholeLines(t *testing.T) {
+	var task connect.SourceTask
+	class, address := Source, connecttest.FreeAddress(t, overTCP)
+	class.Open = func(ctx context.Context, c connect.Config, t *connect.SourceContext) (_ connect.SourceTask, err error) {
+		task, err = open(ctx, c, t)
+		return task, err
+	}
+	_, port, _ := net.SplitHostPort(address)
+	s := connecttest.NewSource(t, class, props(overTCP, port, "multiline.pattern", `^\s`, "multiline.timeout.ms", "3600000"))
+	s.Poll(0)
+	io.WriteString(dial(t, "tcp", address), "first\nsecond\n more\ncut in the mid")
+	s.Poll(1)
+	s.Crash()
+	expect(t, task.(unacknowledged).Held(), "message", "second\n more")
 }
 
 func TestEachConnectionJoinsItsOwnLines(t *testing.T) {

@@ -11,13 +11,18 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/logs/lines"
 )
 
-// source receives in its own goroutines, and returns the events from Poll. TCP and UDP have no acknowledgements, so their events in the
-// queue are lost when the task ends.
+// source receives in its own goroutines, and returns the events from Poll.
 type source struct {
 	*accept.Queue
 	io.Closer
 	format *lines.Format
 }
+
+// unacknowledged is a source for TCP or UDP, whose senders do not send an event again.
+type unacknowledged struct{ *source }
+
+// Held gives the worker the events that are left when it stops the task.
+func (s unacknowledged) Held() []connect.SourceRecord { return s.TakeAll() }
 
 func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 	format, err := lines.NewTextFormat(c)
@@ -40,7 +45,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	return unacknowledged{s}, nil
 }
 
 // outlet returns a batch that moves its events to the queue whenever it is full, and blocks while the queue is full. The returned function queues
@@ -87,7 +92,7 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 		if !begun {
 			used = reader.Begin(origin, unread)
 		}
-		used += reader.Lines(unread[used:], err != nil)
+		used += reader.Lines(unread[used:], err != nil && ctx.Err() == nil) // the end of the task may have cut the last line
 		if begun = begun || used > 0; err != nil {
 			reader.Flush()
 		}

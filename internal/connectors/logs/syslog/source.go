@@ -18,8 +18,7 @@ import (
 // At most maxLong messages of more than shortBytes are parsed at a time.
 const shortBytes, maxLong = 1024, 8
 
-// source receives messages in its own goroutines and returns them from Poll. Syslog has no offsets, so the messages in the queue are
-// lost when the task ends.
+// source receives messages in its own goroutines and returns them from Poll.
 type source struct {
 	*connect.SourceContext
 	*accept.Queue
@@ -33,6 +32,9 @@ type source struct {
 	long  chan struct{} // has a token for each long message that is parsed and not yet queued
 	names names
 }
+
+// Held gives the worker the messages that are left when it stops the task. Their senders do not send them again.
+func (s *source) Held() []connect.SourceRecord { return s.TakeAll() }
 
 func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 	location, err := locationOf(zone.Get(c))
@@ -106,10 +108,10 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 	}
 	conn.Measure(func(trim bool) int { return cap(in.raw) + lines.Copies*len(in.raw) + joiner.Memory(trim) })
 	defer joiner.Flush()
-	for ctx.Err() == nil {
+	for {
 		raw, truncated, err := in.read()
 		switch {
-		case len(raw) == 0:
+		case len(raw) == 0, err != nil && ctx.Err() != nil: // the end of the task may have cut the last message
 		case s.joining != nil && !truncated:
 			joiner.Add(bytes.TrimRight(raw, "\r\n\x00"), len(raw))
 		default:
@@ -120,7 +122,6 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 			return err
 		}
 	}
-	return nil
 }
 
 // put waits for the queue, or until the task ends. A record can be twenty times its text, so only a few long messages wait as records.
@@ -129,7 +130,7 @@ func (s *source) put(ctx context.Context, p *parser, raw []byte, from string, tr
 		s.long <- struct{}{}
 		defer func() { <-s.long }()
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil || !s.Full() {
 		_ = s.Put(ctx, s.record(p, raw, from, truncated))
 	}
 }
