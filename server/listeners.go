@@ -136,7 +136,7 @@ func (s *instance) serve(n *node, controllers bool) {
 			options.Image, options.Replicas, options.ProducerID, options.Groups = n.broker.Image, n.replicas, n.broker.ProducerID, n.groups
 			options.Txns, options.Transactions, options.ShareStates, options.Shares = n.txns, n.between, n.shareStates, n.shares
 			options.Schemas, options.Links, options.Census = schemas, n.links, n.census
-			options.Budget, options.Letters = n.budget, n.letters
+			options.Budget, options.Letters, options.RecordShareStarts = n.budget, n.letters, n.shareStarts.Record
 			options.SendToController = n.callController
 			gate = api.New(options)
 			n.gate.Store(gate)

@@ -49,6 +49,7 @@ type node struct {
 	// shareStates is this node's share coordinator. shareState reads and writes share group state at the coordinator of any broker.
 	shareStates *share.Coordinator
 	shareState  *broker.ShareState
+	shareStarts *broker.ShareStarts
 	shares      *sharepartition.Manager
 	hanging     *broker.Hanging
 	links       *link.Manager

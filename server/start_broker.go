@@ -165,8 +165,8 @@ func (s *instance) startGroups(n *node) error {
 	if err != nil {
 		return err
 	}
-	configured := broker.NewConfiguredTimes(s.cfg.NodeID, n.broker.Forward)
-	s.onClose("the deletions of share groups", configured.Close)
+	n.shareStarts = broker.NewShareStarts(*s.Parts().Ends(), n.broker.Forward, s.log)
+	s.onClose("the starts of share groups", n.shareStarts.Close)
 	n.groups = group.New(group.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
@@ -182,7 +182,7 @@ func (s *instance) startGroups(n *node) error {
 		ShareState: n.shareState,
 		EndOffsets: s.Parts().Ends().Of,
 
-		ForgetConfigured: configured.Forget,
+		ForgetConfigured: n.shareStarts.Forget,
 	})
 	n.groups.Start()
 	s.onClose("the coordinator of groups", func(context.Context) error {

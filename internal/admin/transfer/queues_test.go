@@ -93,6 +93,12 @@ func (s *shop) produce(by *kgo.Client, topic string, jobs ...string) {
 	}
 }
 
+// produceDated writes a job to partition 0, with a timestamp that is off by some time.
+func (s *shop) produceDated(topic string, off time.Duration, job string) {
+	writer := s.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	s.must(writer.ProduceSync(s.Context(), &kgo.Record{Topic: topic, Value: []byte(job), Timestamp: time.Now().Add(off)}).FirstErr())
+}
+
 // work starts a worker. With wholePolls it releases every poll that has a bad job.
 func (s *shop) work(wholePolls bool, topics ...string) (stop func()) {
 	worker := s.cluster.Client(kgo.ShareGroup("workers"), kgo.ConsumeTopics(topics...), kgo.MetadataMinAge(100*time.Millisecond))
@@ -269,10 +275,7 @@ func TestNewQueueOnAnOldTopic(t *testing.T) {
 		_, err := s.admin.DeleteTopic(s.Context(), "other")
 		s.must(err)
 		s.cluster.CreateTopic("other", 1)
-		restored := &kgo.Record{Topic: "other", Value: []byte("restored"), Timestamp: time.Now().Add(-time.Minute)}
-		writer := s.cluster.Client()
-		s.must(writer.ProduceSync(s.Context(), restored).FirstErr())
-		s.produce(writer, "other", "recreated")
+		s.produceDated("other", -time.Minute, "recreated")
 		stop = s.work(false, "other")
 		first = append(first, "recreated")
 		s.expect("done", s.finished, first)
@@ -289,6 +292,34 @@ func TestNewQueueOnAnOldTopic(t *testing.T) {
 				s.Errorf("%s was done %d times", job, times)
 			}
 		}
+	})
+}
+
+func TestAQueueStartsByOffsetsAndNotByTimestamps(t *testing.T) {
+	inShop(t, 3, func(s *shop) {
+		s.produceDated("jobs", 30*time.Minute, "old, from a fast clock")
+		s.produce(s.client, "jobs", named("old", 6)...)
+		open := s.cluster.Client(kgo.TransactionalID("checkout"))
+		s.must(open.BeginTransaction())
+		s.produce(open, "jobs", "committed later")
+		s.must(configs.Editor{To: s.client, Kind: configs.Group}.Alter(s.Context(), "workers", configs.To("share.retry.backoff.ms", new("10"))))
+		s.produceDated("jobs", -time.Hour, "backdated")
+		s.must(open.EndTransaction(s.Context(), kgo.TryCommit))
+		s.cluster.CreateTopic("new", 1)
+		s.produceDated("new", -time.Hour, "backdated, in a new topic")
+		s.cluster.Restart()
+		s.work(false, "jobs", "new")
+		s.expect("done", s.finished, []string{"committed later", "backdated", "backdated, in a new topic"})
+	}, kafkatest.Brokers(3))
+}
+
+func TestAQueueWithoutSettingsGetsAllOfATopicThatItWaitedFor(t *testing.T) {
+	inShop(t, 1, func(s *shop) {
+		s.work(false, "jobs", "future")
+		time.Sleep(15 * time.Second)
+		s.cluster.CreateTopic("future", 1)
+		s.produceDated("future", -time.Hour, "first")
+		s.expect("done", s.finished, []string{"first"})
 	})
 }
 
@@ -412,6 +443,7 @@ func TestInternalLettersNeedThePermissionsOfTheirGroup(t *testing.T) {
 func TestAQueueLosesNoJob(t *testing.T) {
 	random := rand.New(rand.NewPCG(testrun.Seed(t), 0))
 	inShop(t, 3, func(s *shop) {
+		s.produceDated("jobs", 30*time.Minute, "old, from a fast clock")
 		s.produce(s.client, "jobs", named("old", 5)...)
 		s.configure("share.record.lock.duration.ms", "15000")
 		transactional := s.cluster.Client(kgo.TransactionalID("checkout"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))

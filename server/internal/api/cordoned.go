@@ -57,7 +57,7 @@ func alterConfigs(c *call, request *wire.AlterConfigsRequest) wire.Message {
 	right.Resources = slices.DeleteFunc(slices.Clone(request.Resources), func(r wire.AlterConfigsRequestResources) bool {
 		for _, k := range r.Configs {
 			err := cmp.Or(c.checkCordoned(r.ResourceType, k.Name, k.Value), c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value),
-				c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
+				c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value), c.checkShareEndsKey(k.Name))
 			if err != nil {
 				refused = append(refused, wire.AlterConfigsResponseResponses{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 				return true
@@ -69,6 +69,13 @@ func alterConfigs(c *call, request *wire.AlterConfigsRequest) wire.Message {
 	if len(right.Resources) > 0 || len(refused) == 0 {
 		response = carryConfigs(c, &right).(*wire.AlterConfigsResponse)
 	}
+	var groups []string
+	for _, r := range response.Responses {
+		if kafka.ResourceType(r.ResourceType) == kafka.ResourceGroup && r.ErrorCode == kafka.None {
+			groups = append(groups, r.ResourceName)
+		}
+	}
+	c.recordShareStarts(groups)
 	if len(refused) > 0 {
 		response.Responses = append(response.Responses, refused...)
 	}
@@ -86,7 +93,7 @@ func incrementalAlterConfigs(c *call, request *wire.IncrementalAlterConfigsReque
 				err = cmp.Or(err, c.checkCordoned(r.ResourceType, k.Name, k.Value),
 					c.checkDeadLetterTopic(r.ResourceType, r.ResourceName, k.Name, k.Value))
 			}
-			err = cmp.Or(err, c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value))
+			err = cmp.Or(err, c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value), c.checkShareEndsKey(k.Name))
 		}
 		if err != nil {
 			refused = append(refused, wire.IncrementalAlterConfigsResponseResponses{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
@@ -98,6 +105,13 @@ func incrementalAlterConfigs(c *call, request *wire.IncrementalAlterConfigsReque
 	if len(right.Resources) > 0 || len(refused) == 0 {
 		response = carryIncrementalConfigs(c, &right).(*wire.IncrementalAlterConfigsResponse)
 	}
+	var groups []string
+	for _, r := range response.Responses {
+		if kafka.ResourceType(r.ResourceType) == kafka.ResourceGroup && r.ErrorCode == kafka.None {
+			groups = append(groups, r.ResourceName)
+		}
+	}
+	c.recordShareStarts(groups)
 	if len(refused) > 0 {
 		response.Responses = append(response.Responses, refused...)
 	}

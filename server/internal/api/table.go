@@ -92,6 +92,8 @@ type Options struct {
 	Shares *sharepartition.Manager
 	// Letters has the dead letters of share groups without a dead-letter topic; nil on a controller.
 	Letters *letterstore.Store
+	// RecordShareStarts stores where share groups start that were just configured; nil on a controller.
+	RecordShareStarts func(groups []string)
 	// Links and Census are a broker's.
 	Links  *link.Manager
 	Census *clientstats.Census

@@ -313,6 +313,9 @@ func (v *view) alterResource(caller Caller, resource configResource, wanted map[
 		// The group is being deleted, which must work even if the brokers' bounds no longer allow its configs.
 		return v.noteShareConfigured(resource.name, nil, nil), nil
 	}
+	if resource.kind == kafka.ResourceGroup && setsShareEnds(requestKeys) {
+		return v.noteShareEnds(resource.name, wanted, len(requestKeys))
+	}
 	err := v.checkConfigs(caller, resource, old, wanted, requestKeys)
 	var records, after []record
 	if err == nil && resource.kind == kafka.ResourceTopic {

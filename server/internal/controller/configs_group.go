@@ -1,13 +1,8 @@
 package controller
 
 import (
-	"math"
-	"strconv"
-	"strings"
-
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // checkGroupConfigs validates the configs of a group: the format of each value, and the bounds that the broker settings impose.
@@ -58,26 +53,4 @@ func (v *view) checkGroupConfigs(name string, wanted map[string]string) error {
 		return kafka.InvalidConfig.Errorf("streams.assignor.name is %q; the task assignors are: sticky", assignor)
 	}
 	return nil
-}
-
-// noteShareConfigured returns the record that notes when a group gets its first setting for share groups, because the group starts at that
-// time. The note is deleted with the last such setting.
-func (v *view) noteShareConfigured(group string, old, wanted map[string]string) []record {
-	key, configured := metadata.ShareConfiguredNote(group), configuresShareGroup(wanted)
-	switch {
-	case configured && !configuresShareGroup(old) && len(key) <= math.MaxInt16:
-		return []record{configRecord(kafka.ResourceBroker, metadata.NotesBroker, key, new(strconv.FormatInt(v.now.UnixMilli(), 10)))}
-	case !configured && v.image.ShareConfiguredMs(group) != 0:
-		return []record{configRecord(kafka.ResourceBroker, metadata.NotesBroker, key, nil)}
-	}
-	return nil
-}
-
-func configuresShareGroup(configs map[string]string) bool {
-	for key := range configs {
-		if strings.HasPrefix(key, "share.") || strings.HasPrefix(key, "errors.deadletterqueue.") {
-			return true
-		}
-	}
-	return false
 }

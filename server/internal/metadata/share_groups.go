@@ -19,6 +19,9 @@ const (
 	ShareReleaseBackoffMax = "share.release.backoff.max.ms"
 )
 
+// ShareReset is the setting that says where a share group starts. If it is set, the notes about the group's start have no effect.
+const ShareReset = "share.auto.offset.reset"
+
 // ShareDeliveries is Kafka's default of the delivery limit. Without a limit, a record waits from that many failed deliveries on.
 const ShareDeliveries = 5
 
@@ -43,14 +46,15 @@ func ShareBackoffMs(own map[string]string) (first, longest int64) {
 }
 
 // ShareConfiguredKey names the time at which a group got its first setting for share groups. That time is a note (NotesBroker) and no setting
-// of the group, because 0.10.0 refuses every change of a group with an unknown setting. Deleting this key of the group deletes the note.
+// of the group, because 0.10.0 refuses every change of a group with an unknown setting. Deleting this key of the group deletes the note,
+// and those with the end offsets (ShareEndsKey).
 const ShareConfiguredKey = "millrace.share.configured.ms"
 
 // ShareConfiguredNote returns the key of a group's note.
 func ShareConfiguredNote(group string) string { return ShareConfiguredKey + "." + group }
 
 // ShareConfiguredMs returns the time of a share group's first configuration. It is 0 if the group has no settings, got them from 0.10.0
-// or earlier, or was deleted since.
+// or earlier, or has subscribed or was deleted since.
 func (i *Image) ShareConfiguredMs(group string) int64 {
 	ms, _ := strconv.ParseInt(i.Config(kafka.ResourceBroker, NotesBroker)[ShareConfiguredNote(group)], 10, 64)
 	return ms

@@ -102,7 +102,7 @@ func (c *Config) Settings(own map[string]string) Settings {
 		BackoffMax:      amount.Millis(backoffMax),
 		Renew:           config.IsTrue(cmp.Or(own["share.renew.acknowledge.enable"], "true")),
 		ReadCommitted:   strings.TrimSpace(own["share.isolation.level"]) != "read_uncommitted",
-		Reset:           own["share.auto.offset.reset"],
+		Reset:           own[metadata.ShareReset],
 		DeadLetterQueue: own["errors.deadletterqueue.topic.name"] != "",
 		CopyRecords:     config.IsTrue(own["errors.deadletterqueue.copy.record.enable"]),
 	}

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -150,6 +151,8 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 		p.m.counters.loadNanos.Add(int64(p.m.now() - p.loadBegan))
 		p.sendDeadLetters()
 		p.write(&then)
+	case errors.Is(err, errStillCopying):
+		p.retryAt = p.m.now() + retryPause
 	case isFenced(err):
 		p.fence(err, &then)
 	default:
@@ -167,41 +170,6 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 	then.run()
 	p.wakeFetches()
 	p.m.removeIdle(p) // the last session may have ended meanwhile
-}
-
-// initialState returns the state of a group without a stored one. Its start offset is due to be stored at once. Without that: 1. a group
-// starts at the end of an idle partition, 2. its members leave or the leader changes, 3. records arrive, 4. the group starts at the new end.
-//
-// startMs is the time at which the group coordinator has the group start unless share.auto.offset.reset is set, or 0.
-func (p *partition) initialState(settings *Settings, startMs int64) (*State, error) {
-	timestamp := kafka.TimestampLatest
-	switch r := parseReset(settings.Reset); {
-	case settings.Reset == "" && startMs > 0:
-		timestamp = startMs
-	case r.earliest:
-		timestamp = kafka.TimestampEarliest
-	case r.back > 0:
-		timestamp = max(0, time.Now().Add(-r.back).UnixMilli())
-	}
-	offset, err := p.log.OffsetOf(kafka.TimestampLatest)              // first, or a record that arrives after a search without result would be skipped
-	if err == nil && settings.Reset == "" && settings.ReadCommitted { // the records of open transactions are still to come
-		var stable int64
-		stable, err = p.log.End(true)
-		offset = min(offset, stable)
-	}
-	if err == nil && timestamp != kafka.TimestampLatest {
-		var found int64
-		found, err = p.log.OffsetOf(timestamp)
-		if found >= 0 {
-			offset = min(offset, found)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	state := New(offset)
-	state.due = true
-	return state, nil
 }
 
 // persisterError maps an error of the share coordinator to one for members, as Kafka does.

@@ -29,7 +29,7 @@ type Options struct {
 	// ShareState and EndOffsets are for share groups, which are refused without them.
 	ShareState ShareState
 	EndOffsets EndOffsets
-	// ForgetConfigured deletes the time of a share group's first configuration from the metadata, and calls done once. It may be nil.
+	// ForgetConfigured deletes the notes of a share group's first configuration from the metadata, and calls done once. It may be nil.
 	ForgetConfigured func(group string, done func(error))
 	Log              *slog.Logger
 	// NewID returns the unique part of a member id. If it is nil, a random UUID is used.

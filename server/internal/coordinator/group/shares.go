@@ -51,6 +51,9 @@ func (c *Coordinator) ShareGroupHeartbeat(request *wire.ShareGroupHeartbeatReque
 		}
 		return step.Result, func(err error) {
 			done(step.Response, err)
+			if err == nil && step.ForgetConfigured && c.o.ForgetConfigured != nil {
+				c.o.ForgetConfigured(request.GroupID, func(error) {}) // the next heartbeat repeats it
+			}
 			if err == nil && step.Initialize != nil {
 				initializeShare(c, step.Initialize, func(*wire.InitializeShareGroupStateResponse, bool, error) {})
 			}

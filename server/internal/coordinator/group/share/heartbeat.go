@@ -44,6 +44,8 @@ type Step struct {
 	Response *wire.ShareGroupHeartbeatResponse
 	// Initialize, unless nil, is sent to the share coordinator after that; the group gets the answer by Initialized.
 	Initialize *Initialization
+	// ForgetConfigured says that the notes of the group's first configuration can then be deleted from the metadata.
+	ForgetConfigured bool
 }
 
 // Heartbeat keeps a member alive, updates its subscription, and gives it its assignment.
@@ -87,8 +89,8 @@ func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (*Step, error) {
 		records = append(records, g.currentRecord(next))
 		g.noteReconciled(next, epoch, targetEpoch, now)
 	}
-	step := &Step{Response: wire.NewShareGroupHeartbeatResponse()}
-	first := g.firstSubscription(m.Topics)
+	step := &Step{Response: wire.NewShareGroupHeartbeatResponse(), ForgetConfigured: g.hasUsedEnds()}
+	first := g.firstSubscription(m.Topics, now)
 	if missing := g.missing(before, m.Topics, now); missing != nil {
 		next := cmp.Or(first, g.states()).withInitializing(missing)
 		records = append(records, g.statesRecord(next))

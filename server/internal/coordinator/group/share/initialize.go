@@ -96,9 +96,9 @@ func (g *Group) AddedPartitions() (added []kafka.TopicPartition) {
 
 func (g *Group) basis() basis { return basis{g.env.Image(), g.states(), g.Epoch, g.TargetEpoch} }
 
-// initialize asks the share coordinator to begin a state for partitions. Unless an administrator has set the start offset, the leader
-// of the partition finds it by share.auto.offset.reset or the topic's start time. A partition that was added to a topic of the group starts
-// at 0, because producers can write to it before a member fetches (KAFKA-20742).
+// initialize asks the share coordinator to begin a state for partitions. Unless an administrator has set the start offset or it is known
+// (startOffset), the leader of the partition finds it by share.auto.offset.reset or the topic's start time. A partition that was added to
+// a topic of the group starts at 0, because producers can write to it before a member fetches (KAFKA-20742).
 func (g *Group) initialize(p assign.Partitions, starts startTimes, epoch int32, now time.Time) *Initialization {
 	requested := g.env.pending[g.ID]
 	if requested == nil {
@@ -114,16 +114,22 @@ func (g *Group) initialize(p assign.Partitions, starts startTimes, epoch int32, 
 		}
 	}
 	requested.subscribed = requested.subscribed.Union(newTopics)
+	ends := g.env.Image().ShareEnds(g.ID)
 	for _, t := range p {
 		topic := wire.InitializeShareGroupStateRequestTopics{TopicID: t.Topic}
 		stamp := g.env.Image().TopicByID(t.Topic).IncarnationStamp()
 		var startMs int64
-		if known := g.env.Image().TopicByID(t.Topic); known != nil {
+		known := g.env.Image().TopicByID(t.Topic)
+		if known != nil {
 			startMs = starts[known.Name]
 		}
 		for _, n := range t.Partitions {
 			offset, set := g.altered(partition{t.Topic, n})
-			if !set && !requested.subscribed.Has(t.Topic, n) {
+			switch {
+			case set:
+			case startMs > 0:
+				offset = g.startOffset(known, n, startMs, ends)
+			case !requested.subscribed.Has(t.Topic, n):
 				offset = 0
 			}
 			topic.Partitions = append(topic.Partitions, wire.InitializeShareGroupStateRequestPartitions{
