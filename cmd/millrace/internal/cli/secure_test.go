@@ -111,12 +111,12 @@ func TestUpSecure(t *testing.T) {
 		}
 		return all
 	}
-	before := files()
+	before, formerAddress := files(), kafka
 	kafka, _, _, stop = up() // secure without the flag, too
-	succeeds("orders", "topic", "list", "-b", kafka, "--command-config", client)
+	succeeds("orders", "topic", "list", "--command-config", client)
 	stop()
-	if files() != before {
-		t.Error("the second start wrote the files again")
+	if files() != strings.ReplaceAll(before, formerAddress, kafka) {
+		t.Error("the second start has changed more than the broker's address")
 	}
 	kafka, _, _, stop = up("--secure=false")
 	succeeds("orders", "topic", "list", "-b", kafka)
