@@ -31,3 +31,18 @@ func TestAJoinAndATableKeepValuesOfEveryKindAndSize(t *testing.T) {
 		m.is(columns+"(select id as other from t) o right join "+fmt.Sprintf(inner, "t")+" s on "+condition+" order by id", want, "")
 	}
 }
+
+// The manual says that a view reserves about 170 bytes for each row of a table.
+func TestATableKeepsItsRowsCompactly(t *testing.T) {
+	const rows = 5000
+	m, reserved := start(t), int64(0)
+	m.numbers("t", rows)
+	m.Reserve = func(bytes int64) error {
+		reserved = max(reserved, bytes)
+		return nil
+	}
+	m.is("select count(key), count(n), count(rowoffset) from table(t)", "[[5000 5000 5000]]", "")
+	if perRow := reserved / rows; perRow < 100 || perRow > 170 {
+		t.Errorf("a row takes %d bytes", perRow)
+	}
+}
