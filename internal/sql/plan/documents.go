@@ -17,6 +17,20 @@ func aDocument(s scope, call *syntax.Expr, n node) node {
 	return aValue(s, call, n)
 }
 
+// aMember is a value that becomes a part of a document. A timestamp is written as PostgreSQL writes it in JSON.
+func aMember(s scope, call *syntax.Expr, n node) node {
+	layout, isTimestamp := map[TypeID]string{TypeTimestamp: "", TypeTimestampTZ: "-07:00"}[n.typ.ID]
+	if !isTimestamp {
+		return aValue(s, call, n)
+	}
+	return s.strict(call, []node{n}, func(v []Value) (Value, error) {
+		if v[0].IsInfinite() {
+			return TextOf(v[0].String()), nil
+		}
+		return TextOf(v[0].time().Format("2006-01-02T15:04:05.999999" + layout)), nil
+	}).asID(TypeText)
+}
+
 // extractPath compiles #> and #>>. A step into an array is the number of an element.
 func (s scope) extractPath(e *syntax.Expr, args []node) node {
 	of, steps := aDocument(s, e, args[0]), arrayType(Type{ID: TypeText})

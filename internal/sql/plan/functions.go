@@ -83,8 +83,8 @@ var functions = sync.OnceValue(func() map[string]function {
 		"jsonb_typeof":       {1, 1, typeOf, true, takes(aDocument).gives(TypeText)},
 		"jsonb_array_length": {1, 1, arrayLength, false, takes(anArray).gives(TypeInt)},
 		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true, takes(aValue).gives(TypeJSONB)},
-		"jsonb_build_object": {0, many, buildObject, true, takes(aValue).gives(TypeJSONB)},
-		"to_jsonb":           {1, 1, toJSONB, false, takes(aValue).gives(TypeJSONB)},
+		"jsonb_build_object": {0, many, buildObject, true, takes(aMember).gives(TypeJSONB)},
+		"to_jsonb":           {1, 1, toJSONB, false, takes(aMember).gives(TypeJSONB)},
 
 		"array_length":    {2, 2, typed(dimensionLength, asArray, asInt), false, takes(anArray, aNumber).gives(TypeInt)},
 		"string_to_array": {2, 2, stringToArray, true, takes(aText).derives(func([]node) Type { return arrayType(Type{ID: TypeText}) })},

@@ -60,6 +60,7 @@ func TestExpressionsOfARecord(t *testing.T) {
 		"rowtime": `"2026-01-01T00:00:00.25Z"`, "ts": `"2026-01-01T00:00:00.25Z"`, "rowpartition": "2", "rowtime::bigint": "1767225600250",
 		"rowtime > 1767225600000": "true", "rowtime - ms": `"00:00:00.25"`, "at - rowtime": `"07:59:59.75"`, "now() - '1s' = rowtime": "true",
 		"at = '2026-01-01 08:00'": "true", "at < '2026-01-01 08:30'": "true", "ms = '2026-01-01'": "true", "from_unixtime(ms)::date": `"2026-01-01"`,
+		"to_jsonb(rowtime)": `"2026-01-01T00:00:00.25+00:00"`, "jsonb_build_object('a', rowtime::timestamp)": `{"a":"2026-01-01T00:00:00.25"}`,
 		"date_bin('1h', at)": `"2026-01-01T08:00:00Z"`, "value like '%Id%'": "true", "orderId like '47%'": "true",
 	} {
 		if got, err := compute(expr, &example); got != want || err != nil {
