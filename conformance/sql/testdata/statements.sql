@@ -577,7 +577,7 @@ select string_to_array('a,,b', ',')::text, string_to_array('', ',')::text, strin
 select n from generate_series(1, 10, 4) as n
 select n from generate_series(2.5, 0, -1) as t(n)
 select count(*) from generate_series(3, 1) n
-select d from generate_series(timestamp '2026-01-31', '2026-04-30', '1 month') as d
+select d from generate_series(timestamptz '2026-01-31', '2026-04-30', '1 month') as d
 !select n from generate_series(1, 2, 0) as n
 select jsonb '{"a":[1,{"b":null}]}' #>> '{a,-1}', (jsonb '{"a":[1,{"b":null}]}' #> '{a,1,b}') is null, jsonb '{"1":2}' #>> array['1'], jsonb '[1]' #>> '{x}'
 select jsonb '{"a":null}' ? 'a', jsonb '["a",1]' ? 'a', jsonb '["a",1]' ? '1', jsonb '"a"' ? 'a', (jsonb '[1,2]')['1']::text, (jsonb '[1,2]' -> '1') is null

@@ -169,7 +169,7 @@ func bitsAsBytes(n node) bool {
 func comparedAs(a, b node) (Type, bool) {
 	as := func(id TypeID) (Type, bool) { return Type{ID: id}, true }
 	switch x, y := a.typ.beside(b.typ), b.typ.beside(a.typ); {
-	case usesAsTime(a, b), usesAsTime(b, a):
+	case usesAsTime(a, b), usesAsTime(b, a), a.typ.content != anyText && y == TypeDynamic, b.typ.content != anyText && x == TypeDynamic:
 		return Type{}, true
 	case y == TypeUnknown:
 		return comparedWithConstant(a.typ, b), true

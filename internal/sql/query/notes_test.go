@@ -81,6 +81,7 @@ func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
 		noted{"select count(distinct case id when 1 then value->>'sent' else rowtime end) from t", "[[2]]", "count as different values"},
 		noted{"select count(*) from t a join t b on a.us = b.sent", "[[0]]", "no key in common"},
 		noted{"select count(*) from t where us = '2026/01/05'", "[[0]]", "dates that are not ISO 8601"},
+		noted{"select count(*) from t where n < value->>'id'", "[[1]]", "::numeric orders them as numbers"},
 		noted{"select max(n) from t", "[[9]]", "::numeric orders them as numbers"},
 		noted{"select max(us) from t", "[[12/24/2025]]", "dates that are not ISO 8601"},
 		noted{"select max(due) from t", "[[soon]]", "only some of the strings are times"},

@@ -34,7 +34,7 @@ func TestSQLPrintsAnswers(t *testing.T) {
 	s.fails(2, `--budget has "5m"`, "", "sql", "select 1", "--budget", "5m")
 	s.fails(2, "it is table, csv, json or parquet", "", "sql", "select 1", "-o", "xml")
 	s.fails(1, "did you mean orders?", "", "sql", "select * from ordres")
-	s.fails(1, "offset 0 of partition 0 of orders: region > 1: ", "", "sql", "select * from orders where region > 1")
+	s.fails(1, "offset 0 of partition 0 of orders: region::int: ", "", "sql", "select * from orders where region::int > 1")
 }
 
 // In conformance/files, DuckDB and pyarrow read the values.
