@@ -17,6 +17,8 @@ type entry struct {
 	Stamp stamp   `json:"stamp"`
 	Time  int64   `json:"time"`
 	Row   columns `json:"row,omitempty"` // only of a Table
+	// Epoch is that of the row's last event, or nil. Under tableKey, it is the epoch before which all rows are gone.
+	Epoch *int64 `json:"epoch,omitempty"`
 	// AwaitsTombstone marks a live row whose delete event was repeated. Without it: 1. a row is deleted and inserted again, 2. the
 	// connector repeats both, 3. the delete event is ignored by its position, 4. its tombstone, which has none, deletes the row.
 	AwaitsTombstone bool `json:"awaits_tombstone,omitempty"`
@@ -85,6 +87,9 @@ func (a *applier[K, V]) apply(r streams.Record[K, change]) error {
 	if c.Op == opTruncate {
 		return a.truncate(c)
 	}
+	if c.Op == opFloor {
+		return a.raiseFloor(c)
+	}
 	text, err := json.Marshal(r.Key)
 	if err != nil {
 		return err
@@ -103,7 +108,7 @@ func (a *applier[K, V]) apply(r streams.Record[K, change]) error {
 		return a.live.Put(id, last.V)
 	case c.Op == opTombstone && isLive && last.V.Stamp.Partition == c.Stamp.Partition: // compaction has removed the delete event
 		return a.remove(r.Key, id, entry{Stamp: last.V.Stamp, Time: last.V.Time})
-	case c.Op == opTombstone:
+	case c.Op == opTombstone, c.Op != opDelete && a.isGone(c.Epoch, c.Stamp): // the end of a snapshot has overtaken it in another partition
 		return nil
 	case c.Stamp.superseded(a.table.Stamp), c.Stamp.superseded(last.V.Stamp):
 		if c.Op != opDelete || !isLive {
@@ -168,7 +173,7 @@ func (a *applier[K, V]) forget(key K, id string, at int64) error {
 }
 
 func (a *applier[K, V]) upsert(key K, id string, c *change, last streams.Null[entry], isLive bool) error {
-	now := entry{Stamp: c.Stamp.following(last.V.Stamp), Time: c.Time, AwaitsTombstone: last.V.AwaitsTombstone}
+	now := entry{Stamp: c.Stamp.following(last.V.Stamp), Time: c.Time, Epoch: c.Epoch, AwaitsTombstone: last.V.AwaitsTombstone}
 	out := streams.Record[K, V]{Key: key, Time: c.Time}
 	copied := last.V.Replaced && (c.Op != opCreate || c.Stamp.Log == last.V.Stamp.Log)
 	// A later create event proves that the row was deleted, even if that event was skipped or is still in another partition.
@@ -236,7 +241,7 @@ func (a *applier[K, V]) truncate(c *change) error {
 	if c.Stamp.superseded(a.table.Stamp) || c.Stamp.Log.known() && c.Stamp.Log == a.table.Stamp.Log {
 		return nil
 	}
-	a.table = entry{Stamp: c.Stamp.following(a.table.Stamp)}
+	a.table = entry{Stamp: c.Stamp.following(a.table.Stamp), Epoch: a.table.Epoch}
 	if err := a.deleted.Put(tableKey, a.table); err != nil {
 		return err
 	}

@@ -57,12 +57,16 @@ func read[K, V any](b *streams.Builder, topic, name string, registry *serde.Regi
 		streams.With(keyCodec(decoders), eventCodec(decoders)), streams.EventTime(r.orderTime))
 	changes := streams.Process(events,
 		func(t *streams.Task, forward func(streams.Record[K, change]) error) (func(streams.Record[document, event]) error, error) {
+			breaks := newBreaks[K](topic, t, r.rows)
 			return func(e streams.Record[document, event]) error {
 				c, err := r.changeOf(e, t.Source())
 				if err != nil {
 					return err
 				}
-				return forward(c)
+				if r.inserts { // a row that was removed has still been inserted
+					return forward(c)
+				}
+				return breaks.forward(c, e.Headers, forward)
 			}, invalid
 		})
 	placed := changes.Repartition(streams.Topic(name), streams.With[K](nil, changeCodec[change]{codec.JSON[change]()}))

@@ -29,6 +29,9 @@ type change struct {
 	Stamp  stamp  `json:"stamp"`
 	Offset int64  `json:"offset"` // in the captured topic
 	Time   int64  `json:"time"`
+	// Epoch is that of package completeness, and is nil for an event without one. Floor is set only with opFloor.
+	Epoch *int64 `json:"epoch,omitempty"`
+	Floor int64  `json:"floor,omitempty"`
 
 	KeyColumns string  `json:"key,omitempty"`
 	Row        columns `json:"row,omitempty"`

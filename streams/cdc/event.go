@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/streams/codec"
 )
 
-// The values of an event's field op, and one for the record that follows a delete event.
+// The values of an event's field op, one for the record that follows a delete event, and one for the end of a snapshot after a break.
 const (
 	opRead      = "r"
 	opCreate    = "c"
@@ -24,6 +24,7 @@ const (
 	opDelete    = "d"
 	opTruncate  = "t"
 	opTombstone = "tombstone"
+	opFloor     = "floor"
 )
 
 // columns has JSON values by the names of their columns.

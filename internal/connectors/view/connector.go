@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Worker struct {
 	Client func() (*kgo.Client, error)
 	// Connectors returns the stored configurations by name. It is set for the validation of a new or changed one.
 	Connectors func() map[string]map[string]string
+	// Cascading returns one of the topics whose table foreign keys change without change events, or "". It may be nil.
+	Cascading func(ctx context.Context, topics []string) string
 }
 
 type workerKey struct{}
@@ -84,7 +87,7 @@ func probe(ctx context.Context, c connect.Config) []connect.KeyError {
 	if !isNew {
 		return nil
 	}
-	if err := v.probeQuery(ctx, c); err != nil {
+	if err := cmp.Or(v.probeQuery(ctx, c), v.probeCascades(ctx)); err != nil {
 		return []connect.KeyError{{Key: keyQuery.Info().Name, Err: fmt.Errorf("the query: %w", err)}}
 	}
 	return nil

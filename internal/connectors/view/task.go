@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -44,10 +45,12 @@ type task struct {
 	// compared has the extents of the source topics and of the view's topic from before the last complete comparison. Any later write changes
 	// them, even one by this task or a former task. So the view skips a refresh only if nothing has been written since a comparison.
 	compared map[string]Extent
-	notes    []string
-	fresh    time.Time // the start of the last complete refresh, or of the task
-	due      time.Time
-	backoff  *retry.Backoff // nil unless the last refresh has failed
+	// breaks is the sum of the versions that were announced for the sources then. A break or its end may come without a record.
+	breaks  int64
+	notes   []string
+	fresh   time.Time // the start of the last complete refresh, or of the task
+	due     time.Time
+	backoff *retry.Backoff // nil unless the last refresh has failed
 
 	pending  []change
 	unstored bool // last has not been handed to the worker
@@ -149,7 +152,15 @@ func (t *task) refresh(began time.Time) error {
 		return fmt.Errorf("the topic %s was deleted and created again, so it may lack rows. Once it has them all, accept it with %s",
 			topic, t.resetCommands())
 	}
-	if !t.outline.Clock && maps.Equal(extents, t.compared) {
+	announced, err := completeness.Announced(ctx, t.cfg.Client, t.Topics...)
+	if err != nil {
+		return err
+	}
+	var breaks int64
+	for _, a := range announced {
+		breaks += a.Version
+	}
+	if !t.outline.Clock && maps.Equal(extents, t.compared) && breaks == t.breaks {
 		t.last.At, t.unstored = began, true
 		return nil
 	}
@@ -172,6 +183,7 @@ func (t *task) refresh(began time.Time) error {
 			return fmt.Errorf("the topic %s was deleted and created again during the refresh", s.Topic)
 		}
 	}
+	t.breaks = breaks
 	t.compared, t.notes, t.pending, t.unstored = extents, d.Notes, d.changes, true
 	t.last = &Refresh{At: began, TookMs: time.Since(began).Milliseconds(), Rows: d.Rows, Written: d.Missing + d.Changed, Deleted: d.Extra,
 		Read: d.Read, Memory: d.Memory, MemoryLimit: int64(t.memory.Max()), Sources: sources, windows: windowsOf(d.sources),

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -39,11 +40,12 @@ type input struct {
 	keys              keyReader
 	flush             func() error
 
-	total     int64           // offsets of the topic
-	ranges    []scan.Range    // that are read
-	truncated []int32         // the partitions whose log starts above 0, if what is deleted may lie within the bounds
-	starts    map[int32]int64 // the log start offsets of the partitions that are read
-	layouts   *layouts        // nil unless the query is strict
+	total     int64               // offsets of the topic
+	ranges    []scan.Range        // that are read
+	truncated []int32             // the partitions whose log starts above 0, if what is deleted may lie within the bounds
+	starts    map[int32]int64     // the log start offsets of the partitions that are read
+	breaks    *completeness.Check // nil unless it is a table that must be complete
+	layouts   *layouts            // nil unless the query is strict
 	masked    record.Record
 	decoded   plan.Record
 	// language and schemaID are those of the schema of the value that decodeColumns has decoded last.
@@ -246,6 +248,11 @@ func (q *Query) locate(ctx context.Context) error {
 }
 
 func (in *input) locate(ctx context.Context, follow bool) (err error) {
+	if in.Latest && !in.partial {
+		if in.breaks, err = completeness.Open(ctx, in.topic.Client, in.topic.Detail); err != nil {
+			return err
+		}
+	}
 	partitions := slices.DeleteFunc(in.partitions(), func(p int32) bool { return !in.Bounds.Partition(p) })
 	if in.ranges, err = in.topic.Ranges(ctx, partitions); err != nil {
 		return err

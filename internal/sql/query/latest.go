@@ -42,6 +42,7 @@ type kept struct {
 func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	l := &latest{Query: q, in: in, row: row, slots: in.Slots(), index: make(map[string]*kept), history: newHistory(in)}
 	err := q.scanTable(ctx, in, l.add)
+	l.dropGone()
 	l.report()
 	if err := q.stopped(ctx, err); err != nil {
 		return err
@@ -66,6 +67,7 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 }
 
 func (l *latest) add(r *scan.Record) error {
+	l.noteBreak(r)
 	if l.history.add(r); r.Key == nil {
 		l.addKeyless(r)
 		return nil
@@ -128,7 +130,7 @@ func (l *latest) remove(k *kept) {
 
 // report says what the table lacks. captured() stands for a table of a database, so it is incomplete where table() only has a note.
 func (l *latest) report() {
-	in, caveats := l.in, l.changes.caveats(l.in)
+	in, caveats := l.in, slices.Concat(l.changes.caveats(l.in), l.breakProblems())
 	if l.keyless > 0 {
 		caveats = append(caveats, fmt.Sprintf("%s leaves out the records without a key (%s).", in.tableName(), amount.Grouped(l.keyless)))
 	}

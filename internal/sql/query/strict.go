@@ -15,6 +15,7 @@ import (
 type Outline struct {
 	Columns []string // nil if they, or the meaning of a name, depend on the schemas of the topics
 	Topics  []string // sorted
+	Tables  []string // those of them that it reads as tables whose history must be complete
 	Clock   bool     // the answer depends on the time
 }
 
@@ -54,6 +55,9 @@ func (o *Outline) add(s *syntax.Select) {
 			inner = append(inner, t.Select)
 		} else {
 			o.Topics = append(o.Topics, t.Topic)
+		}
+		if t.Latest && !t.PartialHistory {
+			o.Tables = append(o.Tables, t.Topic)
 		}
 	}
 	for _, e := range s.Exprs() {
