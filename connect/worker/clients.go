@@ -283,6 +283,15 @@ func (c *clients) admin(override map[string]string) (*kadm.Client, error) {
 	return kadm.NewClient(made), nil
 }
 
+// describer returns a client for requests about topics, with the credentials of a producer.
+func (c *clients) describer(override map[string]string) (*kgo.Client, error) {
+	opts, err := c.options(producer, override, "connect-producer")
+	if err != nil {
+		return nil, err
+	}
+	return transport.NewClient(opts...)
+}
+
 // ensureTopic creates a topic if it is not there.
 func ensureTopic(ctx context.Context, admin *kadm.Client, topic string, partitions int32, replicas int16, config map[string]*string) error {
 	_, err := admin.CreateTopic(ctx, partitions, replicas, config, topic)

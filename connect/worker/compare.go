@@ -106,6 +106,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 		status, _ := a.statuses.Get(store.Unit{Connector: step.Sink, Task: n})
 		return status.State == store.Failed
 	})
+	p.PausedTopics = a.ledgerOf(step.Sink).pausedTopics()
 	admin, err := a.sinkAdmin(sinkProps)
 	if err != nil {
 		return none, err

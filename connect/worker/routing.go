@@ -31,7 +31,7 @@ func (r *run) sourceContext(props map[string]string) context.Context {
 	reader := func() (*kgo.Client, error) {
 		return (&api{r.w}).scanClient(props, "connector-consumer-"+r.unit.Connector)
 	}
-	return capture.WithRouting(view.WithWorker(r.attemptCtx, view.Worker{Client: reader}), sourceRouting{r, chainOf(props)})
+	return capture.WithCluster(view.WithWorker(r.attemptCtx, view.Worker{Client: reader}), r.sourceCluster(props))
 }
 
 func (s sourceRouting) pathOf(topic string) routing.Path {

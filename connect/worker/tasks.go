@@ -170,6 +170,9 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	s.Errors.Approved = r.approvedSkips()
 	s.KeySchemas = r.w.keySchemas(r.unit.Connector)
+	if jdbc.KeepingOf(class.Class, props).Upserts {
+		s.Gap, s.PausedTopics = r.w.gapsOf(r.unit.Connector).record, r.w.ledgerOf(r.unit.Connector).pausedTopics
+	}
 	known := jdbc.Worker{Feeds: a.feeds, History: r.topicHistory(props), Subscription: subscription{a, r.unit.Connector, props},
 		CommitDone: s.CommitDone}
 	if class.Class == jdbc.Sink.Class || class.Class == jdbc.DebeziumSink.Class {

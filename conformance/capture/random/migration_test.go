@@ -351,12 +351,17 @@ func (p *pipeline) columnDifference(t *migrated, c *migratedColumn) string {
 	return ""
 }
 
+// pausesOf returns the findings that pause topics in a sink.
+func (p *pipeline) pausesOf(sink string) []string {
+	return slices.DeleteFunc(p.worker.explain(sink).Findings, func(finding string) bool { return !strings.Contains(finding, "has paused the topic") })
+}
+
 var advisedCommand = regexp.MustCompile("`millrace (capture [^`]+)`")
 
 // followAdvice runs the first whole command of the first finding about a table, and reports whether there was one.
 // It skips a template, in which the user has to replace COLUMN with a name.
 func (p *pipeline) followAdvice(table string) bool {
-	for _, finding := range p.worker.explain(p.name).Findings {
+	for _, finding := range append(p.worker.explain(p.name).Findings, p.pausesOf(p.name+"-sink")...) {
 		for _, m := range advisedCommand.FindAllStringSubmatch(finding, -1) {
 			if strings.Contains(m[1], "COLUMN") {
 				continue

@@ -341,6 +341,7 @@ func (f *fanOut) settle() {
 	for _, c := range f.consumers {
 		complaint := f.judge(c)
 		for pauses := retry.Between(300*time.Millisecond, 5*time.Second); complaint != "" && time.Now().Before(deadline); {
+			f.keepExtraRows()
 			time.Sleep(pauses.Next())
 			complaint = f.judge(c)
 		}
@@ -362,6 +363,15 @@ func (f *fanOut) settle() {
 	complaints = append(complaints, f.namingComplaints()...)
 	if complaints != nil {
 		fail(equal, "%s", strings.Join(complaints, "\n"))
+	}
+}
+
+// keepExtraRows resumes the sinks that are paused after a removal, whose finding the source keeps. TestRandomBreaks follows the other remedies.
+func (f *fanOut) keepExtraRows() {
+	for _, sink := range f.sinks {
+		if f.rewritten && len(f.pausesOf(sink)) > 0 {
+			f.must("connect", "dismiss", sink, f.topicOf("a"))
+		}
 	}
 }
 

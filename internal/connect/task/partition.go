@@ -27,6 +27,8 @@ type sinkPartition struct {
 	leaders []cursor.Position // the first record of each leader epoch in window
 	fetched []fetched
 	begun   bool // checkStart has seen a record; the reader owns it
+	// Either of these pauses the partition.
+	pausedByTask, pausedByFinding bool
 	// rejected has the offsets on their way to the dead-letter queue. A rewind keeps them, since it may not read those records again.
 	rejected map[int64]bool
 }
@@ -169,6 +171,7 @@ func (r *sink) assigned(added []cursor.Partition) {
 		r.parts[tp] = &sinkPartition{from: tp, put: -1, held: -1, resumed: -1}
 	}
 	r.mu.Unlock()
+	r.applyPauses()
 	r.Events.Add("partitions were assigned", "partitions", len(partitions))
 	if a, ok := r.task.(connect.Assignee); ok {
 		if err := r.retryForever(r.stop, "Assigned", func() error { return a.Assigned(r.ctx, partitions) }); err != nil && r.stop.Err() == nil {

@@ -64,6 +64,9 @@ func (r *sink) notice(n live.Notice) {
 		return
 	}
 	r.Notify(n)
+	if n.Kind == live.Skipped {
+		r.noteUnread(connect.TopicPartition{Topic: n.Topic, Partition: n.Partition}, n.To)
+	}
 	if n.Kind == live.WentBack {
 		r.inLoop(func() { r.startOver(cursor.Partition{Topic: n.Topic, Partition: n.Partition}) })
 	}

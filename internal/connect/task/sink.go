@@ -41,6 +41,10 @@ type Sink struct {
 	ByID bool
 	// KeySchemas is nil where the schemas of keys are not remembered.
 	KeySchemas KeySchemas
+	// Gap stores that a partition continues at start, because the records before it are deleted. unread is false if the sink has never
+	// read the partition. PausedTopics returns the topics that findings pause. Both are nil unless the sink keeps copies.
+	Gap          func(ctx context.Context, tp connect.TopicPartition, start int64, unread bool) error
+	PausedTopics func() []string
 
 	current *sink // set by Run
 }
@@ -176,6 +180,7 @@ func (r *sink) run(control *Control) error {
 		}
 	}()
 	r.group.Go(func() { (&stallDetector{sink: r}).watch(reading, control) })
+	r.group.Go(func() { r.followPauses(reading) })
 	err := r.loop()
 	if err == nil {
 		err = r.failure()
@@ -575,7 +580,13 @@ func (h sinkHost) Pause(partitions ...connect.TopicPartition)  { h.pause(partiti
 func (h sinkHost) Resume(partitions ...connect.TopicPartition) { h.pause(partitions, false) }
 
 func (h sinkHost) pause(partitions []connect.TopicPartition, paused bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, tp := range partitions {
-		h.consumer.Pause(cursor.Partition(tp), paused)
+		byFinding := false
+		if p := h.parts[tp]; p != nil {
+			p.pausedByTask, byFinding = paused, p.pausedByFinding
+		}
+		h.consumer.Pause(cursor.Partition(tp), paused || byFinding)
 	}
 }

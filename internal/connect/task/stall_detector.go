@@ -141,7 +141,7 @@ func (b *stallDetector) positions() sinkPositions {
 		open := completes && p.window.Open() > 0 && next > p.held
 		at.taken = at.taken || open
 		now, _ := b.consumer.Cursor(cursor.Partition(tp))
-		if now.State == cursor.Replaced {
+		if now.State == cursor.Replaced || p.pausedByFinding {
 			continue
 		}
 		if open && b.flusher == nil { // a Flush that hangs stops all partitions

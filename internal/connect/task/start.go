@@ -28,6 +28,9 @@ func (r *sink) prepare(ctx context.Context, partitions []cursor.Partition) live.
 	}
 	r.rememberIDs(ctx, slices.Collect(maps.Keys(numbers)))
 	if !r.consumer.Policy().Reset.SkipsAhead() {
+		if err := r.noteLateStarts(ctx, partitions); err != nil {
+			return live.Prepared{Err: fmt.Errorf("finding where the sink begins: %v", err)} // without Kafka's code, it does not fail the task
+		}
 		return live.Prepared{}
 	}
 	late, err := r.Starts.later(ctx, r.consumer.Client(), r.Group, numbers)

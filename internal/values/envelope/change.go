@@ -102,12 +102,15 @@ func (f *Frame) EmptiesReplaced() bool {
 	return !f.SkipsTruncations() && !slices.Contains(f.skipped, opDelete)
 }
 
+// SkipsDeletions reports whether a deletion gives no record.
+func SkipsDeletions(c connect.Config) bool { return slices.Contains(skippedOps.Get(c), opDelete) }
+
 // SkipsInsertions reports whether an insertion gives no record.
 func (f *Frame) SkipsInsertions() bool { return slices.Contains(f.skipped, opCreate) }
 
 // DeletionOf returns the records that a connector writes when the row of a snapshot's record is deleted.
 func DeletionOf(c connect.Config, read connect.Record) []connect.Record {
-	if slices.Contains(skippedOps.Get(c), opDelete) {
+	if SkipsDeletions(c) {
 		return nil
 	}
 	schema, values := read.Value.Schema, slices.Clone(read.Value.StructFields())

@@ -89,8 +89,8 @@ func CheckAppended(task *connect.SinkContext, r *connect.SinkRecord) {
 	if slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Key == resentHeader }) {
 		topic := r.Mark.TopicPartition().Topic
 		// Verdict: setting schema.change.handling.mode: The user has asked for snapshots after DDL, which repeat rows.
-		task.ReportLoss(connect.Loss{Subject: topic, Cause: "resent", Text: "The source has sent the rows of " + topic + " again after " +
-			"a schema change. This sink appends, so it may have them twice. Remove the duplicates; " +
+		task.ReportLoss(connect.Loss{Subject: topic, Cause: "resent", Text: "The source has sent the rows of " + topic + " again, after " +
+			"a schema change or for another sink or a view. This sink appends, so it may have them twice. Remove the duplicates; " +
 			"schema.change.handling.mode=warn on the source prevents further ones.", Expected: true})
 	}
 }

@@ -59,6 +59,11 @@ func (c Cause) leavesRows() bool { return c == RemovedRows || c == ReplacedTable
 // withholds reports whether the cause prevents automatic snapshots. Its finding says what to check before `capture copy`.
 func (c Cause) withholds() bool { return c == ExposedColumn || c == HeldTable }
 
+// isManual reports whether the cause leaves the next snapshot to the user, even after its finding has ended.
+func (c Cause) isManual() bool {
+	return c.withholds() || slices.Contains([]Cause{StoppedCopy, SkippedCopy, AlteredKey, MaskedKey}, c)
+}
+
 // Finding describes the divergence about the table with this name, and its remedy.
 func (d Divergence[ID]) Finding(connector, table string) string {
 	command := func(verb string) string {
@@ -108,8 +113,17 @@ func (d Divergence[ID]) Finding(connector, table string) string {
 		"For a JDBC sink, run %s. For other consumers, %s writes the current rows, but deletes none.", table, d.At, repair, snapshot)
 }
 
-// AddDivergence replaces an earlier divergence with the same table, cause and exposure.
+// AddDivergence replaces an earlier divergence with the same table, cause and exposure, and records the break of its cause.
 func (c *Snapshots[ID]) AddDivergence(d Divergence[ID]) {
+	c.AddBreak(d, breakOf(d.Cause))
+}
+
+// AddBreak is AddDivergence with a break that is known more exactly.
+func (c *Snapshots[ID]) AddBreak(d Divergence[ID], b Break) {
+	if repeated := d.Cause == HeldTable && c.HasDivergence(d.Table, d.Cause); !repeated { // each listing may hold a table again
+		b.manual = d.Cause.isManual()
+		c.Breaks.Note(d.Table, b)
+	}
 	c.Divergences = slices.DeleteFunc(c.Divergences, func(old Divergence[ID]) bool {
 		return old.Table == d.Table && old.Cause == d.Cause && old.Exposure == d.Exposure
 	})
@@ -142,11 +156,23 @@ func (c *Snapshots[ID]) CopyBegun(table ID, name uint32) {
 	}
 }
 
+// BeginEpoch is Breaks.begin for a snapshot without a filter. It must precede CopyBegun.
+func (c *Snapshots[ID]) BeginEpoch(table ID) bool {
+	if c.HasDivergence(table, MaskedKey) { // an earlier release may have withheld the changes
+		c.Breaks.noteUnlessOpen(table, breakOf(MaskedKey))
+	}
+	if c.HasDivergence(table, ReplacedTable) { // this snapshot begins without the truncate event
+		c.Breaks.noteUnlessOpen(table, breakOf(RemovedRows))
+	}
+	return c.Breaks.begin(table)
+}
+
 // CopyEnded notes that such a snapshot has written its last chunk. It has not sent the deletions that a masked key has withheld.
 func (c *Snapshots[ID]) CopyEnded(table ID) {
 	if slices.Contains(c.Divergences, Divergence[ID]{Table: table, Cause: MaskedKey, Copying: true}) {
-		c.AddDivergence(Divergence[ID]{Table: table, Cause: RemovedRows, At: "the time when a hidden key withheld its changes"})
+		c.AddBreak(Divergence[ID]{Table: table, Cause: RemovedRows, At: "the time when a hidden key withheld its changes"}, Break{})
 	}
+	c.Breaks.end(table)
 	c.Divergences = slices.DeleteFunc(c.Divergences, func(d Divergence[ID]) bool { return d.Table == table && d.Copying })
 }
 

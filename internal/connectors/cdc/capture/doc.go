@@ -21,6 +21,7 @@
 //   - A gap is a range of changes that the log can no longer provide.
 //   - A finding is a problem that the task reports to the user, with its remedy.
 //   - A [Divergence] records that a table and its topic may differ. Stored offsets call it a doubt.
+//   - A [Break] is what readers of the topic learn of a divergence. It lasts until a whole snapshot has followed it.
 //   - A hidden column or table is one that a setting masks or excludes. An [Exposure] is a schema change after which a sink's
 //     setting no longer matches such a column.
 //   - A held table gets no automatic snapshot, because it may have hidden data. A silenced table is a held table whose changes
@@ -31,5 +32,6 @@
 //	sessions and batches   task.go  config.go  periodic.go  background.go
 //	snapshots              job.go  signal.go  chunk_size.go
 //	schema changes         migration.go  divergence.go  hold.go  exposure.go
+//	breaks                 breaks.go  breaks_watch.go  copies.go
 //	status and lag         progress.go  warnings.go  lag.go  lag_monitor.go  watchdog.go
 package capture

@@ -16,7 +16,7 @@ type Job[ID comparable] struct {
 	After  []string `json:"after,omitempty"`  // the last key that the snapshot has passed; it resumes after this key
 	Rows   int64    `json:"rows,omitempty"`
 
-	Automatic bool `json:"automatic,omitempty"` // DDL has caused it, so MigrationRows applies
+	Automatic bool `json:"automatic,omitempty"` // DDL or a copy has caused it, so MigrationRows applies
 }
 
 // AtStart reports whether the job has written no chunk yet.
@@ -58,6 +58,11 @@ type Snapshots[ID comparable] struct {
 	// HeldNames has the names that those tables have or had. Without it: 1. the user drops a held table, 2. the next migration gives its
 	// name to an excluded table again, 3. that one counts as the replacement of a captured table.
 	HeldNames NameSet `json:"held_names,omitempty"`
+
+	// BreakVersion is the time of the last end of a whole snapshot that precedes the position. It tells Breaks when that end is stored.
+	BreakVersion int64 `json:"break_version,omitempty"`
+	// Breaks gets the breaks that divergences stand for. It may be nil.
+	Breaks *Breaks[ID] `json:"-"`
 }
 
 // Enqueue appends the jobs that do not wait already.

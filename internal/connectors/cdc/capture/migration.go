@@ -16,7 +16,8 @@ import (
 var (
 	MigrationMode = connect.Optional("schema.change.handling.mode", "warn",
 		"What follows DDL that changes or removes existing rows: a finding (warn), an incremental snapshot or a truncate event (snapshot), "+
-			"or nothing (ignore). Debezium lacks this key.", connect.AnyCase("warn", "snapshot", "ignore"))
+			"or nothing (ignore). If it is not set, a snapshot also follows where a sink or a view needs one. Debezium lacks this key.",
+		connect.AnyCase("warn", "snapshot", "ignore"))
 	MigrationRows = connect.Optional("schema.change.snapshot.max.rows", 1_000_000,
 		"A table with more rows gets a finding in place of that snapshot. Debezium lacks this key.", connect.AtLeast(0))
 )
@@ -27,7 +28,12 @@ var ErrNotAutomatic = errors.New("the table has no key that orders its rows, has
 
 // Resnapshots reports whether the settings allow an automatic snapshot of a table after DDL.
 func Resnapshots(c connect.Config, mode Mode, table string) bool {
-	if MigrationMode.Get(c) != "snapshot" || !mode.Copies || OverrideOf(c, table) != "" {
+	return MigrationMode.Get(c) == "snapshot" && allowsSnapshot(c, mode, table)
+}
+
+// allowsSnapshot reports whether the settings of snapshots ask for all rows of a table.
+func allowsSnapshot(c connect.Config, mode Mode, table string) bool {
+	if !mode.Copies || OverrideOf(c, table) != "" {
 		return false
 	}
 	listed, err := envelope.ParsePatterns(strings.NewReplacer(`"`, "", "`", "").Replace(SnapshotTables.Get(c)))
@@ -37,13 +43,19 @@ func Resnapshots(c connect.Config, mode Mode, table string) bool {
 
 // Diverged adds a divergence, unless the user has turned these off.
 func (c *Snapshots[ID]) Diverged(config connect.Config, table ID, cause Cause, at fmt.Stringer) {
+	c.DivergedBy(config, table, cause, at, breakOf(cause))
+}
+
+// DivergedBy is Diverged with a break that is known more exactly.
+func (c *Snapshots[ID]) DivergedBy(config connect.Config, table ID, cause Cause, at fmt.Stringer, b Break) {
+	c.Breaks.Note(table, b)
 	c.addWithinLimit(config, Divergence[ID]{Table: table, Cause: cause, At: at.String()})
 }
 
 func (c *Snapshots[ID]) addWithinLimit(config connect.Config, d Divergence[ID]) {
 	const maxDivergences = 500 // keeps space in the offset, and is far beyond what is described
 	if MigrationMode.Get(config) != "ignore" && (len(c.Divergences) < maxDivergences+len(c.Held) || c.HasDivergence(d.Table, d.Cause)) {
-		c.AddDivergence(d)
+		c.AddBreak(d, Break{})
 	}
 }
 

@@ -3,6 +3,7 @@ package mysql
 import (
 	"cmp"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -156,6 +157,7 @@ func (s *stream) learn(f *tableState, r relation, m *binlog.Table) error {
 	}
 	if err == nil && f.captured {
 		s.withholdCopy(&f.table.definition)
+		s.Breaks.Track(slices.Values([]relation{r}))
 	}
 	if err == nil && f.captured && former != nil && former.key != nil && !former.sameKey(f.table) {
 		s.diverged(r, capture.AlteredKey) // as after a migration, whose ALTER names another table

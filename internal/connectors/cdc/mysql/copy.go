@@ -156,8 +156,7 @@ func (s *session) copyFailed(err error) error {
 		return err
 	case errors.Is(err, capture.ErrNotAutomatic):
 		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
-		s.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
-			"previous schema",
+		s.Warn("a table needs a snapshot, but no automatic one is taken, so its topic keeps the rows that it has",
 			"table", j.Table.String(), "reason", err)
 		s.stream.endJob()
 		return s.sendBatch()

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/mytypes"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/statement"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 func relationOf(n statement.Name) relation { return relation{n.Database, n.Table} }
@@ -75,7 +76,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		s.dropped(func(r relation) bool { return r.Database == st.Database })
 		s.forget(relation{Database: st.Database}.hash().sharesDatabase)
 	case st.Kind == statement.Unknown, st.Unlogged, e.Truncated && st.Kind == statement.AlterTable:
-		if err := s.markUnlogged(e.At, tables); err != nil {
+		if err := s.markUnlogged(e.At, tables, unloggedKinds(st)); err != nil {
 			return err
 		}
 	}
@@ -186,7 +187,7 @@ func (s *stream) truncate(r relation, from sourceInfo) error {
 		return nil
 	}
 	if s.frame.SkipsTruncations() {
-		s.diverged(r, capture.RemovedRows)
+		s.divergedBy(r, capture.RemovedRows, capture.Break{Kinds: completeness.Truncated})
 		return nil
 	}
 	t := s.feedOf(r).table

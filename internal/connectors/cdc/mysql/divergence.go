@@ -3,17 +3,18 @@ package mysql
 import (
 	"github.com/millrace-io/millrace/internal/connectors/cdc/binlog"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 type divergence = capture.Divergence[relation]
 
 // markUnlogged adds a divergence for tables that may have changed without row events in the binlog. It ignores names that match no table.
-func (s *stream) markUnlogged(at binlog.Position, tables []relation) error {
+func (s *stream) markUnlogged(at binlog.Position, tables []relation, kinds completeness.Kinds) error {
 	for _, r := range tables {
 		if d, err := s.outside.definition(r, &definition{}); err != nil {
 			return err
 		} else if d != nil {
-			s.AddDivergence(divergence{Table: r, Cause: capture.UnloggedChange, At: at.String()})
+			s.AddBreak(divergence{Table: r, Cause: capture.UnloggedChange, At: at.String()}, capture.Break{Kinds: kinds})
 		}
 	}
 	return nil

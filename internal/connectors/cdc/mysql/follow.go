@@ -39,6 +39,7 @@ func (s *session) follow() error {
 		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.advanceListing},
 		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.status},
 		{Interval: statusInterval.Get(s.Config), Do: s.store},
+		{Interval: time.Second, Do: s.planForCopies},
 		{Interval: statusInterval.Get(s.Config), Do: func() error { return s.stream.endCorrected(s.stream.ExposedTables()) }},
 	}
 	if interval := capture.HeartbeatInterval.Get(s.Config); interval > 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/connectors/cdc/binlog"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 // firstEvent is the offset at which each file of the log begins.
@@ -66,7 +67,7 @@ func (s *stream) copyAgain(at binlog.Position, tables []relation) (err error) {
 		s.invalidateChunk(r)
 		s.diverged(r, capture.RemovedRows)
 	}
-	if err := s.markUnlogged(at, withoutJobs(tables, jobs)); err != nil {
+	if err := s.markUnlogged(at, withoutJobs(tables, jobs), completeness.Removed|completeness.Missing); err != nil {
 		return err
 	}
 	s.Snapshot = capture.Enqueue(s.Snapshot, s.WithoutHeld(jobs)...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
@@ -104,6 +105,22 @@ func (s *serverInfo) findings(c connect.Config, cascading []relation) capture.Fi
 
 // logsCascades reports whether the binlog has the changes that foreign keys make, as that of MySQL 9.6 does.
 func (s server) logsCascades() bool { return s.variables["innodb_native_foreign_keys"] == "OFF" }
+
+// CascadingTopics returns the topics, before the connector's transforms, of the captured tables whose changes by foreign keys the binlog
+// lacks. It returns none if no server answers.
+func CascadingTopics(ctx context.Context, c connect.Config) (topics []string) {
+	f, err := newFormat(c, slog.New(slog.DiscardHandler))
+	if err != nil || !modeOf(c).Streams {
+		return nil
+	}
+	found, _ := onEachHost(ctx, c, func(s *serverInfo, ctx context.Context, _ connect.Config) ([]relation, error) {
+		return s.cascading(ctx)
+	})
+	for _, r := range slices.Concat(found...) {
+		topics = append(topics, f.frame.TopicOf(r.Database, r.Name))
+	}
+	return topics
+}
 
 // cascading returns the captured tables that InnoDB changes by itself.
 func (s *serverInfo) cascading(ctx context.Context) (all []relation, err error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/cdc/binlog"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/statement"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 // This file handles DDL that changes existing rows, for which the binlog has no row events.
@@ -15,6 +16,13 @@ import (
 func (s *stream) diverged(r relation, cause capture.Cause) {
 	if !shadow.MatchString(r.Name) {
 		s.Diverged(s.config, r, cause, s.at)
+	}
+}
+
+// divergedBy is diverged with a break that is known more exactly.
+func (s *stream) divergedBy(r relation, cause capture.Cause, b capture.Break) {
+	if !shadow.MatchString(r.Name) {
+		s.DivergedBy(s.config, r, cause, s.at, b)
 	}
 }
 
@@ -66,7 +74,7 @@ func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
 		return
 	}
 	if rewritten {
-		s.diverged(r, capture.AlteredRows)
+		s.divergedBy(r, capture.AlteredRows, s.alteration(e, st, r))
 		s.resnapshot(r)
 	}
 }
@@ -140,7 +148,7 @@ func (s *stream) succeed(r relation, complete bool) error {
 	}
 	s.Retired = s.Retired.Without(r.hash().short())
 	if !complete || !s.frame.EmptiesReplaced() || capture.MigrationMode.Get(s.config) != "snapshot" {
-		s.diverged(r, capture.RemovedRows)
+		s.divergedBy(r, capture.RemovedRows, capture.Break{Kinds: completeness.Removed | completeness.Missing})
 		return nil
 	}
 	if s.window != nil && s.window.job.Table == r {

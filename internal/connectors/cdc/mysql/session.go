@@ -58,6 +58,7 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 	} else {
 		s.stream.catchUp(t.backup.Stored)
 	}
+	t.breaks.Attach(&s.stream.Snapshots, s.describeTable)
 	chosen, err := t.choose(ctx, from)
 	if err != nil && s.stream.Log.Interrupted { // nothing will show that once the server logs again
 		err = s.settle(err)
@@ -234,6 +235,9 @@ func (s *session) settle(cause error) error {
 func (s *session) sendBatch() error {
 	p := s.stream
 	if err := s.backup.Save(s.ctx, p.hiddenState()); err != nil {
+		return err
+	}
+	if err := s.breaks.Stamp(s.ctx, &p.Snapshots, p.records); err != nil {
 		return err
 	}
 	records := p.records

@@ -59,6 +59,7 @@ func (s *session) capturedOf(all []listedTable) (tables []relation) {
 			tables, rank[r] = append(tables, r), s.format.frame.Rank(r.Database, r.Name)
 		}
 	}
+	s.breaks.Track(slices.Values(tables))
 	slices.SortStableFunc(tables, func(a, b relation) int { return rank[a] - rank[b] })
 	return tables
 }

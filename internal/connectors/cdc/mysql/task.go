@@ -17,6 +17,7 @@ import (
 // task is the state that is kept across sessions.
 type task struct {
 	*capture.Task
+	breaks *capture.Breaks[relation]
 	stored atomic.Pointer[connect.Fields] // the last offset that the worker has stored
 
 	// Only the goroutine of the sessions uses these.
@@ -42,6 +43,9 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_
 	if t.backup, err = capture.LoadBackup[hiddenState](ctx, factSystem); err != nil {
 		return nil, err
 	}
+	if t.breaks, err = capture.LoadBreaks[relation](ctx, t.Task, factSystem); err != nil {
+		return nil, err
+	}
 	if capture.MigrationMode.Get(c) != "ignore" {
 		t.format.frame.ReportLoss = host.ReportLoss
 	}
@@ -51,9 +55,10 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_
 }
 
 // Committed implements connect.Committer.
-func (t *task) Committed(_ context.Context, at map[*connect.Partition]connect.Fields) error {
+func (t *task) Committed(ctx context.Context, at map[*connect.Partition]connect.Fields) error {
 	if f := at[t.Partition]; f != nil {
 		t.stored.Store(&f)
+		t.breaks.Committed(ctx, f)
 	}
 	return nil
 }

@@ -200,6 +200,10 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 		return false, nil
 	}
 	if !w.job.Narrowed() && (c.passed == 0 || c.definition == nil) {
+		if s.queryOf(w) == "" && w.sought == nil && s.BeginEpoch(w.job.Table) {
+			s.window = nil
+			return false, nil
+		}
 		s.CopyBegun(w.job.Table, w.job.Table.hash().short()) // first, so that a divergence about this chunk outlasts the snapshot
 		s.lineage.Release(w.job.Table.String())
 	}

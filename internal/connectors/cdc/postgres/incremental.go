@@ -118,6 +118,10 @@ func (f *walReader) writeChunk() error {
 		if f.at.HasDivergence(j.Table, capture.ReplacedTable) && f.format.frame.EmptiesReplaced() {
 			return f.truncateReplaced(c.table, from)
 		}
+		if f.at.BeginEpoch(j.Table) {
+			f.stream.window.drop()
+			return nil
+		}
 		f.at.CopyBegun(j.Table, c.table.nameHash())
 		f.Lineage.Release(c.table.String())
 	}
@@ -299,8 +303,7 @@ func (f *walReader) takeChunk(e chunkRead) error {
 		return f.refreshNow()
 	case errors.Is(e.err, capture.ErrNotAutomatic):
 		// Verdict: elsewhere: The database's log or catalog lacks these changes or values. The connector has published all that it got.
-		f.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
-			"previous schema",
+		f.Warn("a table needs a snapshot, but no automatic one is taken, so its topic keeps the rows that it has",
 			"table", e.from.String(), "reason", e.err)
 		f.at.Incremental = f.at.Incremental[1:]
 		f.closeWindow()

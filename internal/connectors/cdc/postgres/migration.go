@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
@@ -19,6 +20,8 @@ type migration struct {
 	former  shape // zero if no table had its name
 	earlier shape // of the same table under any name; zero if it is new
 	causes  []capture.Cause
+	// altered and removed are the breaks of the causes AlteredRows and RemovedRows.
+	altered, removed capture.Break
 }
 
 // retypedKey says that a column of the primary key has another type, so new records may not replace the former ones. It is never stored.
@@ -49,15 +52,22 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 		m.earlier = byOID[now.OID]
 		switch {
 		case known && former.OID == now.OID && !slices.Contains(p.RenamedTables, now.OID):
+			m.altered = p.alteration(former, now)
 			m.causes = p.compare(former, now)
-			if lostPartition && !former.Partitions.begins(now.partitions) || now.truncatedSince(former) {
+			if slices.Contains(m.causes, capture.RemovedRows) {
+				m.removed.Kinds = completeness.Removed
+			}
+			if kind := now.lossOfPartition(former, lostPartition); kind != 0 {
 				m.causes = append(m.causes, capture.RemovedRows)
+				m.removed.Kinds |= kind
 			}
 		case known || p.Retired.Has(now.Name):
 			m.causes = []capture.Cause{capture.ReplacedTable}
+			m.removed.Kinds = completeness.Removed | completeness.Missing
 			p.Retired = p.Retired.Without(now.Name)
 		case m.earlier.OID != 0: // it was renamed, and its new topic lacks the rows
 			m.causes = []capture.Cause{capture.AlteredRows}
+			m.altered.Kinds = completeness.Missing
 		}
 		if m.causes != nil {
 			found = append(found, m)
@@ -198,7 +208,14 @@ func (s *session) followMigration(m migration) {
 		if cause == capture.ReplacedTable && !truncates {
 			cause = capture.RemovedRows
 		}
-		s.at.Diverged(s.c, m.table.oid, cause, s.at.commit)
+		switch cause {
+		case capture.AlteredRows:
+			s.at.DivergedBy(s.c, m.table.oid, cause, s.at.commit, m.altered)
+		case capture.RemovedRows:
+			s.at.DivergedBy(s.c, m.table.oid, cause, s.at.commit, m.removed)
+		default:
+			s.at.Diverged(s.c, m.table.oid, cause, s.at.commit)
+		}
 	}
 	if due && automatic {
 		s.at.Resnapshot(m.table.oid)
@@ -210,7 +227,7 @@ func (s *session) followMigration(m migration) {
 func (f *walReader) truncateReplaced(t *table, from sourceInfo) error {
 	f.records = t.writer.Truncate(f.records, f.format.source(t.relation, "", from), time.Now())
 	f.at.ClearDivergences(t.oid)
-	f.at.Diverged(f.c, t.oid, capture.AlteredRows, f.at.commit)
+	f.at.DivergedBy(f.c, t.oid, capture.AlteredRows, f.at.commit, capture.Break{Kinds: completeness.Missing})
 	f.at.Incremental[0].Automatic = false // the sinks are empty now, so the job must not be dropped
 	f.stream.window.drop()
 	return f.sendBatch()

@@ -20,6 +20,9 @@ func outlined(changes ...func(*detailedShape)) listing {
 	for _, change := range changes {
 		change(o)
 	}
+	for i := range o.columns {
+		o.names = append(o.names, fmt.Sprint("c", i))
+	}
 	o.Width, o.Labels = uint16(len(o.columns)), prefixOf(o.labels)
 	return listing{{relation: relation{o.OID, "s", "a"}, outline: o}}
 }
@@ -121,4 +124,31 @@ func FuzzShapes(f *testing.F) {
 			t.Errorf("%x has become %x", packed, again)
 		}
 	})
+}
+
+func TestWhichMigrationsAreBreaks(t *testing.T) {
+	rewrite := func(o *detailedShape) { o.File, o.Writers = o.File+1, o.Writers+1 }
+	retype := func(oid uint16) func(*detailedShape) { return func(o *detailedShape) { o.columns[1].Type = oid } }
+	add := func(o *detailedShape) {
+		o.columns, o.filled = append(o.columns, shapeColumn{12, 23}), append(o.filled, true)
+	}
+	for name, c := range map[string]struct {
+		now  listing
+		want string
+	}{
+		"int to bigint":            {outlined(rewrite, retype(20)), " []"},
+		"int to text":              {outlined(rewrite, retype(25)), "retyped []"},
+		"USING with the same type": {outlined(rewrite), "retyped []"},
+		"a column with a default":  {outlined(add), "changed [c2]"},
+		"a volatile default":       {outlined(rewrite, add), "changed [c2]"},
+		"a renamed column":         {outlined(func(o *detailedShape) { o.columns[1].Name++ }), "changed []"},
+		"a renamed table":          {outlined(func(o *detailedShape) { o.Name++ }), "missing []"},
+	} {
+		var p position
+		p.migrate(outlined())
+		found, _ := p.migrate(c.now)
+		if got := fmt.Sprintf("%s %s", found[0].altered.Kinds, found[0].altered.Columns); got != c.want {
+			t.Errorf("%s: the break is %q, want %q", name, got, c.want)
+		}
+	}
 }

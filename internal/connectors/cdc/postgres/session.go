@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -35,6 +36,7 @@ type session struct {
 	publication *publication
 	listing     listing
 	byOID       map[uint32]*listedTable // the copyable tables
+	streamed    map[uint32]*table       // the tables that the WAL has described, which may be newer than the listing
 	listings    int                     // how many listings it has adopted
 	unwatched   listing                 // see position.migrate
 	// newlyExposed are the tables in which the last listing has found an exposure: see checkInformed.
@@ -89,6 +91,7 @@ func (s *session) start() (exported string, err error) {
 			return "", err
 		}
 	}
+	s.breaks.Attach(&s.at.Snapshots, s.describeTable)
 	startSnapshot := first && s.mode.Copies || len(s.at.Snapshot) == 0 && s.mode.Copies && (s.at.initial || s.mode.Always && !s.started)
 	var gap bool
 	if s.mode.Streams {
@@ -184,6 +187,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 	s.listings++
 	previous := s.byOID
 	s.byOID = s.listing.copyable().byOID()
+	s.breaks.Track(maps.Keys(s.byOID))
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
 	s.at.Divergences = slices.DeleteFunc(s.at.Divergences, func(d capture.Divergence[uint32]) bool { return s.byOID[d.Table] == nil })
@@ -332,6 +336,9 @@ func (s *session) full() bool {
 // sendBatch waits until Poll has taken the records and the position.
 func (s *session) sendBatch() error {
 	if err := s.backup.Save(s.ctx, s.at.hiddenState()); err != nil {
+		return err
+	}
+	if err := s.breaks.Stamp(s.ctx, &s.at.Snapshots, s.records); err != nil {
 		return err
 	}
 	records := s.records

@@ -174,6 +174,9 @@ func (r *run) prepare(from *listedTable, j *job) (t *table, query string, err er
 	before := j.Rows
 	j.Resume(t.order, len(t.key))
 	if j.AtStart() && !j.Narrowed() {
+		if query == "" {
+			r.at.BeginEpoch(j.Table) // the WAL is not streamed during a run, so the rows need no second reading
+		}
 		r.at.beginBlocking(from.relation)
 		r.Lineage.Release(from.String())
 	}

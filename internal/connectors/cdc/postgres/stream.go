@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
@@ -326,7 +327,7 @@ func (s *stream) truncate(oid uint32, now time.Time) {
 	s.at.Runs.forget(oid) // a consumer also drops the rows of later runs, so it needs all later changes
 	s.window.changed(change{table: t, by: s.open})
 	if s.frame.SkipsTruncations() && !s.repeating {
-		s.at.Diverged(s.config, oid, capture.RemovedRows, s.from.at)
+		s.at.DivergedBy(s.config, oid, capture.RemovedRows, s.from.at, capture.Break{Kinds: completeness.Truncated})
 	}
 	s.records = t.writer.Truncate(s.records, s.source(t.relation, "", s.from), now)
 }

@@ -17,6 +17,7 @@ import (
 type task struct {
 	*capture.Task
 	mode   capture.Mode
+	breaks *capture.Breaks[uint32]
 	stored atomic.Uint64 // lsn_commit of the last position that the worker has stored
 
 	// Only the goroutine of the sessions uses these.
@@ -38,6 +39,9 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_
 	if t.backup, err = capture.LoadBackup[hiddenState](ctx, database.Get(c)); err != nil {
 		return nil, err
 	}
+	if t.breaks, err = capture.LoadBreaks[uint32](ctx, t.Task, database.Get(c)); err != nil {
+		return nil, err
+	}
 	if plugin.Get(c) != "pgoutput" {
 		// Verdict: harmless.
 		t.Warn("pgoutput is used in place of plugin.name, which is ignored; only the tables of the publication are captured",
@@ -48,8 +52,9 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (_
 }
 
 // Committed implements connect.Committer.
-func (t *task) Committed(_ context.Context, at map[*connect.Partition]connect.Fields) error {
+func (t *task) Committed(ctx context.Context, at map[*connect.Partition]connect.Fields) error {
 	t.stored.Store(uint64(at[t.Partition].Int("lsn_commit")))
+	t.breaks.Committed(ctx, at[t.Partition])
 	return nil
 }
 

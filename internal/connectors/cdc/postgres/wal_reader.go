@@ -60,6 +60,7 @@ type walReader struct {
 func (s *session) follow() (err error) {
 	f := &walReader{session: s, stream: newStream(s.format, &s.output, capture.SignalTable.Get(s.c)), socket: s.log.Conn(), wire: s.logWire,
 		lastReceived: time.Now(), heartbeatConn: auxConn{c: s.c}, reader: auxConn{c: s.c}}
+	s.streamed = f.stream.tables
 	s.format.frame.SharesTopic, f.stream.isHidden, f.stream.checkPartition = f.sharesTopic, f.isHidden, f.checkPartition
 	if f.readerFormat, err = quietFormat(s.c); err != nil {
 		return err
@@ -81,6 +82,7 @@ func (s *session) follow() (err error) {
 		{Interval: statusInterval.Get(s.c), Do: func() error { s.Host.RequestCommit(); return nil }},
 		{Interval: tableInterval.Get(s.c), Do: f.refresh, Next: time.Now().Add(tableInterval.Get(s.c))},
 		{Interval: quietLimit, Do: f.checkSender},
+		{Interval: time.Second, Do: f.planForCopies},
 	}
 	if interval := capture.HeartbeatInterval.Get(s.c); interval > 0 {
 		f.periodic = append(f.periodic, capture.PeriodicTask{Interval: interval, Do: f.heartbeat})

@@ -212,8 +212,14 @@ func (p *parser) alterations(table Name) {
 				p.take("TO", "AS", "=")
 				p.found.Renames = []Rename{{table, p.table()}} // of several, the last acts
 			}
-		case p.take("DROP", "TRUNCATE"):
-			p.found.Unlogged = p.found.Unlogged || p.is("PARTITION")
+		case p.take("DROP"):
+			if p.is("PARTITION") {
+				p.found.Unlogged, p.found.Clears = true, DropPartition
+			}
+		case p.take("TRUNCATE"):
+			if p.is("PARTITION") {
+				p.found.Unlogged, p.found.Clears = true, TruncatePartition
+			}
 		case p.take("REORGANIZE"): // the server drops the rows whose values the new lists lack; ranges cannot shrink
 			for ; p.class != end; p.next() {
 				p.found.Unlogged = p.found.Unlogged || p.is("IN")

@@ -65,7 +65,18 @@ type Statement struct {
 
 	Move    Move // of rows between a partition of the first table and Partner
 	Partner Name
+	Clears  Clearing
 }
+
+// Clearing is a way in which ALTER TABLE removes all rows of partitions.
+type Clearing int
+
+// The clearings.
+const (
+	NoClearing Clearing = iota
+	DropPartition
+	TruncatePartition
+)
 
 // Move is a way in which ALTER TABLE moves rows between a partition and another table.
 type Move int

@@ -34,6 +34,8 @@ type Pipeline struct {
 	// SinkFailed says that a task of the sink has failed. It prevents a deadlock: 1. a stale row violates a constraint and fails the task, 2. the
 	// repair that would remove the row waits for that task.
 	SinkFailed bool
+	// PausedTopics are those that findings pause in the sink. For their tables it counts as failed.
+	PausedTopics []string
 }
 
 // Kafka is the worker's access to the topics and offsets between the two connectors.
@@ -170,7 +172,7 @@ func (s *session) await(topic string) (out rowdiff.Response, err error) {
 		}
 	}
 	b.Passed, err = s.Kafka.Consumed(s.ctx, topic, b.Ends)
-	b.SinkFailed = !b.Passed && (b.SinkFailed || s.SinkFailed)
+	b.SinkFailed = !b.Passed && (b.SinkFailed || s.SinkFailed || slices.Contains(s.PausedTopics, topic))
 	return out, err
 }
 
