@@ -26,6 +26,9 @@
 // Other steps abort transactions, replace a row that has children, crash the worker, or write a value that has no form in a record.
 // A long run has 70 seeds for each of its three servers.
 //
+// With LONG=1, TestRandomBreaks (breaks_test.go) draws changes that a topic lacks, and gaps in what sinks read. There a finding excuses
+// nothing: each copy equals the table, or is paused or incomplete until its printed remedy makes it equal.
+//
 // Without LONG, SEEDS and EVENT, each server gets one seed of its own, which has no row of 250 MB and no upgrade of MySQL.
 // A trial mostly waits, so all servers run at once.
 //
