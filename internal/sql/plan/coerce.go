@@ -218,8 +218,8 @@ func comparedWithConstant(t Type, constant node) Type {
 		return Type{ID: TypeNumeric}
 	case id == TypeUUID && !constant.reads(t): // a mask may have replaced the UUID
 		return Type{ID: TypeText}
-	case id == TypeJSONB && (!constant.reads(t) || t.sampled && !structured(constant.constant.s)), id == TypeRecord, id == TypeMap: // such as doc->'name' = 'Ann'
-		return Type{}
+	case id == TypeJSONB && (!constant.reads(t) || t.sampled && !structured(constant.constant.s)), id == TypeRecord, id == TypeMap:
+		return Type{} // such as doc->'name' = 'Ann'
 	}
 	return t
 }
