@@ -229,6 +229,16 @@ func (n *need[T]) Decode(src []byte) (T, error) {
 	return value, codecError(err)
 }
 
+// decodeInput is Decode for the key or the value of a record that a source has read. topic is empty for an internal topic.
+func (n *need[T]) decodeInput(topic string, key bool, src []byte) (T, error) {
+	reader, ok := n.Codec.(destination.Reader[T])
+	if !ok {
+		return n.Decode(src)
+	}
+	value, err := reader.DecodeFrom(topic, key, src)
+	return value, codecError(err)
+}
+
 // windowSuffix returns how many bytes at the end of an encoded key are its window, which has no say in the choice of the partition.
 func (n *need[T]) windowSuffix() int {
 	if w, ok := n.Codec.(interface{ windowBytes() int }); ok {

@@ -55,13 +55,17 @@ func source[K, V any](b *Builder, n *node, topic string, key codec.Codec[K], val
 	}
 	read := func(m message) (r Record[K, V], err error) {
 		r = Record[K, V]{NoKey: m.key == nil, Null: m.value == nil, Time: m.time, Headers: m.headers}
+		input := m.topic
+		if n.internal {
+			input = ""
+		}
 		if !r.NoKey {
-			if r.Key, err = k.Decode(m.key); err != nil {
+			if r.Key, err = k.decodeInput(input, true, m.key); err != nil {
 				return r, fmt.Errorf("reading the key: %w", err)
 			}
 		}
 		if !r.Null {
-			if r.Value, err = v.Decode(m.value); err != nil {
+			if r.Value, err = v.decodeInput(input, false, m.value); err != nil {
 				return r, fmt.Errorf("reading the value: %w", err)
 			}
 		}

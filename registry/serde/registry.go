@@ -6,6 +6,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -35,8 +36,8 @@ const (
 // Registry is a client of a schema registry. It fetches each schema only once, because the schema of an id never changes.
 type Registry struct {
 	client *sr.Client
-	codecs memo.Memo[any, *knownCodec]   // by id: an int, or a string that is a GUID
-	parsed memo.Memo[any, format.Parsed] // likewise
+	codecs memo.Memo[reference, *knownCodec]
+	parsed memo.Memo[reference, format.Parsed]
 	// last is the codec of the latest record. The next one usually has the same id, and then needs no lock and no hash.
 	last atomic.Pointer[knownCodec]
 
@@ -65,47 +66,33 @@ func (r *Registry) Client() *sr.Client { return r.client }
 
 // knownCodec is the codec of an id or of a GUID.
 type knownCodec struct {
-	id    int
-	guid  string
+	reference
 	codec codec
 }
 
 // byID returns the codec of the schema that a record was written with.
 func (r *Registry) byID(ctx context.Context, id int, guid string) (codec, error) {
-	if last := r.last.Load(); last != nil && last.id == id && last.guid == guid {
+	ref := referenceOf(ctx, id, guid)
+	if last := r.last.Load(); last != nil && last.reference == ref {
 		return last.codec, nil
 	}
-	var key any = id
-	if guid != "" {
-		key = guid
-	}
-	known, err := r.codecs.Get(key, func() (*knownCodec, error) {
-		schema, err := r.fetch(ctx, key)
+	known, err := r.codecs.Get(ref, func() (*knownCodec, error) {
+		schema, err := r.fetch(ctx, ref)
 		var c codec
 		if err == nil {
 			c, err = r.codec(ctx, schema)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("schema %v: %w", key, err)
+			return nil, fmt.Errorf("schema %s: %w", cmp.Or(guid, strconv.Itoa(id)), err)
 		}
-		r.codecs.Weigh(key, c.expansion(), 2*format.MaxExpansion)
-		return &knownCodec{id, guid, c}, nil
+		r.codecs.Weigh(ref, c.expansion(), 2*format.MaxExpansion)
+		return &knownCodec{ref, c}, nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	r.last.Store(known)
 	return known.codec, nil
-}
-
-// fetch returns the schema of an id or a GUID.
-func (r *Registry) fetch(ctx context.Context, key any) (Schema, error) {
-	if guid, is := key.(string); is {
-		versioned, err := r.client.SchemaByGUID(ctx, guid)
-		return fromClient(versioned.Schema), err
-	}
-	schema, err := r.client.SchemaByID(ctx, key.(int))
-	return fromClient(schema), err
 }
 
 // codec understands a schema and fetches what it refers to.
@@ -223,15 +210,15 @@ func (r *Registry) writer(ctx context.Context, record []byte) (c codec, index []
 
 // ParseID is Parse for a schema that the registry has. Callers share the result, and must not change it.
 func (r *Registry) ParseID(ctx context.Context, id int) (format.Parsed, error) {
-	return r.parseKept(ctx, id)
+	return r.parseKept(ctx, referenceOf(ctx, id, ""))
 }
 
 // ParseGUID is ParseID for the GUID of a schema.
 func (r *Registry) ParseGUID(ctx context.Context, guid string) (format.Parsed, error) {
-	return r.parseKept(ctx, guid)
+	return r.parseKept(ctx, reference{guid: guid})
 }
 
-func (r *Registry) parseKept(ctx context.Context, key any) (format.Parsed, error) {
+func (r *Registry) parseKept(ctx context.Context, key reference) (format.Parsed, error) {
 	return r.parsed.Get(key, func() (format.Parsed, error) {
 		schema, err := r.fetch(ctx, key)
 		if err != nil {

@@ -184,7 +184,8 @@ func appendWithID(dst []byte, id int, encode func(dst []byte) (record []byte, in
 }
 
 // Decode reads a record into a value, whatever version of the schema it was written with. It converts a time or a decimal to the unit or
-// the scale of its own schema, and returns an error for a value that this schema cannot hold exactly.
+// the scale of its own schema, and returns an error for a value that this schema cannot hold exactly. Pass a context from
+// [ForTopic] if the topic may be mirrored from another cluster.
 func (s *Serde) Decode(ctx context.Context, record []byte, v any) error {
 	writer, index, rest, err := s.registry.writer(ctx, record)
 	if err != nil {

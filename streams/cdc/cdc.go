@@ -52,7 +52,7 @@ func Inserts[K, V any](b *streams.Builder, topic string, registry *serde.Registr
 func read[K, V any](b *streams.Builder, topic, name string, registry *serde.Registry, r reader[K, V]) streams.Stream[K, V] {
 	var invalid error
 	r.keys, r.rows, invalid = layoutsOf[K, V]()
-	decoders := newDecoders(registry)
+	decoders := newDecoders(registry, topic)
 	events := streams.StreamFrom[document, event](b, topic,
 		streams.With(keyCodec(decoders), eventCodec(decoders)), streams.EventTime(r.orderTime))
 	changes := streams.Process(events,

@@ -79,12 +79,16 @@ func (e *event) stamp(partition int32) stamp {
 // decoders lends a decoder to each thread of the application.
 type decoders struct{ pool sync.Pool }
 
-func newDecoders(registry *serde.Registry) *decoders {
+func newDecoders(registry *serde.Registry, topic string) *decoders {
 	var lookup decode.Lookup
 	if registry != nil {
 		lookup = registry.ParseID
 	}
-	return &decoders{sync.Pool{New: func() any { return decode.New(context.Background(), lookup) }}}
+	return &decoders{sync.Pool{New: func() any {
+		d := decode.New(context.Background(), lookup)
+		d.Topic = topic
+		return d
+	}}}
 }
 
 // open decodes a key or a value, which must be an object. The result may share the memory of src.

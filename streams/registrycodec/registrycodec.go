@@ -66,16 +66,20 @@ func (c *registered[T]) Append(dst []byte, value T) ([]byte, error) {
 	return s.Append(context.Background(), dst, c.topic, value)
 }
 
-func (c *registered[T]) Decode(src []byte) (value T, err error) {
+func (c *registered[T]) Decode(src []byte) (T, error) { return c.DecodeFrom("", false, src) }
+
+// DecodeFrom implements destination.Reader.
+func (c *registered[T]) DecodeFrom(topic string, key bool, src []byte) (value T, err error) {
 	s, err := c.load()
 	if err != nil { // a missing reference is not the fault of the record
 		return value, fmt.Errorf("%w: %w", streams.ErrRetry, err)
 	}
+	ctx := serde.ForTopic(context.Background(), topic, key)
 	if t := reflect.TypeFor[T](); t.Kind() == reflect.Pointer {
 		value = reflect.New(t.Elem()).Interface().(T)
-		return value, s.Decode(context.Background(), src, value)
+		return value, s.Decode(ctx, src, value)
 	}
-	err = s.Decode(context.Background(), src, &value)
+	err = s.Decode(ctx, src, &value)
 	return value, err
 }
 

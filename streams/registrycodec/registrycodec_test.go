@@ -72,6 +72,13 @@ func TestOnlyAnUnknownSchemaIsTheFaultOfTheRecord(t *testing.T) {
 	}
 }
 
+func TestAnIDThatMeansAnotherSchemaInTheInputPausesTheTask(t *testing.T) {
+	if _, err := copyOrder[Order](t, http.StatusPreconditionFailed, `{"error_code":41201}`); !errors.Is(err, serde.ErrMirroredID) ||
+		!errors.Is(err, streams.ErrRetry) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func ExampleNew() {
 	registry, err := serde.Open("http://localhost:8081")
 	if err != nil {

@@ -137,15 +137,17 @@ func (c avroConverter) append(dst []byte, s *connect.Schema, v connect.Value) ([
 	return binary.AppendVarint(dst, v.Int()), nil
 }
 
-func (c avroConverter) Decode(_ string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
-	return byHeaderOrPrefix(c.schemas.idHeader(h), data, c.read)
+func (c avroConverter) Decode(topic string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	return byHeaderOrPrefix(c.schemas.idHeader(h), data, func(header, data []byte) (connect.Datum, error) {
+		return c.read(topic, header, data)
+	})
 }
 
-func (c avroConverter) read(idHeader, data []byte) (_ connect.Datum, err error) {
+func (c avroConverter) read(topic string, idHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	n, rest, err := c.schemas.written(idHeader, data)
+	n, rest, err := c.schemas.written(topic, idHeader, data)
 	if err != nil {
 		return connect.Datum{}, err
 	}

@@ -144,7 +144,7 @@ func (c *protoConverter) read(topic string, idHeader, supplement, data []byte) (
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	file, rest, err := c.schemas.written(idHeader, data)
+	file, rest, err := c.schemas.written(topic, idHeader, data)
 	if err != nil {
 		return connect.Datum{}, err
 	}

@@ -144,6 +144,7 @@ func (r *registered[T]) id(topic, name string, s *connect.Schema, text func() (s
 type schemaID struct {
 	number int
 	guid   string
+	topic  string // of the record, because an id of a mirrored topic may stand for another schema
 }
 
 func (id schemaID) String() string { return cmp.Or(id.guid, strconv.Itoa(id.number)) }
@@ -163,9 +164,9 @@ func (r *registered[T]) idHeader(headers *[]connect.RawHeader) (value []byte) {
 
 // written returns what a record was written with, and the record without its prefix. header is the result of idHeader. If that has the id,
 // rest begins with what follows the id there: the message indexes of Protobuf.
-func (r *registered[T]) written(header, data []byte) (made T, rest []byte, err error) {
+func (r *registered[T]) written(topic string, header, data []byte) (made T, rest []byte, err error) {
 	var wire sr.ConfluentHeader
-	var id schemaID
+	id := schemaID{topic: topic}
 	if header == nil {
 		if id.number, id.guid, rest, err = wire.DecodeIDOrGUID(data); err != nil {
 			return made, nil, fmt.Errorf("unknown magic byte, so the record has no schema id; %s", remedy(r.use, data))
@@ -207,14 +208,14 @@ func (r *registered[T]) fetch(id schemaID) (format.Parsed, error) {
 	if id.guid != "" {
 		return r.schemas.ParseGUID(ctx, id.guid)
 	}
-	return r.schemas.ParseID(ctx, id.number)
+	return r.schemas.ParseID(serde.ForTopic(ctx, id.topic, r.use == connect.ForKey), id.number)
 }
 
 // byHeaderOrPrefix decodes a record by the schema id in its header, and otherwise by its prefix. An application that copies headers to the
 // records that it writes leaves a stale id in them.
 func byHeaderOrPrefix(header, data []byte, decode func(header, data []byte) (connect.Datum, error)) (connect.Datum, error) {
 	d, err := decode(header, data)
-	if err != nil && header != nil && !errors.Is(err, connect.ErrRetriable) {
+	if err != nil && header != nil && !errors.Is(err, connect.ErrRetriable) && !errors.Is(err, serde.ErrMirroredID) {
 		prefixed, failure := decode(nil, data)
 		if failure == nil || errors.Is(failure, connect.ErrRetriable) || errors.Is(failure, connect.ErrFatal) {
 			return prefixed, failure
@@ -226,6 +227,9 @@ func byHeaderOrPrefix(header, data []byte, decode func(header, data []byte) (con
 // registryError makes an error retriable unless it is about the schema: the registry lacks or refuses it, or it cannot be parsed.
 // errors.tolerance skips a record only for those.
 func registryError(err error) error {
+	if errors.Is(err, serde.ErrMirroredID) { // the record is valid, and another schema.registry.url decodes it
+		return connect.Fatal(err)
+	}
 	if refused, ok := errors.AsType[*sr.ResponseError](err); ok {
 		switch refused.StatusCode {
 		case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired,

@@ -32,3 +32,24 @@ func TestOnlyAnErrorAboutTheSchemaBlamesTheRecord(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIDThatMeansAnotherSchemaInAMirroredTopicStopsTheTask(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Query().Get("subject") {
+		case "eu.orders-value":
+			http.Error(w, `{"error_code":41201}`, http.StatusPreconditionFailed)
+		case "renamed-value": // as within a context
+			http.Error(w, `{"error_code":40403}`, http.StatusNotFound)
+		default:
+			fmt.Fprint(w, `{"schema":"\"long\""}`)
+		}
+	}))
+	defer server.Close()
+	converter := newAvro(t, server.URL)
+	for _, topic := range []string{"refunds", "eu.orders", "renamed"} {
+		_, err := converter.Decode(topic, nil, []byte{0, 0, 0, 0, 1, 0})
+		if refused := topic == "eu.orders"; (err != nil) != refused || errors.Is(err, connect.ErrFatal) != refused {
+			t.Errorf("%s: %v", topic, err)
+		}
+	}
+}

@@ -115,7 +115,7 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	s, rest, err := c.schemas.written(idHeader, data)
+	s, rest, err := c.schemas.written(topic, idHeader, data)
 	if err != nil {
 		return connect.Datum{}, err
 	}

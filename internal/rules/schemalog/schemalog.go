@@ -83,6 +83,8 @@ type Log struct {
 	firstOf     map[Version]int64  // the offset of the first schema under each key
 	firstSchema int64
 	fenced      map[int64]bool
+	mirrored    map[MirroredID]bool
+	foreign     bool // a record has no leader, and is not a mirror's note about an id
 	leader      string
 	epoch       int64
 }
@@ -90,7 +92,7 @@ type Log struct {
 // New returns the log of an empty topic.
 func New() *Log {
 	return &Log{live: map[Version]schema{}, arrivals: map[schema]arrival{}, firstOf: map[Version]int64{}, fenced: map[int64]bool{},
-		references: map[Version][]Version{}, firstSchema: math.MaxInt64}
+		references: map[Version][]Version{}, mirrored: map[MirroredID]bool{}, firstSchema: math.MaxInt64}
 }
 
 // parse returns the type of a record, which is "" if the record is unreadable.
@@ -118,6 +120,11 @@ func (l *Log) Add(r Record) {
 		l.leader, l.epoch = r.Leader, epoch
 	}
 	keyType, s, references := parse(r)
+	if keyType == MirroredIDType {
+		l.addMirroredID(r)
+		return
+	}
+	l.foreign = l.foreign || r.Leader == ""
 	if keyType != "SCHEMA" {
 		return
 	}
@@ -197,7 +204,7 @@ func (l *Log) Conflicts(target *Log) bool {
 func (l *Log) Admits(r Record, target *Log) bool {
 	keyType, s, _ := parse(r)
 	switch {
-	case l.fenced[r.Offset]:
+	case l.fenced[r.Offset], keyType == MirroredIDType: // the latter is about a topic of its own cluster
 		return false
 	case keyType == "SCHEMA" && r.Value != nil: // one that was deleted since may have been the cause of a conflict
 		return l.live[s.Version] == s

@@ -53,7 +53,7 @@ func (c *Console) listLetters(r *call) (any, error) {
 	defer func() { <-c.searches }()
 	v.Topic, v.Internal = &q.Topic, q.Internal()
 	w := &searchQuery{topic: q.Topic, keyAs: automatic, valueAs: automatic, mask: c.masker(r.ctx, r, q.Topic)}
-	d := newDecoder(r.ctx, c.decoder(), minText)
+	d := newDecoder(r.ctx, c.decoder(), q.Topic, minText)
 	p, err := q.List(r.ctx, scan.Budget{Time: searchTime, Bytes: searchBytes}, func(read *scan.Record, _ transfer.Letter, resent bool) {
 		if resent {
 			v.Resent++

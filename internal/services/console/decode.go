@@ -79,24 +79,24 @@ type decoder struct {
 }
 
 // newDecoder returns a decoder. schemas is nil if the console has no schema registry.
-func newDecoder(ctx context.Context, schemas *serde.Registry, maxLength int) *decoder {
-	d := decoderOf(ctx, schemas)
+func newDecoder(ctx context.Context, schemas *serde.Registry, topic string, maxLength int) *decoder {
+	d := decoderOf(ctx, schemas, topic)
 	d.Style = decode.ForPeople
 	return &decoder{d, maxLength}
 }
 
-func decoderOf(ctx context.Context, schemas *serde.Registry) *decode.Decoder {
+func decoderOf(ctx context.Context, schemas *serde.Registry, topic string) *decode.Decoder {
 	if schemas == nil {
 		return decode.New(ctx, nil)
 	}
 	d := decode.New(ctx, schemas.ParseID)
-	d.ByGUID = schemas.ParseGUID
+	d.ByGUID, d.Topic = schemas.ParseGUID, topic
 	return d
 }
 
 // decoderFor is newDecoder with the subjects that the parameters keySchema and valueSchema name.
 func (c *Console) decoderFor(ctx context.Context, r *call, maxLength int) (*decoder, error) {
-	d := newDecoder(ctx, c.decoder(), maxLength)
+	d := newDecoder(ctx, c.decoder(), r.PathValue("topic"), maxLength)
 	for part, parameter := range []string{decode.KeyPart: "keySchema", decode.ValuePart: "valueSchema"} {
 		name := r.URL.Query().Get(parameter)
 		if name == "" {

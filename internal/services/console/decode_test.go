@@ -11,7 +11,7 @@ import (
 )
 
 func TestFormats(t *testing.T) {
-	d := newDecoder(t.Context(), nil, 100)
+	d := newDecoder(t.Context(), nil, "", 100)
 	for _, c := range []struct{ bytes, as, text, format string }{
 		{"tea", automatic, "tea", "text"},
 		{"", automatic, "", "text"},
@@ -59,7 +59,7 @@ func FuzzDecode(f *testing.F) {
 		if room < 0 || b == nil {
 			return
 		}
-		d := newDecoder(t.Context(), nil, room)
+		d := newDecoder(t.Context(), nil, "", room)
 		for _, as := range []string{automatic, asText, asJSON, asHex, asBase64, "int64"} {
 			c := d.open(decode.ValuePart, b, nil, as)
 			shown := c.show(room)

@@ -23,7 +23,7 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 	if fields == nil && !secrets {
 		return nil
 	}
-	d := decoderOf(ctx, c.decoder())
+	d := decoderOf(ctx, c.decoder(), topic)
 	d.Envelopes, d.KeepParts = decode.Wrapped, fields != nil && fields.EndsIn(decode.Parts)
 	hidden := []byte(rights.Hidden)
 	var headers []record.RecordHeader

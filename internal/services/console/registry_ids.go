@@ -44,7 +44,7 @@ func (s recordSchema) is(id string) bool { return s.id != nil && strconv.Itoa(*s
 // carriedBy returns the schemas of a record of the path's topic.
 func (c *Console) carriedBy(r *call, partition int32, offset int64) (key, value recordSchema, err error) {
 	err = c.readRecord(r, partition, offset, func(_ *searchQuery, read *scan.Record) error {
-		d := newDecoder(r.ctx, c.decoder(), 0)
+		d := newDecoder(r.ctx, c.decoder(), r.PathValue("topic"), 0)
 		k, v := d.open(decode.KeyPart, read.Key, read.Headers, automatic), d.open(decode.ValuePart, read.Value, read.Headers, automatic)
 		key, value = recordSchema{k.schema, k.message}, recordSchema{v.schema, v.message}
 		return nil

@@ -125,7 +125,7 @@ func TestSearchFindsWhatIsThere(t *testing.T) {
 			}
 			s := newSearch(back, limit, text != "", lanes)
 			s.fetch = l.fetch
-			d := newDecoder(t.Context(), nil, 1000)
+			d := newDecoder(t.Context(), nil, "", 1000)
 			s.match = func(r *scan.Record) *recordLine { return w.line(d, r) }
 			list, again, err := s.run(t.Context())
 			if err != nil || len(s.Problems) > 0 {

@@ -82,7 +82,7 @@ func (c *Console) showStatistics(r *call) (any, error) {
 		}
 		return nil, scanProblem(err)
 	}
-	v, d, sample := statisticsOf(ranges), newDecoder(r.ctx, c.decoder(), maxKeyText), newRecordSample()
+	v, d, sample := statisticsOf(ranges), newDecoder(r.ctx, c.decoder(), topic.Detail.Topic, maxKeyText), newRecordSample()
 	s := topic.Scan(newestShares(ranges), scan.Budget{Time: searchTime, Bytes: maxSampleBytes}.Start())
 	err = s.Run(r.ctx, func(read *scan.Record) error {
 		visible := w.masked(read)

@@ -32,7 +32,7 @@ func (c *Console) keepUnedited(ctx context.Context, part decode.Part, schema *in
 	if schema == nil || len(edited) < schemaPrefix || !bytes.HasPrefix(original, edited[:schemaPrefix]) {
 		return edited, nil
 	}
-	open := func(b []byte) content { return newDecoder(ctx, c.decoder(), 0).open(part, b, nil, automatic) }
+	open := func(b []byte) content { return newDecoder(ctx, c.decoder(), "", 0).open(part, b, nil, automatic) }
 	before, after := open(original), open(edited)
 	if before.schema == nil || before.message != after.message || before.format != "avro" && before.format != "protobuf" {
 		return edited, nil

@@ -40,6 +40,7 @@ const (
 	errNoSubjectConfig   errorCode = 40408
 	errNoSubjectMode     errorCode = 40409
 	errIncompatible      errorCode = 40901
+	errMirroredID        errorCode = 41201 // Millrace's own
 	errBadRequest        errorCode = 400
 	errUnprocessable     errorCode = 422
 	errInvalidSchema     errorCode = 42201

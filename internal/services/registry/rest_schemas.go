@@ -88,6 +88,9 @@ func (c *call) found() (*state.Version, error) {
 
 func (r *Registry) schemaByID(c *call) (any, error) {
 	v, err := c.found()
+	if err == nil {
+		err = r.checkMirroredID(c, v)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +107,9 @@ func (r *Registry) schemaByID(c *call) (any, error) {
 
 func (r *Registry) textByID(c *call) (any, error) {
 	v, err := c.found()
+	if err == nil {
+		err = r.checkMirroredID(c, v)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/network/httpserver"
+	"github.com/millrace-io/millrace/registry/serde"
 )
 
 const (
@@ -337,8 +338,8 @@ func (i *instance) hand(ctx context.Context, d delivery, b bounds, out *[]respon
 				"Raise max_bytes, or seek behind the record.", r.Offset, r.Topic, r.Partition, n, b.maxBytes)
 		}
 		a := responseRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
-		if a.Key, err = i.decode(ctx, r.Key); err == nil {
-			a.Value, err = i.decode(ctx, r.Value)
+		if a.Key, err = i.decode(ctx, r.Topic, true, r.Key); err == nil {
+			a.Value, err = i.decode(ctx, r.Topic, false, r.Value)
 		}
 		if err != nil { // it stays the next one: the client may seek behind it
 			return false, errDeserialize.with("Error deserializing the record at offset %d of partition %s-%d as %s: %v", r.Offset, r.Topic, r.Partition, i.format, err)
@@ -358,7 +359,7 @@ func (i *instance) hand(ctx context.Context, d delivery, b bounds, out *[]respon
 	}
 }
 
-func (i *instance) decode(ctx context.Context, data []byte) (any, error) {
+func (i *instance) decode(ctx context.Context, topic string, key bool, data []byte) (any, error) {
 	switch {
 	case data == nil:
 		return nil, nil
@@ -369,7 +370,7 @@ func (i *instance) decode(ctx context.Context, data []byte) (any, error) {
 	case i.proxy.schemas == nil:
 		return nil, noRegistry()
 	}
-	decoded, err := i.proxy.schemas.serde.DecodeJava(ctx, data)
+	decoded, err := i.proxy.schemas.serde.DecodeJava(serde.ForTopic(ctx, topic, key), data)
 	if err != nil {
 		return nil, err
 	}

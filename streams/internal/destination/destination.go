@@ -1,4 +1,4 @@
-// Package destination tells a codec which topic it writes.
+// Package destination tells a codec which topic it writes or reads.
 package destination
 
 import "github.com/millrace-io/millrace/streams/codec"
@@ -14,6 +14,11 @@ type Topic struct {
 // Codec is a codec that depends on the topic which it writes.
 type Codec[T any] interface {
 	For(Topic) codec.Codec[T]
+}
+
+// Reader is a codec that depends on the input topic which it reads.
+type Reader[T any] interface {
+	DecodeFrom(topic string, key bool, src []byte) (T, error)
 }
 
 // SchemaCodec is a codec whose bytes begin with the id of a schema in a registry.

@@ -3,6 +3,8 @@ package records
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
+	"github.com/millrace-io/millrace/registry/serde"
 )
 
 // readSchemas are the flags that say where the schemas of stored records are.
@@ -108,6 +111,8 @@ func (o *recordJSON) decoding(cmd *cobra.Command, format string, asJSON bool, pr
 	}
 	warn, hinted := decodeWarner(cmd), o.payload || !command.Terminal(cmd.OutOrStdout())
 	var headers []record.RecordHeader
+	// mirrored ends the command, so that a group does not commit past records that another registry can decode.
+	var mirrored error
 	toJSON := func(part decode.Part, field []byte) []byte { // nil without a schema
 		if !declared && len(headers) == 0 && (len(field) == 0 || field[0] != 0) { // most records cost no look at their bytes
 			return nil
@@ -115,6 +120,10 @@ func (o *recordJSON) decoding(cmd *cobra.Command, format string, asJSON bool, pr
 		opened := d.Read(part, field, headers)
 		if opened.Form == plan.Schema {
 			return opened.Bytes
+		}
+		if errors.Is(opened.Err, serde.ErrMirroredID) {
+			mirrored = opened.Err
+			return nil
 		}
 		if warn(opened.Warning) && len(field) == 8 {
 			cmd.PrintErrf("millrace: if these are 64-bit numbers, --format '%s' prints them\n", `%k %v{int64}\n`)
@@ -128,11 +137,15 @@ func (o *recordJSON) decoding(cmd *cobra.Command, format string, asJSON bool, pr
 				cmd.PrintErrln("millrace: these records carry their schema; --payload prints only the rows, with readable decimals")
 			}
 		}
-		headers = appendHeaders(headers[:0], r)
+		headers, d.Topic = appendHeaders(headers[:0], r), r.Topic
 		decoded := decodedFields{toJSON(decode.KeyPart, r.Key), toJSON(decode.ValuePart, r.Value)}
 		// An interrupt may have ended a lookup, and a group commits what is printed.
 		if err := cmd.Context().Err(); err != nil {
 			return err
+		}
+		if mirrored != nil {
+			return fmt.Errorf("offset %d of partition %d: %w; name it with --registry, or print the bytes with --registry off",
+				r.Offset, r.Partition, mirrored)
 		}
 		if o.add {
 			return print(r, decoded)

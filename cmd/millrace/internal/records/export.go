@@ -50,7 +50,7 @@ func export(cmd *cobra.Command, o *selectionFlags, topic, output string) error {
 		if err != nil {
 			return err
 		}
-		guesses = d.Notes
+		guesses, d.Topic = d.Notes, topic
 		warn := decodeWarner(cmd)
 		file = transfer.NewCSV(cmd.OutOrStdout(), func(r *scan.Record) record.Record {
 			key, value := d.Read(decode.KeyPart, r.Key, r.Headers), d.Read(decode.ValuePart, r.Value, r.Headers)

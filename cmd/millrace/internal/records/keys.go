@@ -29,7 +29,7 @@ func (o *KeySchemas) Decoder(ctx context.Context) (erasure.Decoder, error) {
 	var headers []record.RecordHeader
 	var decodeErr error
 	return func(r *kgo.Record) ([]byte, string, error) {
-		headers = appendHeaders(headers[:0], r)
+		headers, d.Topic = appendHeaders(headers[:0], r), r.Topic
 		key := d.Read(decode.KeyPart, r.Key, headers)
 		switch {
 		case key.Form == plan.Schema:

@@ -109,6 +109,7 @@ var converters = map[format.Type]connect.ConverterClass{
 }
 
 func (s schemaReader) schemaOf(r *kgo.Record, part decode.Part, data []byte) (*connect.Schema, error) {
+	s.decoder.Topic = r.Topic
 	opened := s.decoder.Read(part, data, nil)
 	class, hasSchema := converters[opened.Language]
 	if opened.Err != nil {

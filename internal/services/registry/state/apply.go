@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/rules/schemalog"
 	"github.com/millrace-io/millrace/internal/system/jsoncount"
 	"github.com/millrace-io/millrace/registry/format"
 )
@@ -134,6 +135,8 @@ func (m *Machine) Apply(r Record) error {
 				m.forget(v)
 			}
 		}
+	case schemalog.MirroredIDType:
+		err = m.mirroredID(r)
 	case "NOOP":
 		err = m.raiseMaxIDs(r.MaxIDs)
 	default:

@@ -1,6 +1,10 @@
 package state
 
-import "maps"
+import (
+	"maps"
+
+	"github.com/millrace-io/millrace/internal/rules/schemalog"
+)
 
 // Restore returns the records that write the state s into a recreated topic, whose current state is now. The recreated topic has priority:
 // keys has the keys of all its records, including tombstones, and those are not written. displaced are the versions of s whose id or
@@ -22,6 +26,7 @@ func (s *Snapshot) Restore(now *Snapshot, keys map[string]bool) (records []Recor
 	s.contexts.Ascend(func(context string) bool { add(SetContext(context, true)); return true })
 	s.configs.Ascend(func(e entry[*Config]) bool { add(SetConfig(e.key, e.value)); return true })
 	s.modes.Ascend(func(e entry[string]) bool { add(SetMode(e.key, e.value)); return true })
+	s.mirrored.Ascend(func(id schemalog.MirroredID) bool { add(Record{Key: id.Key(), Value: []byte("{}")}); return true })
 	s.versions.Ascend(func(v *Version) bool {
 		there := now.Version(v.Subject, v.Version)
 		if there == nil && add(v.Record()) {

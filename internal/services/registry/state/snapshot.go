@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/rules/schemalog"
 	"github.com/millrace-io/millrace/internal/system/ordered"
 	"github.com/millrace-io/millrace/registry/format"
 )
@@ -43,6 +44,7 @@ type Snapshot struct {
 	configs    ordered.Tree[entry[*Config]]
 	modes      ordered.Tree[entry[string]]
 	contexts   ordered.Tree[string]
+	mirrored   ordered.Tree[schemalog.MirroredID]
 	maxIDs     map[string]int // the highest id ever given, by context; replaced, not changed
 	reads      *Reads         // of a watched snapshot, nil otherwise
 }
@@ -99,6 +101,7 @@ func newSnapshot() *Snapshot {
 		configs:  ordered.New(func(a, b entry[*Config]) bool { return a.key < b.key }),
 		modes:    ordered.New(func(a, b entry[string]) bool { return a.key < b.key }),
 		contexts: ordered.New(func(a, b string) bool { return a < b }),
+		mirrored: ordered.New(mirroredIDBefore),
 		maxIDs:   map[string]int{},
 	}
 }
@@ -106,7 +109,7 @@ func newSnapshot() *Snapshot {
 // clone costs the same however much is known: the trees are copied as they are written to.
 func (s *Snapshot) clone() *Snapshot {
 	return &Snapshot{s.versions.Clone(), s.skipped.Clone(), s.ids.Clone(), s.hashes.Clone(), s.references.Clone(),
-		s.configs.Clone(), s.modes.Clone(), s.contexts.Clone(), s.maxIDs, nil}
+		s.configs.Clone(), s.modes.Clone(), s.contexts.Clone(), s.mirrored.Clone(), s.maxIDs, nil}
 }
 
 // Version returns a version of a subject, also a deleted one; nil for none.

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/system/work"
 	"github.com/millrace-io/millrace/registry/format"
+	"github.com/millrace-io/millrace/registry/serde"
 )
 
 // Style is the JSON that a decoder writes.
@@ -80,7 +81,8 @@ type Decoder struct {
 	Source *plan.Source
 	// History, unless nil, finds the fields that the older Avro values of Topic get.
 	History History
-	Topic   string
+	// Topic is that of the next record, in which an id may stand for another schema; see serde.ForTopic.
+	Topic string
 
 	row      []plan.Value // of ReadRow
 	opened   Opened       // its result
@@ -89,6 +91,7 @@ type Decoder struct {
 	extends  bool         // the part that is being read gets the fields of History
 
 	supplement []byte // of the part that is being read; see supplementOf
+	part       Part   // that is being read
 	written    int    // bytes of the JSON that are charged
 	ctx        context.Context
 	lookup     Lookup
@@ -135,6 +138,7 @@ func (d *Decoder) readStored(o *Opened, part Part, b []byte, headers []record.Re
 	if b == nil {
 		return
 	}
+	d.part = part
 	err := d.byDeclared(o, part, b, headers)
 	if o.Language == "" {
 		d.guess(o, b)
@@ -177,6 +181,8 @@ func (d *Decoder) guess(o *Opened, b []byte) {
 	err := d.byPrefix(o, b)
 	switch {
 	case o.Language != "":
+	case errors.Is(err, serde.ErrMirroredID): // it has a schema, even if it is as long as an integer
+		o.Datum = plan.Datum{Bytes: b, Form: plan.Binary, Err: err}
 	case len(b) == 4:
 		o.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Form: plan.Guessed}
 	case len(b) == 8:

@@ -78,8 +78,9 @@ func (s *schema) typeNameAt(index []int) string {
 
 // reference is how a record names its schema: by an id, or by a GUID.
 type reference struct {
-	id   int
-	guid string
+	id    int
+	guid  string
+	topic string
 }
 
 func (r reference) String() string { return cmp.Or(r.guid, fmt.Sprint(r.id)) }
@@ -130,7 +131,7 @@ func (d *Decoder) byDeclared(o *Opened, part Part, b []byte, headers []record.Re
 	if err != nil {
 		return nil
 	}
-	s, err := d.find(reference{id, guid})
+	s, err := d.find(reference{id, guid, d.Topic})
 	if s == nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func (d *Decoder) byDeclared(o *Opened, part Part, b []byte, headers []record.Re
 			return err
 		}
 	}
-	return d.decodeBare(o, d.extended(s, reference{id, guid}), index, b)
+	return d.decodeBare(o, d.extended(s, reference{id: id, guid: guid}), index, b)
 }
 
 // decodeBare is decode for bytes that should have no id in front. JSON with an id gets neither a result nor an error; the other languages
@@ -164,7 +165,7 @@ func (d *Decoder) byPrefix(o *Opened, b []byte) error {
 	case id == 0:
 		return errZero
 	}
-	s, err := d.find(reference{id: id})
+	s, err := d.find(reference{id: id, topic: d.Topic})
 	if s == nil {
 		if id > maxId {
 			err = nil
@@ -240,6 +241,10 @@ func (d *Decoder) find(r reference) (*schema, error) {
 		return nil, d.away
 	}
 	parsed, err := d.fetch(r)
+	if errors.Is(err, serde.ErrMirroredID) {
+		d.unknown[r] = err
+		return nil, err
+	}
 	if refusal, isRegistryError := errors.AsType[*sr.ResponseError](err); isRegistryError && refusal.StatusCode == http.StatusNotFound {
 		d.unknown[r] = fmt.Errorf("%w %v", errUnknown, r)
 		if len(d.unknown) >= maxUnknown {
@@ -265,7 +270,7 @@ func (d *Decoder) fetch(r reference) (format.Parsed, error) {
 	if r.guid != "" {
 		return d.ByGUID(ctx, r.guid)
 	}
-	return d.lookup(ctx, r.id)
+	return d.lookup(serde.ForTopic(ctx, r.topic, d.part == KeyPart), r.id)
 }
 
 func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
