@@ -35,7 +35,7 @@ func (c *comparison) schemas(ctx context.Context) error {
 		}
 		compared := copyrules.CompareSchemas(r.source.Log, r.target.Log)
 		for _, clash := range r.source.Clashes(r.target.Log) {
-			c.add(blocker, "schema id %d is %s in %s and %s in %s, so copied records are decoded with the wrong schema",
+			c.add(blocker, "schema id %d is %s in %s and %s in %s, so copied records cannot be decoded with the target's registry",
 				clash.ID, clash.Source, c.Source, clash.Target, c.Target)
 		}
 		switch missing := compared.Missing; {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/rules/copyrules"
 	"github.com/millrace-io/millrace/internal/rules/schemalog"
+	"github.com/millrace-io/millrace/internal/system/retry"
 	"github.com/millrace-io/millrace/mirror/internal/offsetmap"
 	"github.com/millrace-io/millrace/mirror/internal/provenance"
 )
@@ -103,6 +104,8 @@ type schemaGate struct {
 	held   map[string]kgo.Fetches // the records that are held back, by topic
 	due    time.Time              // when the held topics are checked again
 	logged string                 // the last error that was logged
+	ids    *schemaIDTeller
+	untold *live.Polled // a poll that waits until the target's registry knows its schema ids; nil for none
 }
 
 // gateInterval is how often a gate checks whether a conflict has been resolved.
@@ -121,7 +124,7 @@ type gateMark struct{}
 func skipped(r *kgo.Record) bool { return r.Attrs.IsControl() || r.Context == omitted }
 
 func (s *session) gate(reader *live.Reader) *schemaGate {
-	return &schemaGate{session: s, reader: reader, held: map[string]kgo.Fetches{}}
+	return &schemaGate{session: s, reader: reader, held: map[string]kgo.Fetches{}, ids: s.newSchemaIDTeller()}
 }
 
 // Poll polls the consumer, and returns its records without those that are held back, and with those that can now be released.
@@ -131,7 +134,7 @@ func (g *schemaGate) Poll(ctx context.Context, maxRecords int) live.Polled {
 		ctx, cancel = context.WithTimeout(ctx, gateInterval)
 		defer cancel()
 	}
-	polled := g.reader.Poll(ctx, maxRecords)
+	polled := g.pollTold(ctx, maxRecords)
 	for i := range polled.Fetches {
 		polled.Fetches[i].Topics = slices.DeleteFunc(polled.Fetches[i].Topics, g.hold)
 	}
@@ -154,6 +157,26 @@ func (g *schemaGate) Poll(ctx context.Context, maxRecords int) live.Polled {
 		}
 	}
 	return polled
+}
+
+// pollTold polls the consumer, and returns the result once the target's registry knows its schema ids. Until then it returns nothing.
+func (g *schemaGate) pollTold(ctx context.Context, maxRecords int) live.Polled {
+	if g.untold == nil {
+		g.untold = new(g.reader.Poll(ctx, maxRecords))
+	}
+	err := g.ids.beforeCopying(ctx, g.untold.Fetches)
+	if err == nil {
+		polled := *g.untold
+		g.untold = nil
+		return polled
+	}
+	if err.Error() != g.logged {
+		g.logged = err.Error()
+		// Verdict: stops: The copy is withheld or paused, and the status says so.
+		g.log.Error("records with a new schema id wait, because the schema registries cannot be compared; will retry", "error", err)
+	}
+	_ = retry.Sleep(ctx, time.Second) // the caller checks ctx
+	return live.Polled{}
 }
 
 // hold keeps the fetched records of a topic if it belongs to a schema registry, and reports whether it has kept them.

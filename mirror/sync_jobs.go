@@ -33,6 +33,8 @@ const retrySeconds = 30
 func (s *session) maintain(ctx context.Context, more ...job) {
 	jobs := append(more, job{"the source cannot be reached; the flow waits for it", "the source can be reached again", pingSeconds,
 		s.source.client.Ping})
+	jobs = append(jobs, job{"the target's schema registry cannot be told about the schema ids of copied records, and may decode them with others",
+		"the target's schema registry knows the schema ids of copied records again", schemaIDsSeconds, s.newSchemaIDTeller().tellSubjects})
 	for _, kind := range []struct {
 		what    string
 		enabled *connect.Key[bool]

@@ -95,6 +95,12 @@ func (l *Log) Origin(header []byte, producer int64, at Position) (o Origin, copi
 	return Origin{l.Source, at}, false
 }
 
+// ClusterOf returns the id of the cluster that a header names as the origin, or "". It does not check who has written the header.
+func ClusterOf(header []byte) string {
+	o, _, _ := parse(header) // a malformed header names none
+	return o.Cluster
+}
+
 var errHeader = errors.New("this is not the header of a mirror")
 
 func parse(header []byte) (o Origin, seal []byte, err error) {
