@@ -177,19 +177,18 @@ func TestShareGroupsFailOver(t *testing.T) {
 			p.is("the jobs", jobs(), "")
 			p.is("the configuration", p.b.groupConfig("workers"), "[]")
 		},
-		"a group that has run in the target is held back": func(p *pair) {
-			p.a.finishJobs("t", 2)
-			p.run()
+		"a group that has begun in the target keeps its start offsets and its settings": func(p *pair) {
+			p.run("B->A.enabled=false")
 			p.b.finishJobs(p.copy, 4)
 			p.a.finishJobs("t", 8)
+			p.a.configureGroup("workers", "share.delivery.count.limit", "3")
 			p.settle()
-			measured, err := p.runner.Status(p.Context())
-			p.must(err)
-			notes := fmt.Sprint(p.runner.Assess(p.Context(), measured).Mismatches)
-			p.is("whether the status names it in "+notes, strings.Contains(notes, "it is held back, and repeats"), "true")
+			p.differs(false, "it is a separate application there")
+			p.is("the separate groups", p.promote(p.b).Separate, "[workers]")
+			p.is("the configuration", p.b.groupConfig("workers"), "[]")
 			p.is("the jobs", p.b.jobs(p.copy), waitingJobs)
 		},
-		"a forced failover moves a group that is held back": func(p *pair) {
+		"a forced failover moves a group that has continued in the target": func(p *pair) {
 			p.a.finishJobs("t", 1)
 			p.run()
 			p.b.finishJobs(p.copy, 2)
@@ -438,10 +437,18 @@ func TestWhatAPromotionLeavesOutIsNamed(t *testing.T) {
 
 func TestAPromotionMovesNoGroupOfARegionOnTheWay(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ setting, offset, cause string }{
-		"each region has the group":   {"", "2", "has run in B, which is not promoted"},
-		"the group does not travel":   {"B->C.groups=other", "2", ""},
-		"the flow replicates offsets": {"A->B.sync.group.offsets.enabled=true", "9", ""},
+	for name, c := range map[string]struct {
+		setting   string
+		inB       int64
+		ownInC    bool
+		moveGroup []string
+		want      string // the records that the group has read in B and in C
+		cause     string
+	}{
+		"its own group is behind":      {setting: "A->B.sync.group.offsets.enabled=true", inB: 2, want: "[2 2]"},
+		"its own group is ahead":       {inB: 10, want: "[10 10]", cause: "is a separate application in B, which is not promoted"},
+		"each region has its own":      {inB: 10, ownInC: true, want: "[10 1]"},
+		"the operator names the group": {inB: 2, ownInC: true, moveGroup: []string{"g"}, want: "[9 9]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, map[string]string{"clusters": "A,B,C"})
@@ -455,12 +462,21 @@ func TestAPromotionMovesNoGroupOfARegionOnTheWay(t *testing.T) {
 			}
 			w.run("provenance.header.enable=true", "A->B.enabled=true", "B->C.enabled=true", "C->A.enabled=true")
 			w.stop()
-			b.commit("g", "t", 2)
+			b.commit("g", "t", c.inB)
 			a.commit("g", "t", 9)
-			v, mismatches := w.failOver("C")
-			w.is(name+": the offset in B", b.offset("g", "t"), c.offset)
-			if (v.Refusal == "") != (c.cause == "") || !strings.Contains(mismatches, c.cause) {
-				t.Errorf("%s: got the refusal %q with %s, want the cause %q", name, v.Refusal, mismatches, c.cause)
+			if c.ownInC {
+				w.sites["C"].commit("g", "t", 1)
+			}
+			took, err := w.runner.PromoteWith(t.Context(), "C", mirror.PromoteOptions{Wait: time.Minute, MoveGroups: c.moveGroup})
+			w.must(err)
+			read := func(s *site) int {
+				at := s.offset("g", "t")
+				return len(slices.DeleteFunc(s.records("t"), func(r *kgo.Record) bool { return r.Offset >= at }))
+			}
+			w.is(name+": the records read in B and C", []int{read(b), read(w.sites["C"])}, c.want)
+			refusal, mismatches := took.Verdict(mirror.Accept{}).Refusal, fmt.Sprint(took.Mismatches)
+			if (refusal == "") != (c.cause == "") || !strings.Contains(mismatches, c.cause) {
+				t.Errorf("%s: got the refusal %q with %s, want the cause %q", name, refusal, mismatches, c.cause)
 			}
 		})
 	}

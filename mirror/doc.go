@@ -65,7 +65,8 @@
 //  2. Stored progress is never ahead of the copies. In provenance mode, copies, index and progress are written in one transaction by the
 //     region's only writer, so each region has each record once.
 //  3. An offset belongs to a topic id, not to a name. No offset of a deleted topic is applied to its successor.
-//  4. The mirror does not undo a client's or an operator's change, and does not change a group that has members in the target.
+//  4. The mirror does not undo a client's or an operator's change, and does not change a group that has members in the target. It
+//     moves no group forward that is a separate application in the target.
 //  5. A loss in one region is not replicated. The mirror deletes no topic, and does not shorten the retention of the only copies.
 //  6. The target gives no access that neither cluster has given, not even between two requests.
 //  7. Records that will never be copied are reported as a gap.

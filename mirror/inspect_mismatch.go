@@ -53,10 +53,14 @@ func (m Mismatch) String() string {
 type findings struct {
 	found   []Mismatch
 	results readiness.Results // the summary for each kind of state, from which the verdict is made
+	// separate are the groups that are a separate application in the target, and separateAhead those of them that have read further there.
+	// Both may have duplicates.
+	separate, separateAhead []string
 }
 
 func (f *findings) merge(other findings) {
 	f.found = append(f.found, other.found...)
+	f.separate, f.separateAhead = append(f.separate, other.separate...), append(f.separateAhead, other.separateAhead...)
 	f.results.Merge(other.results)
 }
 

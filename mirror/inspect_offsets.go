@@ -87,9 +87,6 @@ func (c *comparison) reportMissingCheckpoints(positions []*groupPosition, ofCons
 	}
 }
 
-// promotionMovesIt ends each note about a share group whose offsets a running mirror does not move.
-const promotionMovesIt = "a promotion moves it while it is stopped; add it to groups.exclude if each region's group needs all records"
-
 // reportPositions reports, for each group and topic, the first partition in which the group would not resume at the same record as in the
 // source. If an operator has to reset the group, the finding also lists the offsets of the other partitions.
 func (c *comparison) reportPositions(all []*groupPosition) {
@@ -110,12 +107,15 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			kind = copyrules.KindShareGroups
 		}
 		switch move := p.move(); {
-		case p.endsIn(c.transit):
-		case p.belongsTo(c.transit):
+		case move == reconcile.Apart && p.kinship == reconcile.Unrecorded && p.to.At < p.offer.Resume:
 			level = unchecked
-			why = fmt.Sprintf("it has run in %s, which is not promoted, so it is not moved there, and its offset from %s is not handed over; "+
-				"add it to groups.exclude if each region has its own group of that name, or else promote %[1]s first", c.Target, c.Source)
-		case c.transit != nil && move == reconcile.Ignore && p.to.At == reconcile.NoOffset:
+			why = "it has run in both regions before the mirror recorded whether they share it, so it is not moved; promote with " +
+				"--move-groups if it is one application, or add it to groups.exclude if each region has its own"
+		case p.separate && (move == reconcile.Apart || p.to.members):
+			c.noteSeparate(p)
+			why = "it is a separate application there, by the descent of its offsets, so it is not moved; " +
+				"if it is the same application, promote with --move-groups"
+		case c.onTheWay && move == reconcile.Ignore && p.to.At == reconcile.NoOffset:
 			level = unchecked
 			why = fmt.Sprintf("it was deleted in %s, so its offset from %s is not handed over; add it to groups.exclude, or "+
 				"accept the difference, and reset the group in the promoted region before you start it", c.Target, c.Source)
@@ -123,8 +123,6 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			level = c.blockerIfFailoverExpected()
 			why = "it has members there, so it is not moved, and repeats finished records; " +
 				"stop its members there and promote again, or add it to groups.exclude"
-		case p.share && p.to.members && p.from.members:
-			why = "it runs in both regions, so it is held back, but " + promotionMovesIt
 		case p.to.members:
 		case errors.Is(p.to.err, errOtherGroupType):
 			kind, level = copyrules.KindShareGroups, c.blockerIfFailoverExpected() // this kind does not block a forced failover
@@ -151,8 +149,6 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			why = "a reset or deletion is newer than its offset in " + c.Source
 		case move == reconcile.Hold:
 			why = fmt.Sprintf("it was reset in %s; to continue the replay in %s, reset that partition there too", c.Source, c.Target)
-		case p.heldBack():
-			why = "it has run there, so it is held back, and repeats finished records if it starts there before the promotion; " + promotionMovesIt
 		default:
 			why = "promote moves it"
 		}
@@ -164,6 +160,14 @@ func (c *comparison) reportPositions(all []*groupPosition) {
 			named[key] = len(c.found)
 			c.addAbout(kind, level, "%q has %s of %s in %s%s: %s", p.group, offsetText(p.to.At), p.to.partition(), c.Target, p.insteadOfText(), why)
 		}
+	}
+}
+
+// noteSeparate records a group that is a separate application in the target.
+func (c *comparison) noteSeparate(p *groupPosition) {
+	c.separate = append(c.separate, p.group)
+	if p.checkpoint != nil && p.to.At > p.offer.Resume {
+		c.separateAhead = append(c.separateAhead, p.group)
 	}
 }
 

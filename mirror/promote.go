@@ -30,6 +30,7 @@ type Takeover struct {
 	// the whole way. One that could not be measured is among the Mismatches instead, as are their gaps and unauthorized topics.
 	Upstream []Status
 	Moved    []string // groups whose offsets were committed
+	Separate []string // groups that were not moved, because the region has a separate application of that name
 	Busy     []string // groups that still have members elsewhere, as GROUP in REGION
 	// Mismatches are the differences that remain. For an unavailable region, only the groups are compared.
 	Mismatches []Mismatch
@@ -75,6 +76,9 @@ type PromoteOptions struct {
 	// StillWriting names the regions whose own clients keep writing. Their late records do not block. If it is empty, late records block
 	// unless a source is unreachable.
 	StillWriting []string
+	// MoveGroups names the groups that are one application in all regions, although their offsets do not descend from each other. They are
+	// moved, and count as one application from then on.
+	MoveGroups []string
 	// DryRun waits, measures and compares, and changes nothing.
 	DryRun bool
 }
@@ -108,7 +112,8 @@ func (r *Runner) PromoteWith(ctx context.Context, region string, options Promote
 		_ = retry.Sleep(ctx, time.Until(p.listed.Add(minObservation))) // readBeyondCutoff reports a cancellation
 		p.readBeyondCutoffs(ctx)
 	}
-	t.Late = p.lateRecords()
+	t.Late, t.Separate = p.lateRecords(), p.separateGroups()
+	p.reportGroupsOnTheWay(t.Separate)
 	evidence := map[string]readiness.Evidence{}
 	for _, f := range p.flows {
 		f.source.nameTransactions(ctx, f.status.Transactions)
@@ -198,6 +203,11 @@ func (f *promotedFlow) skipped() bool { return !f.direct() && f.status.Err != ni
 // missesPromotedRegion reports whether the copies of a topic do not travel on to the promoted region.
 func (f *promotedFlow) missesPromotedRegion(topic string) bool { return !allSelect(f.onward, topic) }
 
+// allSelect reports whether each of the flows copies a topic.
+func allSelect(flows []Flow, topic string) bool {
+	return !slices.ContainsFunc(flows, func(f Flow) bool { return !f.selectsTopic(topic, false) })
+}
+
 // routesTo returns the flows by which the records of each region reach a region, the shortest routes first. Routes of several flows
 // exist only in provenance mode, where a topic keeps its name.
 func routesTo(region string, flows []Flow) (routes [][]Flow) {
@@ -244,10 +254,7 @@ func (r *Runner) newPromotion(ctx context.Context, region string, options Promot
 		}
 		f.cutoff.ignores = f.missesPromotedRegion
 		p.flows = append(p.flows, f)
-		if f.transit, err = newTransit(route); err != nil {
-			p.Close()
-			return nil, err
-		}
+		f.onTheWay, f.joins = !f.direct(), options.MoveGroups
 		covered[f.Source] = f.direct()
 	}
 	if len(p.flows) == 0 {

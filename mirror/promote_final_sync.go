@@ -60,6 +60,42 @@ func (p *promotion) finalSync(ctx context.Context, t *Takeover) (err error) {
 	return err
 }
 
+// separateGroups returns the groups that are a separate application in the promoted region.
+func (p *promotion) separateGroups() (names []string) {
+	for _, f := range p.flows {
+		if f.direct() {
+			names = append(names, f.findings.separate...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// reportGroupsOnTheWay reports each group of which a region on the way has its own, and has read further than the region before it. The promoted
+// region gets the offsets of the nearer one, at which the farther one would skip records. That does not concern a group in separate, which
+// stays where it is.
+func (p *promotion) reportGroupsOnTheWay(separate []string) {
+	for _, f := range p.flows {
+		c := f.newComparison(copyrules.KindConsumerGroups)
+		for _, group := range slices.Compact(slices.Sorted(slices.Values(f.findings.separateAhead))) {
+			if !f.direct() && !slices.Contains(separate, group) && allTranslate(f.onward, group) {
+				c.add(unchecked, "%q is a separate application in %s, which is not promoted, so the promoted region gets its later offsets "+
+					"from there, and not those of %s; add it to groups.exclude, or accept the difference and reset it if it comes from %[3]s",
+					group, f.Target, f.Source)
+			}
+		}
+		f.findings.merge(c.findings)
+	}
+}
+
+// allTranslate reports whether each of the flows selects a group.
+func allTranslate(flows []Flow, group string) bool {
+	return !slices.ContainsFunc(flows, func(f Flow) bool {
+		chosen, err := f.groupFilter()
+		return err == nil && !chosen.has(group)
+	})
+}
+
 // compareOnly replaces finalSync in a dry run. It only compares.
 func (p *promotion) compareOnly(ctx context.Context) (err error) {
 	for _, f := range p.flows {
@@ -150,7 +186,7 @@ func (f *promotedFlow) finalGroupSync(ctx context.Context, c *comparison) (moved
 		return moved, err
 	}
 	return moved, g.record(ctx, g.store.target, positions, func(p *groupPosition) reconcile.Offset {
-		p.to.members = p.to.members || !p.atStart
+		p.to.members = p.to.members || !p.atStart && !p.separate
 		return p.to.observed(g.store.target, reconcile.Epoch{})
 	})
 }

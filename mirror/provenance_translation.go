@@ -194,7 +194,7 @@ func (f *provenanceTranslator) translate(ctx context.Context, p *groupPosition, 
 		Metadata: p.from.Metadata, TargetID: offsetmap.TargetID(id), Stamp: p.from.entry.Stamp})
 	p.atStart = start > 0 && p.offer.At == start
 	var own string
-	if p.to.err == nil && p.to.At >= 0 && p.to.TopicID == id && p.to.entry.Epoch == p.offer.Epoch { // a reset voids what was read
+	if p.to.err == nil && p.to.At >= 0 && p.to.TopicID == id && p.to.entry.Epoch == p.offer.Epoch && !p.separate { // a reset voids what was read
 		var here provenance.Vector
 		here, own = f.to.vectorOfCommit(&p.to)
 		offsetmap.MergeVector(covered, here)

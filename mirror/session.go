@@ -20,7 +20,8 @@ type session struct {
 	source, target *clusterClients
 	serviceTopics  *serviceTopicCache // what was read from the topics of Connect clusters and schema registries
 	excluder       excluder           // removes the topics that the flow's mode must not copy
-	transit        *transit           // set if a promotion uses the flow, and the target is only on the way to the promoted region
+	onTheWay       bool               // a promotion uses the flow, and the target is only on the way to the promoted region
+	joins          []string           // the groups that a promotion takes for one application, whatever their descent
 }
 
 // excluder removes the topics that a flow's mode must not copy from the metadata of its source. A session calls it last, and never

@@ -25,6 +25,18 @@ func TestTheStoredStateOfAPartition(t *testing.T) {
 	}
 }
 
+// Release 0.10.0 ignores the fields of descent, and drops them when it writes the entry again.
+func TestTheStoredDescentOfAnOffset(t *testing.T) {
+	const entry = `{"home":"us","lineage":{"cluster":"us","n":1,"split":true},"cluster":"us","at":40,"begun":2,"overlap":{"with":"eu","advanced":true}}`
+	var offset reconcile.Offset
+	if err := json.Unmarshal([]byte(entry), &offset); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := json.Marshal(offset); string(got) != entry {
+		t.Errorf("got %s, want %s", got, entry)
+	}
+}
+
 func TestTheStoredEntryOfAnOffset(t *testing.T) {
 	const (
 		key   = `{"kind":"offset","cluster":"us","topic":"orders","partition":3,"group":"billing","writer":"promote"}`

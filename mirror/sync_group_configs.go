@@ -63,8 +63,8 @@ func (g *groupConfigSync) run(ctx context.Context, store *syncStateStore) (diffe
 		rule: func(string, map[string]reconcile.Value, map[string]reconcile.Value) reconcile.Rule { return rule }}, names)
 }
 
-// configured returns the chosen groups that have, or have had, overrides in the source, except the unrelated ones and those with members
-// in the target.
+// configured returns the chosen groups that have, or have had, overrides in the source, except the unrelated ones, and those that have
+// members or are a separate application in the target.
 func (g *groupConfigSync) configured(ctx context.Context, store *syncStateStore) ([]string, error) {
 	chosen, err := g.groupFilter()
 	if err != nil {
@@ -101,8 +101,16 @@ func (g *groupConfigSync) configured(ctx context.Context, store *syncStateStore)
 		return nil, nil
 	}
 	inTarget, err := g.target.admin.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return hasMembers(inTarget[name]) }), err
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return hasMembers(inTarget[name]) })
+	separate, err := g.separateGroups(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return inTarget[name].Group == "" }))
+	for _, name := range separate {
+		delete(g.overrides, name)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(separate, name) }), err
 }
 
 // unrelated returns those of the named groups that have offsets in the source, but only in topics that the flow does not replicate. A

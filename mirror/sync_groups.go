@@ -53,7 +53,7 @@ func (g *groupSync) commit(ctx context.Context, positions []*groupPosition) (mov
 	byGroup := map[string][]offsetMove{}
 	for _, p := range positions {
 		switch move := p.move(); {
-		case move < reconcile.Forward, claim.By != promoter && p.heldBack(), p.endsIn(g.transit), p.belongsTo(g.transit):
+		case move < reconcile.Forward, p.share && p.kinship == reconcile.Unrecorded && p.to.entry.Local() && claim.By != promoter: // it may be a separate queue
 		case claim.By != promoter && p.to.entry.Intent.Excludes(claim.By, time.Now().UnixMilli()): // a promotion does not wait for a lost flow
 		default:
 			due = append(due, p)
@@ -165,7 +165,7 @@ func (g *groupSync) forgetLostOffsets(ctx context.Context, positions []*groupPos
 	for topic, all := range lowered {
 		for _, o := range all {
 			if end, listed := ends.Lookup(topic, o.Partition); listed && end.Err == nil && end.Offset < o.entry.At {
-				o.entry = reconcile.Offset{Seen: o.entry.Seen}
+				o.entry = o.entry.Rewound()
 			}
 		}
 	}

@@ -204,18 +204,34 @@ func (g *groupSync) observe(ctx context.Context) ([]*groupPosition, error) {
 	if !g.provenance {
 		g.forgetLostOffsets(ctx, positions)
 	}
+	if err := g.markAdopted(ctx, positions); err != nil {
+		return nil, err
+	}
 	for _, step := range []struct {
 		topic *syncStateTopic
 		next  func(*groupPosition) reconcile.Offset
 	}{ // each side learns only the epochs that the other has stored
-		{source, func(p *groupPosition) reconcile.Offset { return p.from.observed(source, p.to.entry.Seen) }},
-		{target, func(p *groupPosition) reconcile.Offset { return p.to.observed(target, p.from.entry.Seen) }},
+		{source, func(p *groupPosition) reconcile.Offset {
+			entry := p.from.observed(source, p.to.entry.Seen)
+			if p.adopted && p.from.entry.Cluster == "" { // with its first record, because the flow back may store the other entry meanwhile
+				return entry.Join(p.to.entry.Stamp)
+			}
+			return entry
+		}},
+		{target, func(p *groupPosition) reconcile.Offset {
+			entry := g.joined(p, p.to.observed(target, p.from.entry.Seen), p.from.entry.Stamp)
+			if p.from.err == nil {
+				p.from.entry, entry = reconcile.Meet(p.from.entry, entry, p.from.members && p.to.members)
+			}
+			return entry
+		}},
 		{source, func(p *groupPosition) reconcile.Offset { return p.from.entry.Learn(p.to.entry.Seen) }},
 	} {
 		if err := g.record(ctx, step.topic, positions, step.next); err != nil {
 			return nil, err
 		}
 	}
+	g.decideKinship(positions, func(p *groupPosition) reconcile.Stamp { return p.from.entry.Stamp })
 	if slices.ContainsFunc(positions, func(p *groupPosition) bool { return errors.Is(p.from.err, errEntryContended) }) {
 		incomplete = errors.Join(incomplete, errEntryContended)
 	}
@@ -296,8 +312,15 @@ func (g *groupSync) observeCheckpoints(ctx context.Context) (positions []*groupP
 		return p.to.At != reconcile.NoOffset && p.to.At < p.offer.Resume && g.excludes(p.to.Topic)
 	})
 	g.loadEntries(target, positions)
-	if err := g.record(ctx, target, positions, func(p *groupPosition) reconcile.Offset { return p.to.observed(target, p.offer.Epoch) }); err != nil {
+	if err := g.markAdopted(ctx, positions); err != nil {
 		return nil, err
 	}
+	err = g.record(ctx, target, positions, func(p *groupPosition) reconcile.Offset {
+		return g.joined(p, p.to.observed(target, p.offer.Epoch), p.offer.Stamp)
+	})
+	if err != nil {
+		return nil, err
+	}
+	g.decideKinship(positions, func(p *groupPosition) reconcile.Stamp { return p.offer.Stamp })
 	return positions, nil
 }

@@ -28,6 +28,10 @@ type groupPosition struct {
 	// beyondIndex says that the offset index has yet to reach the source's offset, so the offer may be too low. A higher offset in the
 	// target is then not reported as being ahead.
 	beyondIndex bool
+
+	kinship  reconcile.Kinship // of the group in the target's topic
+	separate bool              // the group is a separate application in the target, or may be one
+	adopted  bool              // the target's offset counts as a descendant of the source's; see markAdopted
 }
 
 // groupOffset is a group's offset in one partition of one cluster.
@@ -48,7 +52,7 @@ func (o *groupOffset) partition() connect.TopicPartition {
 
 func (p *groupPosition) setCheckpoint(c offsetmap.Checkpoint) {
 	p.checkpoint, p.metadata = &c, c.Metadata
-	p.offer = reconcile.Offer{Stamp: c.Stamp, At: c.Downstream, Resume: c.Downstream, Members: p.from.members}
+	p.offer = reconcile.Offer{Stamp: c.Stamp, At: c.Downstream, Resume: c.Downstream, Members: p.from.members, Separate: p.separate}
 }
 
 // move decides whether the position's translated offset is committed in the target.
@@ -57,23 +61,6 @@ func (p *groupPosition) move() reconcile.Move {
 		return reconcile.Stay
 	}
 	return p.to.entry.Decide(p.offer)
-}
-
-// heldBack reports whether only a failover (a promotion) may move this share group. A group that has run in the target may belong to that
-// region and only be stopped for a while. Its members would never get the records that the move skips.
-func (p *groupPosition) heldBack() bool { return p.share && p.movesLocalOffset() }
-
-// endsIn reports whether the offset would not travel beyond a region on the way to the promoted one. t is nil for any other target.
-func (p *groupPosition) endsIn(t *transit) bool { return t != nil && !t.passesOn(p.group, p.to.Topic) }
-
-// belongsTo reports whether a move would replace an offset of what may be the own group of a region on the way.
-func (p *groupPosition) belongsTo(t *transit) bool {
-	return t != nil && (p.share || !t.syncsOffsets) && p.movesLocalOffset()
-}
-
-// movesLocalOffset reports whether the move would change an offset that the target's own clients have committed.
-func (p *groupPosition) movesLocalOffset() bool {
-	return p.move() >= reconcile.Forward && p.to.entry.Local() && p.to.At != reconcile.NoOffset && p.to.At != p.offer.Resume
 }
 
 // runsBehind reports whether a share group would be moved forward if it had no members in the target.

@@ -25,9 +25,10 @@ func latest(a, b Epoch) Epoch {
 
 // Stamp says where an offset comes from. It is replicated with the offset.
 type Stamp struct {
-	Epoch Epoch  `json:"epoch,omitzero"`
-	Home  string `json:"home,omitempty"`  // the cluster in which a client has committed the offset
-	Reset bool   `json:"reset,omitempty"` // no consumer has advanced since the epoch began
+	Epoch   Epoch   `json:"epoch,omitzero"`
+	Home    string  `json:"home,omitempty"`  // the cluster in which a client has committed the offset
+	Reset   bool    `json:"reset,omitempty"` // no consumer has advanced since the epoch began
+	Lineage Lineage `json:"lineage,omitzero"`
 }
 
 // Offset is what the mirror has recorded about one group and partition in one cluster. The zero value means that it was never observed.
@@ -38,6 +39,8 @@ type Offset struct {
 	At      int64        `json:"at"`            // the committed offset
 	Seen    Epoch        `json:"seen,omitzero"` // the latest epoch known here; never before Epoch
 	Intent  OffsetIntent `json:"intent,omitzero"`
+	Begun   int64        `json:"begun,omitempty"` // how many lineages have begun here
+	Overlap Overlap      `json:"overlap,omitzero"`
 }
 
 // OffsetIntent is a commit of the mirror that may or may not have happened.
@@ -61,6 +64,8 @@ func (o Offset) Local() bool { return o.Home == o.Cluster }
 func (o Offset) Observe(now Committed, peer Epoch) Offset {
 	intent := o.Intent
 	pending := intent != OffsetIntent{}
+	lineage, descends := o.parent(now)
+	advanced := false
 	switch {
 	case o.Cluster == "" || o.TopicID != now.TopicID:
 		o.Stamp = Stamp{Epoch: o.Seen}
@@ -69,14 +74,25 @@ func (o Offset) Observe(now Committed, peer Epoch) Offset {
 		}
 	case pending && now.At == intent.At:
 		o.Stamp = intent.Stamp
+		lineage, descends = intent.descent(), true
 	case now.At == o.At:
 	case now.At == NoOffset && !o.Local(): // a mirrored offset has expired, and may be restored
 	case now.At < o.At || pending && now.At < intent.At:
-		o.Stamp = Stamp{Epoch{latest(o.Seen, peer).N + 1, now.Cluster}, now.Cluster, true}
+		o.Stamp = Stamp{Epoch: Epoch{latest(o.Seen, peer).N + 1, now.Cluster}, Home: now.Cluster, Reset: true}
 	default:
 		// A client has advanced. Its commit joins only an epoch that was recorded here before, because it may be older than a reset
 		// that arrives with this observation.
 		o.Stamp = Stamp{Epoch: o.Seen, Home: now.Cluster}
+		advanced = true
+	}
+	o.Lineage = lineage
+	if !descends && now.At != NoOffset {
+		o = o.begin(now.Cluster, false)
+	}
+	if !now.Members {
+		o.Overlap = Overlap{}
+	} else if advanced && o.Overlap.With != "" {
+		o.Overlap.Advanced = true
 	}
 	if now.At != o.At || now.TopicID != o.TopicID {
 		o.Intent = OffsetIntent{}
@@ -88,6 +104,29 @@ func (o Offset) Observe(now Committed, peer Epoch) Offset {
 	return o.Learn(latest(o.Epoch, peer))
 }
 
+// parent returns the lineage of the offset from which a client's commit continues. It returns false if there was no such offset.
+func (o Offset) parent(now Committed) (_ Lineage, exists bool) {
+	switch {
+	case o.Cluster == "":
+	case o.TopicID != now.TopicID: // the cluster's own clients continue in a recreated topic
+		if o.Local() && o.At != NoOffset && now.At != NoOffset {
+			return o.descent(), true
+		}
+	case o.At != NoOffset:
+		return o.descent(), true
+	case o.Intent != OffsetIntent{} && now.At >= o.Intent.At:
+		return o.Intent.descent(), true
+	}
+	return Lineage{}, false
+}
+
+// Rewound returns the entry of a cluster that has lost records, so that its lower offset does not count as a reset.
+func (o Offset) Rewound() Offset {
+	o.Stamp = Stamp{Epoch: o.Seen, Home: o.Home, Lineage: o.descent()}
+	o.At, o.Intent = 0, OffsetIntent{}
+	return o
+}
+
 // Learn returns the entry with e recorded as an epoch that has begun.
 func (o Offset) Learn(e Epoch) Offset {
 	o.Seen = latest(o.Seen, e)
@@ -97,9 +136,10 @@ func (o Offset) Learn(e Epoch) Offset {
 // Offer is an offset of a flow's source, translated for its target.
 type Offer struct {
 	Stamp
-	At      int64
-	Resume  int64 // what is committed; it is beyond At if the group has read the records in between in the target
-	Members bool  // the group has members in the source
+	At       int64
+	Resume   int64 // what is committed; it is beyond At if the group has read the records in between in the target
+	Members  bool  // the group has members in the source
+	Separate bool  // the group is a separate application in the target, by the Kinship of its topic
 }
 
 // Move is what a flow does with an Offer.
@@ -109,6 +149,7 @@ const (
 	Stay    Move = iota // the target is at least as far as the offer, or the offer is its own offset replicated back
 	Ignore              // the offer is older than a reset or deletion
 	Hold                // the offer follows a reset, but the target's offset belongs to its own clients
+	Apart               // the offer is that of a separate application
 	Forward             // commit, unless the group has come further
 	Replace             // commit, even backwards
 )
@@ -117,6 +158,10 @@ const (
 func (o Offset) Decide(offer Offer) Move {
 	newer := o.Epoch.Before(offer.Epoch)
 	switch {
+	case offer.Separate && !o.Local() && offer.Resume < o.At && !offer.Epoch.Before(o.Seen):
+		return Replace // either application may fail over to this cluster, and only the lower offset skips nothing
+	case offer.Separate:
+		return Apart
 	case o.At == NoOffset && offer.Members: // the offset has expired here while the group runs elsewhere
 		return Forward
 	case o.Local() && offer.Home == o.Cluster:
@@ -136,7 +181,8 @@ func (o Offset) Decide(offer Offer) Move {
 // Plan returns the entry that a flow stores before it commits an offer.
 func (o Offset) Plan(offer Offer, claim Claim) Offset {
 	stamp := offer.Stamp
-	if (o.Local() || o.Epoch == offer.Epoch) && offer.At <= o.At { // the source has contributed no progress
+	stamp.Lineage = offer.descent()
+	if (o.Local() || o.Epoch == offer.Epoch) && offer.At <= o.At && !offer.Separate { // the source has contributed no progress
 		stamp.Home = o.Home
 	}
 	// A cluster that has lost the topic gets its own offset back in steps, while the topic is refilled. Clearing Home keeps Decide from

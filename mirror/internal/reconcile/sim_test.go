@@ -63,6 +63,7 @@ type offsetWorld struct {
 	values  []Committed
 	want    int64
 	own     []bool // by region: the last writer of the offset was a client
+	deleted bool   // the clients have deleted the group, which begins a new lineage
 	planted bool   // flows ignore epochs
 }
 
@@ -77,16 +78,22 @@ func newOffsetWorld(regions int) *offsetWorld {
 func (w *offsetWorld) round(s, t int, nowMs int64) []step {
 	var from, to cell[Offset]
 	var there, here Committed
+	var met Offset
 	return []step{
 		func() bool { from = w.entries[s]; return true },
 		func() bool { to = w.entries[t]; return true },
 		func() bool { there = w.values[s]; return there.At != NoOffset },
 		func() bool { here = w.values[t]; return true },
 		func() bool { return w.entries[s].swap(&from, from.entry.Observe(there, to.entry.Seen)) },
-		func() bool { return w.entries[t].swap(&to, to.entry.Observe(here, from.entry.Seen)) },
-		func() bool { return w.entries[s].swap(&from, from.entry.Learn(to.entry.Seen)) },
 		func() bool {
-			offer := Offer{from.entry.Stamp, there.At, there.At, there.Members}
+			var observed Offset
+			met, observed = Meet(from.entry, to.entry.Observe(here, from.entry.Seen), there.Members && here.Members)
+			return w.entries[t].swap(&to, observed)
+		},
+		func() bool { return w.entries[s].swap(&from, met.Learn(to.entry.Seen)) },
+		func() bool {
+			kinship := to.entry.Kinship(from.entry.Stamp)
+			offer := Offer{from.entry.Stamp, there.At, there.At, there.Members, kinship == Unrelated || kinship == SplitByRuns}
 			moves := to.entry.Decide(offer) >= Forward || w.planted && there.At > here.At
 			return moves && !here.Members && !to.entry.Intent.Excludes(claimOf(s).By, nowMs) &&
 				w.entries[t].swap(&to, to.entry.Plan(offer, claimOf(s)))
@@ -109,7 +116,7 @@ func (w *offsetWorld) act(random *rand.Rand, region int) {
 	case n < 2 && at > 0:
 		at = random.Int64N(at)
 	case n == 2 && w.entries[region].entry.Local():
-		at = NoOffset
+		at, w.deleted = NoOffset, true
 	default:
 		at = max(at, w.want) + 1 + random.Int64N(50)
 	}
@@ -118,9 +125,11 @@ func (w *offsetWorld) act(random *rand.Rand, region int) {
 
 func (w *offsetWorld) inStep(region int) bool { return w.values[region].At == w.want }
 
-// A deletion deletes nothing elsewhere, and a reset does not replace what another region's clients have committed.
+// A deletion deletes nothing elsewhere, and a reset does not replace what another region's clients have committed. The offsets of
+// a deleted group are not those of its successor.
 func (w *offsetWorld) stands(region, active int) bool {
-	return w.want == NoOffset || w.own[region] && (w.values[region].At > w.want || w.entries[active].entry.Reset)
+	separate := w.deleted && w.entries[region].entry.Kinship(w.entries[active].entry.Stamp) == Unrelated
+	return w.want == NoOffset || separate || w.own[region] && (w.values[region].At > w.want || w.entries[active].entry.Reset)
 }
 
 var everyKey = Rule{Covers: func(string) bool { return true }}

@@ -18,7 +18,7 @@ import (
 // failoverFlags are those of promote and failback.
 type failoverFlags struct {
 	wait                          time.Duration
-	stillWriting                  []string
+	stillWriting, moveGroups      []string
 	acceptGaps, acceptDifferences bool
 	acceptLostSource              bool // set for promote, and not for failback
 }
@@ -27,6 +27,8 @@ func (f *failoverFlags) declare(cmd *cobra.Command, wait time.Duration) {
 	command.DurationFlag(cmd.Flags(), &f.wait, "wait", wait,
 		"how long to wait for records that are still being replicated, and for open transactions")
 	cmd.Flags().StringSliceVar(&f.stillWriting, "still-writing", nil, "the regions whose own clients stay there and keep writing")
+	cmd.Flags().StringSliceVar(&f.moveGroups, "move-groups", nil,
+		"the groups that are one application in all regions, although their offsets do not descend from each other")
 	cmd.Flags().BoolVar(&f.acceptGaps, "accept-gaps", false,
 		"succeed even if records are, or may be, permanently missing from the region, or wait behind an open transaction")
 	cmd.Flags().BoolVar(&f.acceptDifferences, "accept-differences", false,
@@ -43,6 +45,9 @@ func promoteCommand() *cobra.Command {
 the other regions once, and waits until REGION has all records below them, including those behind an open transaction. It then replicates
 configurations, ACLs and the offsets of consumer groups and share groups once more, in a ring along the whole route. It fails if something
 still differs, or could not be checked. The offsets of a sink connector move only if the file names it in sinks.same.store.
+
+A group moves only if it is one application: its offsets in REGION are missing, or have a common descent with those in the other region. Promote
+lists the other groups, which keep their offsets, and --move-groups moves them too.
 
 The clients of REGION may keep writing. If those of another region write meanwhile, promote fails, because a producer may have been
 forgotten. --still-writing names the regions where that is intended. Without the flag, it is accepted only if a region is unavailable.
@@ -112,7 +117,7 @@ func takeOver(cmd *cobra.Command, args []string, flags failoverFlags) (*mirror.T
 	r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
 	r.Waiting = func(reason string) { cmd.PrintErrf("Waiting: %s\n", reason) }
 	options := mirror.PromoteOptions{Wait: flags.wait, AcceptOpenTransactions: flags.acceptGaps, StillWriting: flags.stillWriting,
-		DryRun: command.DryRun(cmd)}
+		MoveGroups: flags.moveGroups, DryRun: command.DryRun(cmd)}
 	if options.DryRun && !cmd.Flags().Changed("wait") {
 		options.Wait = dryRunWait
 	}
@@ -133,6 +138,10 @@ func takeOver(cmd *cobra.Command, args []string, flags failoverFlags) (*mirror.T
 func ready(cmd *cobra.Command, region string, t *mirror.Takeover, flags failoverFlags) error {
 	if len(t.Moved) > 0 {
 		fmt.Fprintf(cmd.OutOrStdout(), "Offsets were committed for %s.\n", strings.Join(t.Moved, ", "))
+	}
+	if len(t.Separate) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "These groups are separate applications in %s, and keep their offsets unless --move-groups names them: %s.\n",
+			region, strings.Join(t.Separate, ", "))
 	}
 	if len(t.Busy) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "These groups still have members, and what they read from now on is read again: %s.\n", strings.Join(t.Busy, ", "))
