@@ -283,7 +283,7 @@ func written(before, now *sourceView, topic string) int64 {
 	return sum(is) - sum(was)
 }
 
-// ranInBoth is in the note of a share group that the link does not move forward, even while it has no members here.
+// ranInBoth is in the note of a group that the link does not move forward, even while it has no members here.
 const ranInBoth = "it has run in both clusters at once"
 
 // checkRound names the topics and offsets that the link should have copied, and has not.
@@ -346,8 +346,8 @@ func (l *Link) checkRound(all *findings, e *evidence) {
 		switch {
 		case len(g.Topics) > 0 && !slices.ContainsFunc(g.Topics, chosen):
 		case alone && lacks && marked && e.IgnoreGroups:
-			all.note("", "%s, and is %s; after the promotion, `millrace group reset --share` moves it past the records that are finished, "+
-				"and deleting it may skip those that are waiting", text, g.Note)
+			all.note("", "%s, and is %s; after the promotion, `millrace group reset` (with --share for a share group) moves it past the "+
+				"records that are finished, and deleting it may skip those that are waiting", text, g.Note)
 		case alone && lacks && marked:
 			all.refuse("", "%s, and is %s; leave it out of --groups, or stop its members and delete the group here before the promotion "+
 				"to have it copied again, or leave the offsets behind with --ignore-groups", text, g.Note)

@@ -35,6 +35,26 @@ func (l *Links) Commit(ctx context.Context, request *wire.OffsetCommitRequest) (
 	})
 }
 
+// Offsets implements link.Cluster.
+func (l *Links) Offsets(ctx context.Context, id string) (*wire.OffsetFetchResponseGroups, error) {
+	type fetched = *wire.OffsetFetchResponseGroups
+	requested := wire.OffsetFetchRequestGroups{GroupID: id, MemberEpoch: -1}
+	return withCoordinator(ctx, l, id, func(node int32) (fetched, error) {
+		if node == l.Broker.o.NodeID {
+			return awaitResponse(ctx, func(done func(fetched, error)) { l.Groups.OffsetFetch(&requested, false, done) })
+		}
+		response, err := l.call(ctx, node, &wire.OffsetFetchRequest{Groups: []wire.OffsetFetchRequestGroups{requested}})
+		if err != nil {
+			return nil, err
+		}
+		groups := response.(*wire.OffsetFetchResponse).Groups
+		if len(groups) != 1 {
+			return nil, kafka.UnknownServerError.Errorf("the response of broker %d lacks the group", node)
+		}
+		return &groups[0], errorOf(groups[0].ErrorCode)
+	})
+}
+
 // StartOffsets implements link.Cluster.
 func (l *Links) StartOffsets(ctx context.Context, id string) (*wire.DescribeShareGroupOffsetsResponseGroups, error) {
 	type described = wire.DescribeShareGroupOffsetsResponseGroups

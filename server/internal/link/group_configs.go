@@ -33,7 +33,7 @@ func (r *runner) copyGroupConfigs(ctx context.Context, src *source, s *step, gro
 		theirs := src.groupConfigs(ctx, s.source.node, some)
 		for _, g := range some {
 			result := byID[g.id]
-			runs := slices.Contains(running, g.id) || strings.HasPrefix(result.Note, linkproto.LeftAlone)
+			runs := slices.Contains(running, g.id) || strings.HasPrefix(result.Note, linkproto.LeftAlone) || result.Note == notMoved
 			switch note := r.applyGroupConfigs(ctx, s, g.id, theirs[g.id], runs); {
 			case note == "", linkproto.OffsetsAdvance(result.Note): // commands recognize that note by its end, and a promotion waits for it
 			case result.Note == "":

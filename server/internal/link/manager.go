@@ -24,6 +24,8 @@ type Cluster interface {
 	Copies(ctx context.Context, partitions []kafka.TopicPartition) map[kafka.TopicPartition]*wire.DescribeLogDirsResponseLink
 	// Commit sends offsets to the coordinator of their group.
 	Commit(ctx context.Context, request *wire.OffsetCommitRequest) (*wire.OffsetCommitResponse, error)
+	// Offsets asks the coordinator of a group for all its committed offsets.
+	Offsets(ctx context.Context, group string) (*wire.OffsetFetchResponseGroups, error)
 	// StartOffsets asks the coordinator of a share group for all its start offsets.
 	StartOffsets(ctx context.Context, group string) (*wire.DescribeShareGroupOffsetsResponseGroups, error)
 	// SetStartOffsets sets start offsets of a share group, and returns the first error. A group with members keeps its offsets.
@@ -132,7 +134,8 @@ func (m *Manager) Publish(image *metadata.Image, delta *metadata.Delta) {
 // start begins the rounds of a link. The lock is held.
 func (m *Manager) start(name string) {
 	ctx, stop := context.WithCancel(context.Background())
-	r := &runner{m: m, name: name, log: m.o.Log.With("link", name), stop: stop, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	r := &runner{m: m, name: name, log: m.o.Log.With("link", name), stop: stop, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		descent: make(descent)}
 	r.report.Store(&Report{})
 	m.runners[name] = r
 	m.wg.Go(func() { r.run(ctx) })

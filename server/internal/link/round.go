@@ -64,8 +64,8 @@ type runner struct {
 	// settled has, by group, the offsets that the group coordinators have accepted since settledAt. The holder of the turn uses them.
 	settled   map[string]map[kafka.TopicPartition]offset
 	settledAt time.Time
-	// starts has the start offsets that the link has given to share groups. The holder of the turn uses them.
-	starts map[string]givenStarts
+	// descent tells the source's applications from this cluster's own. The holder of the turn uses it.
+	descent descent
 	// unverified caches what the link cannot verify, for as long as the settled offsets, because the source logs each request that it denies. It
 	// is nil when a new check is due.
 	unverified []string
@@ -229,6 +229,7 @@ func (r *runner) follow(ctx context.Context, only []string, refresh bool, report
 	if discontinuity != nil {
 		report.Groups = s.withheldOffsets(groups, discontinuity)
 	} else {
+		r.descent.observe(s, groups, unlisted == nil, time.Now())
 		report.Groups = r.copyGroups(ctx, src, s, groups)
 	}
 	if whole && (r.unverified == nil || changed || !s.hasCopies()) {
@@ -316,6 +317,7 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 	}
 	var results []wire.DescribeConfigsResponseCopiedGroups
 	var due [][]offset
+	var lineages []lineage
 	var withoutOffsets []string
 	partitions := make(map[kafka.TopicPartition]bool)
 	for _, g := range groups {
@@ -331,11 +333,12 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 		if r.settled[g.id] == nil || linkproto.IsStandby(s.image.Link(s.link)) {
 			r.settled[g.id] = make(map[kafka.TopicPartition]offset)
 		}
-		changed := slices.DeleteFunc(g.offsets, func(o offset) bool { return r.settled[g.id][o.TopicPartition] == o })
+		changed := slices.DeleteFunc(slices.Clone(g.offsets), func(o offset) bool { return r.settled[g.id][o.TopicPartition] == o })
 		for _, o := range changed {
 			partitions[o.TopicPartition] = true
 		}
 		results, due = append(results, result), append(due, changed)
+		lineages = append(lineages, r.descent.of(s, g))
 	}
 	r.clearGroups(ctx, s, withoutOffsets)
 	if len(partitions) == 0 {
@@ -351,26 +354,46 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 	ends := src.ends(ctx, roundLane, s.source, beyond)
 	each(len(results), func(i int) {
 		if len(due[i]) > 0 {
-			r.send(ctx, s, s.commit(results[i].GroupID, due[i], state, ends), &results[i])
+			r.moveGroup(ctx, lineages[i], due[i], state, ends, &results[i])
 		}
 	})
 	return results
 }
 
+// moveGroup commits those of a consumer group's due offsets that its descent allows.
+func (r *runner) moveGroup(ctx context.Context, l lineage, due []offset, state copies, ends map[kafka.TopicPartition]int64,
+	result *wire.DescribeConfigsResponseCopiedGroups) {
+	allowed, separate, held, err := r.keepSeparate(ctx, l, due)
+	if err != nil {
+		result.Pending, result.Note = int32(len(due)), fmt.Sprintf("its offsets cannot be read here: %v", err)
+		return
+	}
+	l.moved(separate, r.send(ctx, l.s, l.s.commit(result.GroupID, allowed, state, ends), result), nil)
+	if len(separate) > 0 {
+		clear(r.settled[result.GroupID]) // so that the next round notices the group's deletion
+	}
+	if held > 0 {
+		result.Pending, result.Note = held, linkproto.LeftAlone+": "+notMoved
+	} else if len(separate) > 0 && (result.Note == "" || strings.HasPrefix(result.Note, linkproto.LeftAlone)) {
+		result.Note = strings.TrimPrefix(result.Note+"; "+notMoved, "; ")
+	}
+}
+
 // send commits the offsets of one group. An offset that a client has committed here is not pending. One that the group lacks
-// because it has members here is pending: they may read other topics, and would later begin this one at an old offset.
-func (r *runner) send(ctx context.Context, s *step, c commit, result *wire.DescribeConfigsResponseCopiedGroups) {
+// because it has members here is pending: they may read other topics, and would later begin this one at an old offset. It reports whether the
+// group has members here.
+func (r *runner) send(ctx context.Context, s *step, c commit, result *wire.DescribeConfigsResponseCopiedGroups) (members bool) {
 	result.Pending, result.Note = c.pending, c.note
 	if len(c.request.Topics) == 0 {
-		return
+		return false
 	}
 	response, err := r.m.o.Cluster.Commit(ctx, c.request)
 	if err != nil {
 		result.Pending, result.Note = c.pending+int32(len(c.exact)), fmt.Sprintf("its offsets cannot be committed here: %v", err)
-		return
+		return false
 	}
 	r.deleteLeftovers(ctx, s, result.GroupID, result.Topics, response)
-	settled, lacked, members := r.settled[result.GroupID], int32(0), false
+	settled, lacked := r.settled[result.GroupID], int32(0)
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			o, exact := c.exact[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.PartitionIndex}]
@@ -382,7 +405,7 @@ func (r *runner) send(ctx context.Context, s *step, c commit, result *wire.Descr
 				members = true
 			case p.ErrorCode == kafka.InconsistentGroupProtocol:
 				result.Pending, result.Note = 0, linkproto.LeftAlone+": it is a share group here"
-				return
+				return false
 			case p.ErrorCode == kafka.PolicyViolation:
 				if result.Note = "an offset that a client has committed here is left alone"; !exact {
 					result.Pending--
@@ -399,6 +422,7 @@ func (r *runner) send(ctx context.Context, s *step, c commit, result *wire.Descr
 	if members && (lacked > 0 || c.pending == 0) { // otherwise it is not known yet whether the group lacks an offset
 		result.Pending, result.Note = lacked, linkproto.LeftAlone+": it has members here"
 	}
+	return members
 }
 
 // Overdue reports whether a round of a link should have ended well since a report.

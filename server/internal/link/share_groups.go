@@ -58,7 +58,6 @@ func (r *runner) copyStartOffsets(ctx context.Context, s *step, groups []*source
 		}
 		return g.code == kafka.None && len(g.offsets) == 0
 	})
-	r.keepStartsOf(groups)
 	if len(groups) == 0 {
 		return nil, nil
 	}
@@ -92,14 +91,12 @@ func (r *runner) moveShareGroup(ctx context.Context, s *step, g *sourceGroup, st
 		return true
 	}
 	ours := slices.DeleteFunc(startOffsets(described), func(o offset) bool { return o.code != kafka.None || o.at < 0 })
-	own := s.ownPartitions(g.id, ours)
+	lineage := r.descent.of(s, g)
+	own := r.separateTopics(ctx, lineage, ours)
 	m := moveStarts(g.offsets, ours, state, linkproto.IsStandby(s.image.Link(s.link)))
 	due := len(m.changes)
-	m.changes = slices.DeleteFunc(m.changes, func(o offset) bool {
-		at, marked := own[o.TopicPartition]
-		return marked && o.at > at // moving back skips nothing
-	})
-	heldBack := int32(due - len(m.changes))
+	m.changes = slices.DeleteFunc(m.changes, movesForward(own, ours))
+	held := int32(due - len(m.changes))
 	request := &wire.AlterShareGroupOffsetsRequest{GroupID: g.id}
 	image := r.m.o.Image() // a topic may have been promoted during the round
 	for _, o := range m.changes {
@@ -114,15 +111,11 @@ func (r *runner) moveShareGroup(ctx context.Context, s *step, g *sourceGroup, st
 	}
 	err = r.m.o.Cluster.SetStartOffsets(ctx, request)
 	members := kafka.CodeOf(err) == kafka.NonEmptyGroup
-	given := r.starts[g.id]
-	if err == nil {
-		given.remember(s, g.offsets, ours, m.changes)
-	}
-	_ = r.storeSettings(ctx, s.ownGroupMarks(g, ours, members, given.advanced(s, ours))) // the next round tries again
+	lineage.moved(own, members, slices.Concat(ours, m.changes)) // after an error, the changes may have taken effect
 	result.Pending, result.Note = m.pending, m.note
 	switch changes := int32(len(m.changes)); {
-	case heldBack > 0:
-		result.Pending, result.Note = heldBack, linkproto.LeftAlone+": "+ranInBoth
+	case held > 0:
+		result.Pending, result.Note = held, linkproto.LeftAlone+": "+notMoved
 	case members && changes > 0:
 		result.Pending, result.Note = changes, linkproto.LeftAlone+": it has members here"
 	case members:
@@ -135,7 +128,7 @@ func (r *runner) moveShareGroup(ctx context.Context, s *step, g *sourceGroup, st
 			"unless it has processed them here (`millrace group reset --share` moves it back)"
 	}
 	if len(own) > 0 && result.Note == "" {
-		result.Note = ranInBoth
+		result.Note = notMoved
 	}
 	return members || len(own) > 0 || slices.ContainsFunc(ours, func(o offset) bool { return !s.belongsToLink(o.Topic) })
 }

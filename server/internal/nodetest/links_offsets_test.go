@@ -77,3 +77,62 @@ func TestOffsetsFollowDuringATransaction(t *testing.T) {
 	here.hasCommitted("app", "orders", 0, "1m")
 	here.plans(links.Choice{}, false, linkproto.InTransaction)
 }
+
+// follows waits until a round has copied another commit of the group app.
+func (s *site) follows(source *site, at int64) {
+	s.t.Helper()
+	source.commit("app", "orders", at, 0)
+	s.hasCommitted("app", "orders", 0, strconv.FormatInt(at, 10)+"m")
+}
+
+func TestALinkMovesNoGroupForwardThatHasBegunHere(t *testing.T) {
+	primary, standby := standbyPair(t)
+	standby.commit("indexer", "orders", 1, 0)
+	standby.startShareGroup("orders", 1)
+	primary.commit("indexer", "orders", 2, 0)
+	primary.startShareGroup("orders", 2)
+	for _, group := range []string{"indexer", "workers"} {
+		standby.plans(links.Choice{}, false, "the group "+group+" lacks the source's offset in 1 partition, and is left alone: it has run in both")
+	}
+	standby.hasCommitted("indexer", "orders", 0, "1m")
+	standby.startsAt(1)
+
+	primary.commit("indexer", "orders", 0, 0)
+	standby.hasCommitted("indexer", "orders", 0, "0m") // it is still moved back
+	primary.commit("indexer", "orders", 2, 0)
+	standby.follows(primary, 2)
+	standby.follows(primary, 1)
+	standby.hasCommitted("indexer", "orders", 0, "0m")
+
+	standby.succeeds(standby.admin.DeleteGroup(t.Context(), "indexer"))
+	standby.hasCommitted("indexer", "orders", 0, "2m")
+	standby.commit("indexer", "orders", 1, 0) // this continues from the link's offset
+	standby.hasCommitted("indexer", "orders", 0, "2m")
+}
+
+func TestAConsumerGroupThatAdvancesInBothClustersIsNotMovedForward(t *testing.T) {
+	primary, standby := standbyPair(t)
+	var members []*kgo.Client
+	for _, s := range []*site{primary, standby} {
+		members = append(members, s.Client(kgo.ConsumerGroup("app"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit()))
+	}
+	var written int64
+	standby.until("whether the link has marked the group", "true", func() string {
+		primary.write("orders", 0, "c")
+		written++
+		for _, member := range members {
+			standby.succeeds(nil, member.CommitRecords(t.Context(), member.PollFetches(t.Context()).Records()...))
+		}
+		return strconv.FormatBool(strings.Contains(standby.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups[0].Note, "run in both"))
+	})
+	for _, member := range members {
+		member.Close()
+	}
+	primary.write("orders", 0, "d")
+	primary.commit("app", "orders", written+3, 0)
+	standby.catchesUp(primary, "orders")
+	standby.plans(links.Choice{}, false, "the group app lacks the source's offset in 1 partition, and is left alone: it has run in both")
+	if at := standby.committed("app", "orders", 0); at == strconv.FormatInt(written+3, 10)+"m" { // it may have been moved back
+		t.Errorf("the group has the source's offset %s", at)
+	}
+}

@@ -219,7 +219,7 @@ func TestAShareGroupThatHasRunInBothClustersKeepsItsStartOffsets(t *testing.T) {
 	primary.startShareGroup("orders", 2)
 	standby.assesses(links.Passive, false, "is left alone: it has run in both clusters")
 	standby.plans(links.Choice{}, false, "delete the group here before the promotion")
-	standby.plans(links.Choice{IgnoreGroups: true}, true, "after the promotion, `millrace group reset --share`")
+	standby.plans(links.Choice{IgnoreGroups: true}, true, "after the promotion, `millrace group reset`")
 	standby.startsAt(0)
 	primary.refusesSwap("it has run in both clusters")
 	standby.startShareGroup("orders", 3)
