@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +21,8 @@ type route interface {
 	// force fails over while the home is lost, and rejoin brings the replication back after its return.
 	force()
 	rejoin()
+	// separates returns an error unless the status names a group as a separate application in each region.
+	separates(group string) error
 }
 
 var routes = map[string]func(t *testing.T, home, away *region) route{
@@ -72,6 +75,20 @@ func (m *mirror) force() { m.promote("promote", m.away) }
 
 func (m *mirror) rejoin() {}
 
+func (m *mirror) separates(group string) error {
+	out, notes, _ := node.Run(m.t, "", "mirror", "status", m.file) // the text shows a failure
+	return hasLine(out+notes, group, "is a separate application there")
+}
+
+func hasLine(text, group, note string) error {
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, group) && strings.Contains(line, note) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the status is:\n%s", text)
+}
+
 // standby is docs/move/standby.md. Each link is named after its source.
 type standby struct{ home, away *region }
 
@@ -86,6 +103,11 @@ func (s *standby) move(from, to *region) {
 }
 
 func (s *standby) force() { s.away.run("link promote --all --force --yes", s.home.name) }
+
+func (s *standby) separates(group string) error {
+	out, notes, _ := node.Run(s.away.t, "", "link", "status", s.home.name, "-b", s.away.Addr) // it fails once the group is behind
+	return hasLine(out+notes, group, "it has run in both clusters at once")
+}
 
 func (s *standby) rejoin() {
 	s.home.retry("link back --all --yes --cut 10", s.away.name)

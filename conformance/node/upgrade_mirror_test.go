@@ -70,6 +70,21 @@ func TestUpgradeOfAMirror(t *testing.T) {
 			if got := run("", "consume", copies, "--group", "billing", "--count", "1", "-b", b); got != "4\n" {
 				t.Errorf("the group resumes at %q, want 4", got)
 			}
+
+			// The group has now run in both regions. It stays one application although the last release drops its descent.
+			for _, binary := range []string{previous, current} {
+				run("", "consume", "orders", "--group", "billing", "--count", "1", "-b", a)
+				mirror := process.Start(t, "mirror", exec.Command(binary, "mirror", "run", file))
+				if out, err := exec.Command(binary, "mirror", "promote", file, "b", "--wait", "100s").CombinedOutput(); err != nil {
+					t.Fatalf("%v\n%s", err, out)
+				}
+				if err := mirror.Stop(t, time.Minute); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := run("", "consume", copies, "--group", "billing", "--count", "1", "-b", b); got != "6\n" {
+				t.Errorf("after the second roll the group resumes at %q, want 6", got)
+			}
 		})
 	}
 }

@@ -34,6 +34,8 @@ var setups = map[string]func(*setup){
 	"jdbc-query-gains-column":             jdbcQueryGainsColumn,
 	"jdbc-utc-values-on-local-server":     jdbcUTCValuesOnLocalServer,
 	"dead-letters-of-upsert-sink":         deadLettersOfUpsertSink,
+	"mirror-failover-and-failback":        mirrorFailoverAndFailback,
+	"mirror-with-second-registry":         mirrorWithSecondRegistry,
 	"random-uint64":                       randomUint64,
 	"parsed-time-keys":                    parsedTimeKeys,
 	"proxy-raw-decimals-and-doubles":      proxyRawDecimalsAndDoubles,
