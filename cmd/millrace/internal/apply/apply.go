@@ -91,6 +91,8 @@ type plan struct {
 	creates bool
 	// ordered is set if the steps depend on those of earlier resources of the kind, as the placement of replicas does.
 	ordered bool
+	// skipped is set if the resource differs, and stays so on purpose. The notes say why.
+	skipped bool
 	steps   []step
 	notes   []string
 }
@@ -246,6 +248,9 @@ func (r *run) reconcile(ctx context.Context, j job, v *view, result *Result, now
 
 func (r *run) carryOut(ctx context.Context, j job, p plan, result *Result) error {
 	defer func() { result.Notes, r.warnings = slices.Concat(j.Notes, p.notes, r.warnings), nil }()
+	if p.skipped {
+		result.Outcome = Skipped
+	}
 	for _, s := range p.steps {
 		do := s.do
 		if r.DryRun {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -17,9 +18,39 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/effects"
 )
 
-// clusterDefaults plans a ClusterDefaults. It leaves the settings that are not listed alone: they belong to policies, to other commands
+// topicOfService matches the usual names of the topics that a registry and a Connect worker create in a new cluster.
+var topicOfService = regexp.MustCompile(`^_|[-._](configs?|offsets?|status(es)?)$`)
+
+// clusterDefaults plans a ClusterDefaults. An export has OnlyIfEmpty, because a cluster in use may have other defaults on purpose.
+func (r *run) clusterDefaults(ctx context.Context, v *view, d *manifest.ClusterDefaults) (plan, error) {
+	p, err := r.editDefaults(ctx, v, d)
+	if !d.OnlyIfEmpty || err == nil && len(p.steps) == 0 || isUnreachable(err) {
+		return p, err
+	}
+	topics, failure := r.admin.ListTopics(ctx)
+	if failure != nil || len(slices.DeleteFunc(topics.Names(), topicOfService.MatchString)) == 0 {
+		return p, cmp.Or(err, failure)
+	}
+	return keptDefaults("the cluster has topics", p, err), nil
+}
+
+// keptDefaults replaces a plan, or the error that has prevented it, with one that only names the differences.
+func keptDefaults(why string, p plan, err error) plan {
+	notes := []string{why + ", so it keeps its defaults; remove onlyIfEmpty to change them"}
+	if err != nil {
+		notes = append(notes, "they were not compared: "+err.Error())
+	}
+	for _, s := range p.steps {
+		for _, c := range s.changes {
+			notes = append(notes, c.String())
+		}
+	}
+	return plan{skipped: true, notes: notes}
+}
+
+// editDefaults leaves the settings that are not listed alone: they belong to policies, to other commands
 // or to other administrators, and their removal may delete the records of any topic.
-func (r *run) clusterDefaults(ctx context.Context, v *view, d *manifest.ClusterDefaults) (p plan, err error) {
+func (r *run) editDefaults(ctx context.Context, v *view, d *manifest.ClusterDefaults) (p plan, err error) {
 	dynamic, err := configs.ClusterDefaults(ctx, v.from)
 	if err != nil {
 		return p, err

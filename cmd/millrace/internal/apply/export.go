@@ -50,6 +50,7 @@ type Document struct {
 
 // spec has the fields of all kinds.
 type spec struct {
+	OnlyIfEmpty       bool `yaml:"onlyIfEmpty,omitempty"`
 	policySpec        `yaml:",inline"`
 	Partitions        *yaml.Node `yaml:",omitempty"`
 	Replicas          *yaml.Node `yaml:",omitempty"`

@@ -67,7 +67,7 @@ func (r *run) exportClusterDefaults(ctx context.Context) ([]Document, error) {
 	if len(exported) == 0 {
 		return nil, nil
 	}
-	return []Document{document(manifest.KindClusterDefaults, defaultsName, spec{Config: textNodes(exported)})}, nil
+	return []Document{document(manifest.KindClusterDefaults, defaultsName, spec{OnlyIfEmpty: true, Config: textNodes(exported)})}, nil
 }
 
 // nameBrokerSettings warns of the settings of single brokers, and of the other defaults for topics and groups in the brokers' files.

@@ -356,6 +356,49 @@ Schema item {version: 4, schema: '{"type": "fixed", "name": "Item", "size": 4}'}
 	}
 }
 
+// An export of release 0.10.0 has given the registry only the latest version of each subject.
+func TestAnEarlierVersionNeverBecomesTheLatest(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	version := func(n int) string {
+		return fmt.Sprintf(`Schema item {version: %d, schema: '{"type": "enum", "name": "Item", "symbols": ["a", "b%[1]d"], "default": "a"}'}`+"\n", n)
+	}
+	s.is(s.apply(new(apply.Applier), s.resources("", version(3))), "Schema item created: new version\n1 created")
+	const skipped = `Schema item skipped: version 1 is not added, because the subject has another history
+Schema item skipped: version 2 is not added, because the subject has another history
+`
+	history := version(1) + version(2) + version(3)
+	s.is(s.apply(new(apply.Applier), s.resources("", history)), skipped+"1 unchanged, 2 skipped")
+	for _, a := range []*apply.Applier{{DryRun: true}, {}} {
+		s.is(s.apply(a, s.resources("", history+version(4)+version(5))),
+			skipped+"Schema item new version\nSchema item new version\n2 changed, 1 unchanged, 2 skipped")
+	}
+	said := s.apply(new(apply.Applier), s.resources("", history+
+		`Schema order {schema: '{"type": "array", "items": "Item"}', references: [{name: Item, subject: item, version: 1}]}`))
+	if !strings.Contains(said, "it refers to version 1 of item: the registry lacks that version") {
+		t.Error(said)
+	}
+}
+
+func TestAnExportLeavesTheDefaultsOfAClusterInUse(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.set(configs.Broker, "", map[string]string{"compression.type": "zstd"})
+	s.ask(http.MethodPut, "/config", map[string]string{"compatibility": "NONE"}, nil)
+	exported, _ := s.export()
+	s.apply(new(apply.Applier), s.resources("", `
+ClusterDefaults d {config: {compression.type: lz4}}
+RegistryDefaults d {compatibility: FULL}
+KafkaTopic ledger {}
+Schema ledger {schema: '"int"'}`))
+	s.is(s.apply(new(apply.Applier), &manifest.Set{ClusterDefaults: exported.ClusterDefaults, RegistryDefaults: exported.RegistryDefaults}), `
+ClusterDefaults default skipped: the cluster has topics, so it keeps its defaults; remove onlyIfEmpty to change them
+skipped: compression.type lz4 → zstd
+RegistryDefaults default skipped: the registry has subjects, so it keeps its defaults; remove onlyIfEmpty to change them
+skipped: compatibility FULL → NONE
+2 skipped`)
+}
+
 func TestInvalidDefaultsAndVersionsAreRefused(t *testing.T) {
 	const a, b = `Schema s {schema: '"int"'`, "}\n" + `Schema s {schema: '"long"'`
 	for lines, want := range map[string]string{

@@ -85,8 +85,7 @@ func (r *run) exportRegistryDefaults(ctx context.Context) (all []Document, _ err
 		return nil, err
 	}
 	for _, name := range append([]string{""}, slices.DeleteFunc(contexts, func(name string) bool { return name == "." })...) {
-		var s spec
-		scope := ""
+		s, scope := spec{OnlyIfEmpty: true}, ""
 		if s.Context = name; name != "" {
 			scope = ":" + name + ":"
 		}

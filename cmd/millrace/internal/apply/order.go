@@ -22,7 +22,7 @@ const (
 var errInOrder = errors.New("the resource must be applied in order")
 
 func (p plan) needsOrder(j job) bool {
-	return len(p.steps) > 0 && (p.ordered || j.target() != manifest.KindTopic)
+	return p.skipped || len(p.steps) > 0 && (p.ordered || j.target() != manifest.KindTopic)
 }
 
 // stages splits jobs wherever the kind changes. A stage may need all resources of the earlier ones.

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -33,7 +34,15 @@ func (r *run) registryConfigOf(ctx context.Context, scope string) (have manifest
 
 func (r *run) registryDefaults(ctx context.Context, _ *view, d *manifest.RegistryDefaults) (p plan, err error) {
 	p.steps, err = r.configureScope(ctx, d.Scope, d.RegistryConfig)
-	return p, err
+	if !d.OnlyIfEmpty || err == nil && len(p.steps) == 0 {
+		return p, err
+	}
+	var names []string
+	path := "/subjects?subjectPrefix=" + url.QueryEscape(cmp.Or(d.Scope, ":*:"))
+	if failure := subjects.Request(ctx, r.Registry, http.MethodGet, path, nil, &names); failure != nil || len(names) == 0 {
+		return p, cmp.Or(err, failure)
+	}
+	return keptDefaults("the registry has subjects", p, err), nil
 }
 
 // configureScope returns the step that gives a scope its configuration, if it needs one.

@@ -22,6 +22,17 @@ type versionTable struct {
 	created sync.Map // the subjects that had no version before this run
 }
 
+// notAdded is the number of an earlier version that the subject lacks, and that would come after a later one.
+const notAdded = -1
+
+var errNotAdded = errors.New("the registry lacks that version, and the subject has other ones")
+
+// continues reports whether a declared version follows the latest one of its subject, or one that is not registered yet.
+func (t *versionTable) continues(s *manifest.Schema, latest int) bool {
+	earlier, _ := t.get(manifest.Label{Subject: s.Name, Version: s.Earlier})
+	return s.Earlier > 0 && (earlier == 0 || earlier >= latest)
+}
+
 func (t *versionTable) declare(s *manifest.Schema) {
 	for _, label := range s.Labels() {
 		t.numbers.LoadOrStore(label, 0)
@@ -71,8 +82,10 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 	if p.steps, err = r.configureScope(ctx, s.Name, s.RegistryConfig); err != nil {
 		return p, err
 	}
+	// The registry only appends, so an earlier version that is added to another history would become the latest one.
+	outOfOrder := s.Superseded && latest > 0 && !r.versions.continues(s, latest)
 	draft, resolved, err := r.resolve(ctx, s)
-	if err != nil {
+	if err != nil && !(outOfOrder && errors.Is(err, errNotAdded)) {
 		return p, err
 	}
 	if resolved && latest > 0 {
@@ -84,6 +97,10 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 		if !notFound(err) {
 			return p, err
 		}
+	}
+	if outOfOrder {
+		r.versions.set(s, notAdded)
+		return plan{skipped: true, notes: []string{fmt.Sprintf("version %d is not added, because the subject has another history", s.Version)}}, nil
 	}
 	register := r.register(s, draft, latest)
 	if r.DryRun && (!resolved || len(p.steps) > 0 && latest > 0) {
@@ -104,6 +121,8 @@ func (r *run) resolve(ctx context.Context, s *manifest.Schema) (draft subjects.D
 		version, declared := r.versions.get(label)
 		last, ofSubject := r.versions.get(manifest.Label{Subject: label.Subject})
 		switch {
+		case version == notAdded:
+			return draft, false, fmt.Errorf("it refers to version %d of %s: %w", ref.Version, ref.Subject, errNotAdded)
 		case r.DryRun && (declared && version == 0 || !declared && ofSubject && last == 0):
 			resolved = false
 		case !declared && ref.Version > 0:
@@ -123,8 +142,8 @@ func (r *run) resolve(ctx context.Context, s *manifest.Schema) (draft subjects.D
 	return draft, resolved, nil
 }
 
-// register returns the step that adds a version. The declared versions of a subject that this run creates are its history, which the
-// registry does not check: its level may have changed since, and the versions between them may be deleted.
+// register returns the step that adds a version. The declared versions of a subject that this run creates are its history, which is
+// forced if the registry refuses it: its level may have changed since, and the versions between them may be deleted.
 func (r *run) register(declared *manifest.Schema, draft subjects.Draft, latest int) step {
 	s := step{changes: []Change{{What: "new version"}}}
 	s.check = func(ctx context.Context) error {
@@ -142,8 +161,11 @@ func (r *run) register(declared *manifest.Schema, draft subjects.Draft, latest i
 			r.versions.created.Store(draft.Subject, true)
 		}
 		_, created := r.versions.created.Load(draft.Subject)
-		draft.Force = created && latest > 0 && declared.Version > 0
 		made, err := draft.Register(ctx, r.Registry)
+		if _, refused := errors.AsType[*sr.ResponseError](err); refused && created && latest > 0 && declared.Version > 0 {
+			draft.Force = true // only now, because it needs another permission
+			made, err = draft.Register(ctx, r.Registry)
+		}
 		if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
 			return cmp.Or(s.check(ctx), err) // the check has the reasons in sentences
 		}

@@ -16,11 +16,14 @@ type ClusterDefaults struct {
 	Header
 	// Config has the settings that the resource manages. A nil value removes one.
 	Config map[string]*string
+	// OnlyIfEmpty leaves a cluster alone that has topics.
+	OnlyIfEmpty bool
 }
 
 func (r *reader) clusterDefaults(one resource) {
-	settings := one.spec.without("state", "write null for each setting to remove").only("config").get("config").mapping()
-	d := ClusterDefaults{Header: one.Header, Config: make(map[string]*string)}
+	spec := one.spec.without("state", "write null for each setting to remove").only("onlyIfEmpty", "config")
+	settings := spec.get("config").mapping()
+	d := ClusterDefaults{Header: one.Header, Config: make(map[string]*string), OnlyIfEmpty: spec.get("onlyIfEmpty").flag(false)}
 	for _, key := range settings.keys {
 		if strings.HasPrefix(key, topicpolicy.KeyPrefix) {
 			settings.get(key).refuse("is a policy; declare it as a %s", KindPolicy)
@@ -78,11 +81,13 @@ type RegistryDefaults struct {
 	RegistryConfig
 	// Scope is "" for the registry, and :.NAME: for a context.
 	Scope string
+	// OnlyIfEmpty leaves a scope alone that has subjects.
+	OnlyIfEmpty bool
 }
 
 func (r *reader) registryDefaults(one resource) {
-	spec := one.spec.without("state", "write null for each setting to remove").only("context", "compatibility", "config")
-	d := RegistryDefaults{Header: one.Header, RegistryConfig: registryConfig(spec)}
+	spec := one.spec.without("state", "write null for each setting to remove").only("onlyIfEmpty", "context", "compatibility", "config")
+	d := RegistryDefaults{Header: one.Header, RegistryConfig: registryConfig(spec), OnlyIfEmpty: spec.get("onlyIfEmpty").flag(false)}
 	if context := strings.Trim(spec.get("context").name(), ":."); context != "" {
 		d.Scope = ":." + context + ":"
 	}

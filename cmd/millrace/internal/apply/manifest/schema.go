@@ -28,6 +28,8 @@ type Schema struct {
 	Version int
 	// Superseded says that the files declare a later version too.
 	Superseded bool
+	// Earlier is the Version that the files declare before this one, or 0.
+	Earlier int
 }
 
 // Label identifies a declared schema.
@@ -136,7 +138,7 @@ func (r *reader) linkVersions() map[*Schema]*Schema {
 		if before.Name != s.Name {
 			continue
 		}
-		before.Superseded, earlier[s] = true, before
+		before.Superseded, s.Earlier, earlier[s] = true, before.Version, before
 		switch r.name = before.File; {
 		case before.Version == 0:
 			r.problem(before.Line, "subject %s is also declared at %s, so this resource needs a version too", s.Name, s.Location())
