@@ -62,6 +62,25 @@ func testPositionsStayWithTheirTable(t *testing.T, db anyDatabase) {
 		table.expect(step.want)
 	}
 
+	// The table of a dump is empty for a while.
+	table.restart()
+	run("CREATE TABLE dump AS SELECT * FROM t; DROP TABLE t; CREATE TABLE t" + columns)
+	table.expect("")
+	db.exec("INSERT INTO t SELECT * FROM dump")
+	table.expect("")
+
+	// The witnesses of a new table are stored, and its offset is not.
+	db.exec("CREATE TABLE c" + columns)
+	db.exec("INSERT INTO c (v) VALUES ('k'), ('l'), ('m')")
+	crashing := newChangingSource(t, db, "mode=incrementing; table.whitelist=c")
+	crashing.expect("k l m")
+	crashing.restart()
+	run("DROP TABLE c; CREATE TABLE c" + columns + "; INSERT INTO c (v) VALUES ('n')")
+	crashing.expect("n")
+	crashing.Crash()
+	db.exec("INSERT INTO c (v) VALUES ('o'), ('p'), ('q')")
+	crashing.expect("n o p q")
+
 	run("CREATE TABLE u" + columns + "; INSERT INTO u (v) VALUES ('w'), ('x'), ('y'), ('z')")
 	query := newChangingSource(t, db, "mode=incrementing; incrementing.column.name=id; topic.prefix=q; query=SELECT id, v FROM t")
 	query.expect("changed j")
@@ -87,4 +106,20 @@ func testPositionsKeepTheirLocalTime(t *testing.T, db anyDatabase) {
 	s.expect("c")
 	s.change("db.timezone=America/New_York")
 	s.expect("")
+
+	// Another origin stores the offset again without a row.
+	s.change("db.timezone=Asia/Tokyo")
+	if kind == "datetime" {
+		db.exec("DO SLEEP(1.01)")
+	}
+	for _, statement := range []string{"CREATE TABLE n AS SELECT * FROM t", "DROP TABLE t", "ALTER TABLE n RENAME TO t"} {
+		db.exec(statement)
+	}
+	if kind == "timestamp" {
+		db.exec("ALTER TABLE t ALTER at SET NOT NULL")
+	}
+	s.expect("")
+	s.restart()
+	db.exec("INSERT INTO t VALUES ('2020-06-15 10:02', 'd')")
+	s.expect("d")
 }

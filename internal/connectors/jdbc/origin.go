@@ -27,12 +27,15 @@ type witnesses struct {
 	ID      string     `json:"id,omitempty"`
 	Columns []string   `json:"columns,omitempty"`
 	Rows    [][]uint32 `json:"rows,omitempty"` // a checksum for each column
+	// Abandoned is the origin whose position was given up. After a crash the offset may still have it, while Rows are of its successor.
+	Abandoned string `json:"abandoned,omitempty"`
 }
 
 var witnessFacts = connect.Facts[witnesses]{Kind: "witnesses"}
 
 func (w witnesses) equal(other witnesses) bool {
-	return w.Time == other.Time && w.ID == other.ID && slices.Equal(w.Columns, other.Columns) && slices.EqualFunc(w.Rows, other.Rows, slices.Equal)
+	return w.Time == other.Time && w.ID == other.ID && w.Abandoned == other.Abandoned && slices.Equal(w.Columns, other.Columns) &&
+		slices.EqualFunc(w.Rows, other.Rows, slices.Equal)
 }
 
 // sharesRow reports whether a row is equal in all the columns that both have. Those must be most of its former columns.
@@ -63,27 +66,44 @@ func queryOrigin(l *layout) string {
 }
 
 // followOrigin makes the position of a table one of the table that the database has now. It reports whether the offset has changed.
+// While a new table is empty, as during the restore of a dump, it leaves the origin as it is.
 func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
 	if t.origin == l.origin {
 		return false, s.renewWitnesses(t, l)
 	}
 	startsNow := initial.IsSet(s.c) && initial.Get(s.c) < 0 && len(l.times) > 0 // the user wants no earlier rows
 	if t.origin != "" && t.position != (position{}) && !startsNow {
+		if empty, err := s.isEmpty(t, l); empty || err != nil {
+			return false, err
+		}
 		now, err := s.readWitnesses(t, l, t.witnesses.Time, t.witnesses.ID)
 		if err != nil {
 			return false, err
 		}
-		if !t.witnesses.sharesRow(now) {
-			if err := witnessFacts.Forget(s.ctx, t.String()); err != nil {
+		if t.witnesses.Abandoned == t.origin || !t.witnesses.sharesRow(now) {
+			none := witnesses{Abandoned: t.origin}
+			if err := witnessFacts.Store(s.ctx, t.String(), none); err != nil {
 				return false, err
 			}
 			// Verdict: harmless.
 			s.warn(t, "the stored offset counts the rows of another table, and this one lacks the last rows that were read, so it is read from the start")
-			t.position, t.witnesses = s.firstPosition(l), witnesses{}
+			t.position, t.witnesses = s.firstPosition(l), none
 		}
 	}
 	t.origin, t.nextRead = l.origin, time.Time{}
 	return true, nil
+}
+
+func (s *source) isEmpty(t *table, l *layout) (bool, error) {
+	rows, err := s.db.query(t, "SELECT 1 FROM "+l.from+" LIMIT 1", nil)
+	if err != nil {
+		return false, err
+	}
+	if row, err := rows.next(); row == nil {
+		return true, err
+	}
+	_, err = rows.next()
+	return false, err
 }
 
 func (s *source) renewWitnesses(t *table, l *layout) error {
@@ -97,6 +117,9 @@ func (s *source) renewWitnesses(t *table, l *layout) error {
 	}
 	if origin, err := s.db.origin(t, l); err != nil || origin != t.origin { // the rows may be those of its successor
 		return err
+	}
+	if t.witnesses.Abandoned != t.origin {
+		now.Abandoned = t.witnesses.Abandoned
 	}
 	if !now.equal(t.witnesses) {
 		if err := witnessFacts.Store(s.ctx, t.String(), now); err != nil {

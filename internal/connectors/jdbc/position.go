@@ -1,6 +1,7 @@
 package jdbc
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -79,13 +80,12 @@ func (l *layout) position(at connect.Fields) (p position) {
 		if nanos, ok := at[offsetNanos].(int64); ok {
 			t = time.Unix(floorDiv(ms, 1000), nanos)
 		}
-		in := l.zone
-		if former, err := loadZone(at.Text(offsetZone)); err == nil && at[offsetZone] != nil && !l.zonedTimes {
-			in = former // the position is the same local time in any zone
+		text := formatTimestamp(t.In(l.zone.Location))
+		if former, err := loadZone(at.Text(offsetZone)); err == nil && at[offsetZone] != nil && !l.zonedTimes && former.String() != l.zone.String() {
+			// The position is the same local time in any zone. With the former zone's offset, it would be stored as another one.
+			text = formatTime(t.In(former.Location), "-01-02 15:04:05"+fractionLayout(t))
 		}
-		if p.time = at.Text(offsetLocal); p.time == "" {
-			p.time = formatTimestamp(t.In(in.Location))
-		}
+		p.time = cmp.Or(at.Text(offsetLocal), text)
 	}
 	if l.id == "" {
 		return p

@@ -199,6 +199,10 @@ func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
 		if t.layout = l; len(out) > 0 {
 			return out, nil
 		}
+		if t.origin != l.origin { // the position may count the rows of another table
+			t.next, t.failures = time.Now().Add(pollInterval.Get(s.c)), 0
+			return nil, nil
+		}
 	}
 	if s.open == nil {
 		if s.open, err = s.begin(t); err != nil {
