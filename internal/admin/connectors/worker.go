@@ -84,6 +84,14 @@ func missing(err error) bool {
 	return is && r.Status == http.StatusNotFound
 }
 
+// Get decodes the response to a GET request. It leaves into as it is if the worker does not have the resource.
+func (w *Worker) Get(ctx context.Context, path string, into any) error {
+	if _, err := w.call(ctx, "GET", path, nil, into); !missing(err) {
+		return err
+	}
+	return nil
+}
+
 // Names returns the names of all connectors.
 func (w *Worker) Names(ctx context.Context) (names []string, err error) {
 	_, err = w.call(ctx, "GET", "/connectors", nil, &names)

@@ -3,6 +3,7 @@
 package assess
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -10,15 +11,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/config"
 )
 
 func Command() *cobra.Command {
 	var (
-		c       command.Connection
-		out     command.OutputFlag
-		voters  string
-		upgrade bool
+		c        command.Connection
+		out      command.OutputFlag
+		voters   string
+		upgrade  bool
+		registry schema.RegistryFlag
 	)
 	cmd := &cobra.Command{
 		Use:     "assess [server.properties | --upgrade [worker.properties]]",
@@ -41,7 +44,8 @@ Given a broker's server.properties, also one for ZooKeeper, assess prints the fi
 The output has the passwords of that file. It then reads a cluster only if a flag names one.
 
 With --upgrade, assess reads a Millrace cluster of the last release instead, and says which ACLs, share groups, connectors and views this
-release treats differently. Given the file of the worker that --connect names, it also validates each connector against its database.
+release treats differently. For that it runs the query of each view once.
+Given the file of the worker that --connect names, it also validates each connector against its database.
 Run it in that worker's directory and with its environment, so that the config providers find the same secrets.
 
 The exit code is 1 if there is a blocker.`,
@@ -57,6 +61,7 @@ The exit code is 1 if there is a blocker.`,
 	cmd.Flags().String(worker.Flag, "", "the `URL` of a Connect worker (default connect.url of the profile)")
 	cmd.Flags().StringVar(&voters, "voters", "", "the controllers of the new cluster for the converted file, as `ID@HOST:PORT,...`")
 	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "assess the upgrade of a Millrace cluster to this release")
+	registry.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r := &report{Results: []result{}, goal: "migrate"}
 		assessCluster, assessConnectors := r.assessCluster, r.assessConnectors
@@ -64,14 +69,20 @@ The exit code is 1 if there is a blocker.`,
 		switch {
 		case voters != "" && (upgrade || len(args) == 0):
 			return command.Usagef("--voters needs the server.properties to convert")
+		case !upgrade && cmd.Flags().Changed("registry"):
+			return command.Usagef("--registry needs --upgrade; a migration's schemas are read from the topic _schemas")
 		case upgrade && len(args) == 1 && !hasWorker:
 			return command.Usagef("the worker's file needs --connect, which names the running worker")
 		case upgrade:
-			u, err := newConnectorUpgrade(cmd.Context(), r, strings.Join(args, ""))
+			u, err := newConnectorUpgrade(cmd.Context(), r, strings.Join(args, ""), &registry)
 			if err != nil {
 				return err
 			}
-			r.goal, assessCluster, assessConnectors = "upgrade", r.assessUpgrade, u.assess
+			r.goal, assessConnectors = "upgrade", u.assess
+			assessCluster = func(ctx context.Context, cl *command.Cluster) error {
+				u.queries.Client = cl.Client
+				return r.assessUpgrade(ctx, cl)
+			}
 		case len(args) == 1:
 			if err := r.convertFile(args[0], voters); err != nil {
 				return err

@@ -8,12 +8,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/assess/sqlupgrade"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/admin/connectors"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/system/parallel"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -24,13 +29,14 @@ type connectorUpgrade struct {
 	// successor is this release's worker with the same file. It is never started, and is nil if the user has named no file.
 	successor *worker.Worker
 	defaults  map[string]string // the properties of that file
+	queries   query.Config      // for the queries of views
 }
 
 // newConnectorUpgrade reads the worker's file, which may be "".
-func newConnectorUpgrade(ctx context.Context, r *report, file string) (u connectorUpgrade, err error) {
-	u.report = r
-	if file == "" {
-		return u, nil
+func newConnectorUpgrade(ctx context.Context, r *report, file string, registry *schema.RegistryFlag) (u *connectorUpgrade, err error) {
+	u = &connectorUpgrade{report: r, queries: query.Config{Budget: scan.Budget{Memory: viewMemory}, LeaderTimeout: 15 * time.Second}}
+	if err := registry.Lookups(&u.queries); err != nil || file == "" {
+		return u, err
 	}
 	if u.defaults, err = worker.ReadFile(file); err != nil {
 		return u, err
@@ -42,10 +48,16 @@ func newConnectorUpgrade(ctx context.Context, r *report, file string) (u connect
 	return u, nil
 }
 
-// rehearsalsAtOnce bounds the connections to databases.
-const rehearsalsAtOnce = 4
+const (
+	rehearsalsAtOnce = 4       // bounds the connections to databases
+	viewMemory       = 1 << 30 // for the query of one view, as in `view verify`
+)
 
-func (u connectorUpgrade) assess(ctx context.Context, api *service.Service) error {
+var levelsOfSQL = map[sqlupgrade.Effect]level{
+	sqlupgrade.Refused: blocker, sqlupgrade.Changes: change, sqlupgrade.MayChange: manual, sqlupgrade.Unknown: unknown,
+}
+
+func (u *connectorUpgrade) assess(ctx context.Context, api *service.Service) error {
 	origin, err := connectors.Dial(ctx, api)
 	if err != nil {
 		return err
@@ -71,6 +83,9 @@ func (u connectorUpgrade) assess(ctx context.Context, api *service.Service) erro
 			if step.applies(o.storedConnector) {
 				u.add(change, "connectors", name, "%s", step.text)
 			}
+		}
+		for _, found := range sqlupgrade.Check(ctx, u.queries, origin.Get, o.props) {
+			u.add(levelsOfSQL[found.Effect], "sql", name, "%s", found.Text)
 		}
 		switch {
 		case err != nil:

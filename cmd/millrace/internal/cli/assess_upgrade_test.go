@@ -59,12 +59,14 @@ func TestAssessUpgradeValidatesStoredConnectors(t *testing.T) {
 	url := storedConnectors(t, map[string]string{
 		"decimals": sink, "broken": sink + "json.decimal.format=BASE64 tasks.max=none", "own": "connector.class=example.OwnSink topics=t",
 		"masked": sink + mask + "transforms=m,u", "unwrapped": sink + mask + "transforms=u,m",
+		"halves": sink + "json.decimal.format=BASE64 transforms=x transforms.x.type=Sql transforms.x.where=qty/2>1",
 		"cdc": "connector.class=io.debezium.connector.postgresql.PostgresConnector plugin.name=pgoutput topic.prefix=p database.dbname=d " +
 			"database.user=u database.hostname=${file:" + secrets + ":host} database.password=${file:" + secrets + ":password}",
 	})
 	out := s.ends(1, "assess --upgrade --connect "+url+" "+file, `^Not ready to upgrade: 1 blocker`, `blocker +connectors +broken: It would not start`,
 		`change +connectors +decimals: The sink will send decimals`, `change +connectors +masked: If its records are change events`,
-		`change +connectors +cdc: This release would refuse it`, `unknown +connectors +own: Not validated`, `unwrapped: This release accepts`)
+		`change +connectors +cdc: This release would refuse it`, `unknown +connectors +own: Not validated`, `unwrapped:\s+This\s+release\s+accepts`,
+		`manual +sql +halves: transforms.x.where: qty/2`)
 	if strings.Contains(out, "swordfish") {
 		t.Errorf("assess printed %s", out)
 	}
