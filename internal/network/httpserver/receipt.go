@@ -14,11 +14,8 @@ type Fate uint8
 const (
 	// Presumed means that nothing speaks against the response having arrived.
 	Presumed Fate = iota
-	// Unreceived means that the client has closed its connection, or has fallen silent, without having acknowledged the whole response.
+	// Unreceived means that the client has ended its connection, or has fallen silent, before it had the whole response.
 	Unreceived
-	// Reset means that the client has reset its connection. It does that when it closes one with unread bytes, but some clients end
-	// every connection in this way.
-	Reset
 )
 
 // maxAckDelay is how long a peer may delay an acknowledgement (RFC 1122).

@@ -9,6 +9,9 @@ import (
 
 // fateOn asks the kernel about the last bytes that were written to a connection. overdue says that they should be acknowledged by now.
 // A client that closes its connection after reading a response acknowledges all of it with its FIN.
+//
+// A reset acknowledges nothing, and load balancers such as HAProxy send one after a complete response. So it shows only that the bytes
+// which were never sent have not arrived.
 func fateOn(c net.Conn, overdue bool) (fate Fate) {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
@@ -30,10 +33,11 @@ func fateOn(c net.Conn, overdue bool) (fate Fate) {
 			pending, _ := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_ERROR)
 			closed = unix.Errno(pending) == unix.EPIPE
 		}
-		switch {
-		case info.State == unix.BPF_TCP_CLOSE && !closed:
-			fate = Reset
-		case unacknowledged > 0 && (closed || overdue):
+		lost := unacknowledged > 0 && (closed || overdue)
+		if info.State == unix.BPF_TCP_CLOSE && !closed {
+			lost = info.Notsent_bytes > 0
+		}
+		if lost {
 			fate = Unreceived
 		}
 	})

@@ -29,9 +29,6 @@ func (d delivery) putBack(consumer *live.Consumer) {
 type inFlight struct {
 	delivery delivery
 	receipt  *httpserver.Receipt
-	// wasReset is set if the connection of the response before was reset. Without it: 1. a client or a load balancer ends every connection
-	// with a reset, 2. the records are put back each time, 3. the client never gets any others.
-	wasReset bool
 }
 
 // settle puts the records of the last response back if they have not arrived. It is called before the positions are used or changed.
@@ -40,11 +37,10 @@ func (i *instance) settle() {
 	if i.last.delivery == nil {
 		return
 	}
-	fate := i.last.receipt.Fate()
-	if fate == httpserver.Unreceived || fate == httpserver.Reset && !i.last.wasReset {
+	if i.last.receipt.Fate() == httpserver.Unreceived {
 		i.last.delivery.putBack(i.consumer)
 	}
-	i.last = inFlight{wasReset: fate == httpserver.Reset}
+	i.last = inFlight{}
 }
 
 // deliver takes the records for a response, and puts them back if the client cannot have got that response.
