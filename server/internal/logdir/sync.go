@@ -96,7 +96,7 @@ func (s *syncer) init(d *Dir) {
 	s.direct.init(d)
 	target := d.config.SyncStallTimeout / fullSyncsPerStallTimeout
 	s.backlog = backlog.New(target, func() { s.drain(&s.backlogFull) })
-	s.cacheBacklog = backlog.New(target, func() { s.drain(&s.cacheBacklogFull) })
+	s.cacheBacklog = backlog.New(target, s.drainCache)
 }
 
 // fullSyncsPerStallTimeout is the factor by which a disk may slow down before the fsync of a full backlog counts as hanging.
@@ -120,6 +120,19 @@ func (s *syncer) drain(full *bool) {
 	defer s.mu.Unlock()
 	*full = true
 	s.start()
+}
+
+// drainCache requests a round that flushes every log, unless cacheBacklog has too few bytes for that many fsyncs.
+func (s *syncer) drainCache() {
+	logs := 0
+	for _, l := range s.dir.Logs() {
+		if l.unflushed() && !l.owner.Durable() {
+			logs++
+		}
+	}
+	if s.cacheBacklog.Spread(logs) {
+		s.drain(&s.cacheBacklogFull)
+	}
 }
 
 // adaptBacklogs tells both backlogs how fast the disk has written.

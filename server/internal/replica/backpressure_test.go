@@ -83,6 +83,23 @@ func TestABusyDiskSlowsTheProducersOfATopicWithDurabilityCache(t *testing.T) {
 	})
 }
 
+func TestALightLoadOnManyPartitionsWithDurabilityCacheWaitsForNoFsync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 20
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, nil).load()
+		defer n.close()
+		n.apply(topicRecords("t", idT, partitions, "durability", "cache")...)
+		fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-*/*.log", Hook: func(vfs.Op, string) { time.Sleep(time.Second) }})
+		begun := time.Now()
+		for i := range int32(5 * partitions) {
+			check(t, "a write", n.append("t", i%partitions, 1, bulkValue[:100_000]).Err, nil)
+		}
+		check(t, "the wait", time.Since(begun), time.Duration(0))
+		fail.Clear()
+	})
+}
+
 func TestRequestsThatWaitForAHungDiskEndWithoutAnAppend(t *testing.T) {
 	for want, leader := range map[kafka.ErrorCode]int32{kafka.RequestTimedOut: 1, kafka.NotLeaderOrFollower: 2} {
 		synctest.Test(t, func(t *testing.T) {

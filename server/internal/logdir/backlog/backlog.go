@@ -21,6 +21,8 @@ const (
 	minLimit = 2 << 20
 	// maxLimit bounds the fsync of a fast disk that suddenly slows down, as a cloud volume does when its burst credits are spent.
 	maxLimit = 256 << 20
+	// bytesPerLog is about what a disk could write in the time of one more fsync.
+	bytesPerLog = 1 << 20
 	// replicaTurns is how many in-sync followers are admitted for each other writer. With three replicas, two thirds of a broker's
 	// writes are its followers', and the producers of other brokers are already waiting for them.
 	replicaTurns = 2
@@ -48,6 +50,7 @@ type Backlog struct {
 
 	mu           sync.Mutex
 	limit        int64
+	spreadLimit  int64 // replaces a lower limit until the next fsync begins (Spread)
 	small, large pool
 }
 
@@ -91,7 +94,7 @@ func (b *Backlog) Reserve(writer Writer, bytes int) Reservation {
 		r.pool = &b.small
 	}
 	b.mu.Lock()
-	if r.pool.admits(writer, b.limit) {
+	if r.pool.admits(writer, b.currentLimit()) {
 		r.pool.reserved += r.bytes
 	} else {
 		r.waiter = &waiter{bytes: r.bytes, granted: make(chan struct{}), queue: &r.pool.waiting[writer]}
@@ -122,7 +125,7 @@ func (r Reservation) Release(appended int) {
 		p.reserved -= r.bytes
 	}
 	p.appended += int64(appended)
-	p.grant(b.limit)
+	p.grant(b.currentLimit())
 	b.unlockAndRequestSync(p)
 }
 
@@ -142,10 +145,29 @@ func (b *Backlog) SyncBegan() (bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	bytes = b.small.appended + b.large.appended
-	b.small.appended, b.large.appended = 0, 0
-	b.small.grant(b.limit)
-	b.large.grant(b.limit)
+	b.small.appended, b.large.appended, b.spreadLimit = 0, 0, 0
+	b.grant()
 	return bytes
+}
+
+// Spread raises the limit for a backlog that lies in so many logs, each of which needs an fsync of its own. It reports whether writers
+// still wait. Without it: 1. a few megabytes cause hundreds of fsyncs, 2. those take seconds, 3. writers wait for a disk that could take
+// many times their bytes.
+func (b *Backlog) Spread(logs int) (full bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.spreadLimit = max(b.spreadLimit, int64(logs)*bytesPerLog)
+	b.grant()
+	return b.small.hasWaiters() || b.large.hasWaiters()
+}
+
+// currentLimit returns the limit that applies until the next fsync begins. The caller holds mu.
+func (b *Backlog) currentLimit() int64 { return max(b.limit, b.spreadLimit) }
+
+// grant admits the waiters of both pools, as far as the limit allows. The caller holds mu.
+func (b *Backlog) grant() {
+	b.small.grant(b.currentLimit())
+	b.large.grant(b.currentLimit())
 }
 
 // Observe adapts the limit to an fsync that wrote bytes in a time. A fast one raises the limit to at most twice its bytes, because a small
@@ -162,8 +184,7 @@ func (b *Backlog) Observe(bytes int64, took time.Duration) {
 		b.limit = min(b.limit, estimate)
 	} else if estimate > b.limit {
 		b.limit = estimate
-		b.small.grant(b.limit)
-		b.large.grant(b.limit)
+		b.grant()
 	}
 }
 
