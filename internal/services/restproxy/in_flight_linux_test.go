@@ -82,9 +82,9 @@ func TestAResponseThatIsLostInFlightComesAgain(t *testing.T) {
 	keepsOpen := func() { read(poll()) }
 	givesUp := func() { poll().Close() }
 	givesUpEarly := func() { must(poll().CloseWrite()) } // the FIN precedes the end of the response
-	resets := func() { // as HAProxy does
+	resets := func() {
 		c := read(poll())
-		must(c.SetLinger(0))
+		must(c.SetLinger(0)) // as HAProxy does
 		c.Close()
 	}
 	for _, step := range []func(){givesUp, closes, givesUpEarly, givesUpEarly, keepsOpen, closes, resets, resets, resets, closes} {
