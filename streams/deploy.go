@@ -98,14 +98,18 @@ func (d *deploy) checkDeleted() error {
 			}
 		}
 	}
-	unused := len(slices.DeleteFunc(slices.Clone(d.unused), func(topic string) bool { return !isChangelog(topic) }))
+	for _, topic := range d.unused { // one that no checkpoint names is a leftover, and accounts for no store
+		for input := range d.shapesOf(d.config.ApplicationID + "-" + topic) {
+			left[input]++
+		}
+	}
 	for _, s := range d.top.logged() {
 		if !slices.Contains(d.missing, s.changelog) || slices.Contains(d.config.Abandon, s.changelog) {
 			continue
 		}
 		inputs := d.topicsOf(s.sources...)
 		for tp, c := range d.committed {
-			if slices.Contains(inputs, tp.Topic) && len(c.stores) > left[tp.Topic]+unused &&
+			if slices.Contains(inputs, tp.Topic) && len(c.stores) > left[tp.Topic] &&
 				slices.ContainsFunc(c.stores, func(was storeShape) bool { return was.kind == s.kind }) {
 				return fmt.Errorf("%w: the changelog %s does not exist, although the offsets of %s were committed with such a store. Restore "+
 					"the topic, or reset the application. To continue with an empty store, add %q to Config.Abandon. See "+

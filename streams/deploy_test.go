@@ -97,6 +97,10 @@ func TestDeploys(t *testing.T) {
 		{"another kind", counting(0, named), windowing(streams.Tumbling(time.Hour)), nil, "another kind"},
 		{"another window size", windowing(streams.Tumbling(time.Hour)), windowing(streams.Tumbling(24 * time.Hour)), nil, "has windows of 1h"},
 		{"a changelog was deleted", counting(0, named), counting(0, named), func(l life) { l.delete("app-s-changelog") }, "does not exist"},
+		{"a changelog was deleted beside a leftover", counting(0, named), counting(0, named), func(l life) {
+			l.CreateTopic("app-old-changelog", 1)
+			l.delete("app-s-changelog")
+		}, "does not exist"},
 		{"a second store is added", counting(0, named), func(b *streams.Builder) {
 			grouped := text(b, "in").GroupByKey()
 			grouped.Count(named).ToStream().To("out")
