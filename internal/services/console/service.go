@@ -116,8 +116,9 @@ func (s *service) call(ctx context.Context, method, path string, in, out any) (e
 	for tried := range addresses {
 		at := (first + tried) % len(addresses)
 		attempt, cancel := ctx, func() {}
-		if deadline, bounded := ctx.Deadline(); bounded && method == http.MethodGet { // an address that hangs leaves time for the others
-			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(addresses)-tried))
+		// An address that hangs leaves half of the time to the others. With equal shares, each added address would shorten the limit of a slow service.
+		if deadline, bounded := ctx.Deadline(); bounded && method == http.MethodGet && tried < len(addresses)-1 {
+			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		}
 		err = addresses[at].callAddress(attempt, method, path, in, out)
 		cancel()
