@@ -76,11 +76,14 @@ type connectorInfo struct {
 	Type   string            `json:"type"`
 }
 
-// connector returns a connector without its configuration. Errors may have passwords in addresses, which it hides.
+// connector returns a connector without its configuration. Errors may have passwords in addresses, which it hides, and may quote records.
 func (r *call) connector(name string, s connectors.Status, i connectorInfo) connectorView {
 	trace := func(text string) *string {
 		if text == "" {
 			return nil
+		}
+		if !r.seesErrors(name, i.Config) {
+			return new(withheldSentence)
 		}
 		return new(redact.Text(text, redact.Secrets(i.Config)...))
 	}

@@ -39,7 +39,12 @@ func explanationOf(r *call, w *service) (connectorExplanation, error) {
 				return e, err
 			}
 		}
-		e.Findings, e.Progress = r.withoutQuotes(config, e.Findings), r.withoutQuotes(config, e.Progress)
+		for _, sentences := range []*[]string{&e.Findings, &e.Events, &e.Progress} {
+			*sentences = r.withoutQuotes(name, config, *sentences)
+		}
+		if !r.seesErrors(name, config) { // it has the reason of a retry or a skip
+			e.Summary = ""
+		}
 		known := redact.Secrets(config)
 		e.Summary = redact.Text(e.Summary, known...)
 		for _, sentences := range [][]string{e.Findings, e.Events, e.Progress, e.Leaves} {

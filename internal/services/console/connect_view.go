@@ -33,7 +33,7 @@ func (c *Console) showView(r *call, w *service) (any, error) {
 		return nil, err
 	}
 	s.Query = redact.Text(s.Query, redact.Secrets(config)...)
-	s.Problems, s.Notes = r.withoutQuotes(config, s.Problems), r.withoutQuotes(config, s.Notes)
+	s.Problems, s.Notes = r.withoutQuotes(name, config, s.Problems), r.withoutQuotes(name, config, s.Notes)
 	for _, sentences := range [][]string{s.Problems, s.Notes} {
 		for i := range sentences {
 			sentences[i] = redact.Text(sentences[i], redact.Secrets(config)...)
@@ -43,22 +43,4 @@ func (c *Console) showView(r *call, w *service) (any, error) {
 		s.Behind, _ = s.Refresh.Added(r.ctx, c.client) // the page shows it as unknown
 	}
 	return s, nil
-}
-
-const withheldSentence = "The view has a message about its last refresh. It may quote records, so only a user who may read the view's " +
-	"topic and its sources without masks sees it."
-
-// withoutQuotes replaces a view's messages about its last refresh, unless the user may read the records that they could quote. config is nil if
-// the user may not read the view's configuration.
-func (r *call) withoutQuotes(config map[string]string, sentences []string) []string {
-	if !slices.ContainsFunc(sentences, view.MayQuoteRecords) {
-		return sentences
-	}
-	hidden := func(topic string) bool {
-		return !r.may(readTopic, topic) || permitOf(r.Request).access.Masker(topic) != nil
-	}
-	if v, err := view.Parse(config); err == nil && !hidden(v.Name) && !slices.ContainsFunc(v.Topics, hidden) {
-		return sentences
-	}
-	return append(slices.DeleteFunc(sentences, view.MayQuoteRecords), withheldSentence)
 }

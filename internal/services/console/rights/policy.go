@@ -77,3 +77,6 @@ func (a Access) Masker(topic string) *Masker {
 	}
 	return newMasker(fields)
 }
+
+// HasMasks reports whether a mask applies to the user in any topic.
+func (a Access) HasMasks() bool { return len(a.masks) > 0 }
