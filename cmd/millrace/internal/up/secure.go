@@ -16,6 +16,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -173,11 +174,20 @@ func (s *nodeSecurity) nameBrokers(addresses string) error {
 		return s.writeLibrdkafka(own)
 	}
 	if next := strings.TrimSuffix(rest, "\n") + "\n" + bootstrapLines(addresses); next != string(text) {
+		if !s.replaceable(command.ClientFile) {
+			return cmp.Or(s.writeLibrdkafka(addresses), errors.New("it is a symbolic link or has another mode than 0600, so it stays as it is"))
+		}
 		if err := s.write(command.ClientFile, 0o600, next); err != nil {
 			return err
 		}
 	}
 	return s.writeLibrdkafka(addresses)
+}
+
+// replaceable reports whether a file still has the mode that write gave it. A replacement would undo a user's link, mode and group.
+func (s *nodeSecurity) replaceable(name string) bool {
+	info, err := os.Lstat(s.path(name))
+	return err == nil && info.Mode().IsRegular() && (info.Mode().Perm() == 0o600 || runtime.GOOS == "windows")
 }
 
 // announce calls nameBrokers for the nodes that have started.
