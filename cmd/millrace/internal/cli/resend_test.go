@@ -72,6 +72,8 @@ func TestResendAndExportChooseRecords(t *testing.T) {
 	s.tells(0, "export orders -o csv --to 1", "partition,offset,time,key,value,headers\n1,0,20",
 		`Z,'007,"{""n"":1}","[{""key"":""h"",""value"":""v""}]"`+"\n")
 	s.tells(0, "export orders -o csv --record 1/0 --where n=2", "partition,offset,time,key,value,headers\nNo record of orders")
+	s.matches(s.run("", "export", "orders", "-o", "csv", "--isolation", "read_uncommitted", "--record", "0/0"), `^.*,headers,committed\n0,0,.*,false\n$`)
+	s.matches(s.run("", "export", "orders", "-o", "csv", "--isolation", "read_uncommitted", "--record", "1/0"), `^.*,headers,committed\n1,0,.*,true\n$`)
 }
 
 // reject has a share group give up the records of jobs that begin with "bad", until the queue has so many letters.

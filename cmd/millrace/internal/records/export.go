@@ -69,6 +69,9 @@ func export(cmd *cobra.Command, o *selectionFlags, topic, output string) error {
 	if err != nil {
 		return err
 	}
+	if output == "csv" {
+		file.MarkUncommitted(s.Topic)
+	}
 	p, err := o.run(cmd, s, file)
 	p.Note(guesses()...)
 	if err == nil && command.Terminal(cmd.ErrOrStderr()) {
