@@ -61,6 +61,8 @@ type Node struct {
 	Copies    int        `json:"replicas"` // of partitions
 	// LostVote is the id of a former metadata directory of the node, which the quorum still counts as a voter. The node therefore cannot vote.
 	LostVote string `json:"lostVote,omitempty"`
+	// Activity is moves.Broker.Activity. Read leaves it empty, because it needs the active controller.
+	Activity string `json:"activity,omitempty"`
 
 	unheard   bool   // it is a voter, and the quorum's leader does not hear it
 	directory string // the id of the directory that has its vote; empty for a static voter

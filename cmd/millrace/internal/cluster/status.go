@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/admin/health"
+	"github.com/millrace-io/millrace/internal/admin/moves"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/system/amount"
@@ -40,6 +41,8 @@ prints them.
   unreachable  the cluster lists the broker as up, but it does not answer from here
   down         the quorum's leader does not hear from the node
   unknown      the quorum has no leader that could tell
+
+The column BALANCER appears while a broker is draining, drained, filling, held or demoted. In JSON it is the node's activity.
 
 Without a majority of the controllers the metadata does not change, so status says that the leaders and replicas it shows may be out of date.
 
@@ -74,6 +77,7 @@ without --check.`,
 				return len(arriving.Settled(p.Topic, p.Partition, p.Replicas, p.InSync)) == len(p.InSync)
 			})
 		}
+		status.addActivities(cmd.Context(), cl)
 		w := cmd.OutOrStdout()
 		if out.JSON {
 			err = command.PrintJSON(w, wholeStatus{status, report.Findings, append([]finding.Service{}, report.Services...),
@@ -106,6 +110,24 @@ func lostVotes(list []finding.Finding) error {
 		}
 	}
 	return errors.Join(lost...)
+}
+
+// addActivities asks the active controller what the balancer does with each broker. The answer is optional, because it needs a separate permission.
+func (s *Status) addActivities(ctx context.Context, cl *command.Cluster) {
+	if s.Stale != "" || s.Leader < 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, health.DefaultTimeout)
+	defer cancel()
+	balancer, err := moves.Read(ctx, cl.Client)
+	if err != nil {
+		return
+	}
+	for _, b := range balancer.Brokers {
+		if i := slices.IndexFunc(s.Nodes, func(n statusNode) bool { return n.ID == b.ID }); i >= 0 {
+			s.Nodes[i].Activity = b.Activity()
+		}
+	}
 }
 
 // fetchPoll is the time between two checks at the observers of the quorum.
@@ -161,8 +183,8 @@ func (s *Status) print(w io.Writer) {
 	if s.Stale != "" {
 		fmt.Fprint(w, command.FitHelp(s.Stale+"."), "\n")
 	}
-	t := command.NewTable(">NODE", "ROLES", "STATE", "ADDRESS", "QUORUM", ">LAG", ">LEADS", ">REPLICAS", "LAST HEARD")
-	silent := false
+	t := command.NewTable(">NODE", "ROLES", "STATE", "ADDRESS", "QUORUM", ">LAG", ">LEADS", ">REPLICAS", "LAST HEARD", "BALANCER")
+	silent, active := false, false
 	for _, n := range s.Nodes {
 		vote, lag := "observer", "-"
 		switch {
@@ -176,8 +198,8 @@ func (s *Status) print(w io.Writer) {
 		if n.Lag >= 0 {
 			lag = strconv.FormatInt(n.Lag, 10)
 		}
-		t.Add(n.ID, strings.Join(n.Roles, ","), n.State, cmp.Or(n.Address, "-"), vote, lag, n.Leads, n.Copies, Clock(n.LastHeard))
-		silent = silent || n.LastHeard != nil
+		t.Add(n.ID, strings.Join(n.Roles, ","), n.State, cmp.Or(n.Address, "-"), vote, lag, n.Leads, n.Copies, Clock(n.LastHeard), cmp.Or(n.Activity, "-"))
+		silent, active = silent || n.LastHeard != nil, active || n.Activity != ""
 	}
 	if zooKeeper {
 		t.Drop("QUORUM")
@@ -185,6 +207,9 @@ func (s *Status) print(w io.Writer) {
 	}
 	if !silent {
 		t.Drop("LAST HEARD")
+	}
+	if !active {
+		t.Drop("BALANCER")
 	}
 	t.Print(w)
 	leaderless := strconv.Itoa(len(s.Leaderless))
