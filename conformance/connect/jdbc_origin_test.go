@@ -90,6 +90,16 @@ func testPositionsStayWithTheirTable(t *testing.T, db anyDatabase) {
 	query.expect("w x y z")
 	query.restart()
 	query.expect("")
+
+	// The newest rows change after they were read, just before a migration.
+	table.restart()
+	db.exec("INSERT INTO t (id, v) VALUES (10, 'new'), (11, 'new'), (12, 'new'), (13, 'new'), (14, 'new'), (15, 'new'), (16, 'new'), " +
+		"(17, 'new'), (18, 'new'), (19, 'new')")
+	table.expect(strings.TrimSpace(strings.Repeat("new ", 10)))
+	table.restart()
+	table.expect("")
+	run("UPDATE t SET v = 'paid' WHERE id >= 10; CREATE TABLE n" + columns + "; INSERT INTO n SELECT * FROM t; DROP TABLE t; ALTER TABLE n RENAME TO t")
+	table.expect("")
 }
 
 func testPositionsKeepTheirLocalTime(t *testing.T, db anyDatabase) {

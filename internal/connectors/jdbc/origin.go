@@ -3,6 +3,7 @@ package jdbc
 import (
 	"fmt"
 	"hash/crc32"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -27,16 +28,13 @@ type witnesses struct {
 	ID      string     `json:"id,omitempty"`
 	Columns []string   `json:"columns,omitempty"`
 	Rows    [][]uint32 `json:"rows,omitempty"` // a checksum for each column
+	// Older are the rows at the position of an earlier renewal. The newest rows of a busy table often all change before the next one.
+	Older *witnesses `json:"older,omitempty"`
 	// Abandoned is the origin whose position was given up. After a crash the offset may still have it, while Rows are of its successor.
 	Abandoned string `json:"abandoned,omitempty"`
 }
 
 var witnessFacts = connect.Facts[witnesses]{Kind: "witnesses"}
-
-func (w witnesses) equal(other witnesses) bool {
-	return w.Time == other.Time && w.ID == other.ID && w.Abandoned == other.Abandoned && slices.Equal(w.Columns, other.Columns) &&
-		slices.EqualFunc(w.Rows, other.Rows, slices.Equal)
-}
 
 // sharesRow reports whether a row is equal in all the columns that both have. Those must be most of its former columns.
 func (w witnesses) sharesRow(now witnesses) bool {
@@ -76,11 +74,11 @@ func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
 		if empty, err := s.isEmpty(t, l); empty || err != nil {
 			return false, err
 		}
-		now, err := s.readWitnesses(t, l, t.witnesses.Time, t.witnesses.ID)
+		found, err := s.hasWitness(t, l, &t.witnesses)
 		if err != nil {
 			return false, err
 		}
-		if t.witnesses.Abandoned == t.origin || !t.witnesses.sharesRow(now) {
+		if t.witnesses.Abandoned == t.origin || !found {
 			none := witnesses{Abandoned: t.origin}
 			if err := witnessFacts.Store(s.ctx, t.String(), none); err != nil {
 				return false, err
@@ -92,6 +90,15 @@ func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
 	}
 	t.origin, t.nextRead = l.origin, time.Time{}
 	return true, nil
+}
+
+func (s *source) hasWitness(t *table, l *layout, w *witnesses) (bool, error) {
+	for ; w != nil; w = w.Older {
+		if now, err := s.readWitnesses(t, l, w.Time, w.ID); err != nil || w.sharesRow(now) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 func (s *source) isEmpty(t *table, l *layout) (bool, error) {
@@ -115,13 +122,24 @@ func (s *source) renewWitnesses(t *table, l *layout) error {
 	if err != nil {
 		return err
 	}
+	older := &t.witnesses
+	if older.Time == now.Time && older.ID == now.ID {
+		older = older.Older
+	}
+	if older != nil && len(older.Rows) > 0 {
+		again, err := s.readWitnesses(t, l, older.Time, older.ID)
+		if err != nil {
+			return err
+		}
+		now.Older = &again
+	}
 	if origin, err := s.db.origin(t, l); err != nil || origin != t.origin { // the rows may be those of its successor
 		return err
 	}
 	if t.witnesses.Abandoned != t.origin {
 		now.Abandoned = t.witnesses.Abandoned
 	}
-	if !now.equal(t.witnesses) {
+	if !reflect.DeepEqual(now, t.witnesses) {
 		if err := witnessFacts.Store(s.ctx, t.String(), now); err != nil {
 			return err
 		}
