@@ -266,9 +266,10 @@ func (d *deploy) checkStore(s *store) {
 		case generatedNumber.MatchString(s.name) && d.sources[topic] != nil && !slices.Contains(d.topicsOf(s.sources...), topic):
 			d.lose(s.changelog, "the changelog %s has state from the topic %s, and its generated name now belongs to an operator with other input", name, topic)
 			return
-		case was.size != s.size && !d.hasCommitted(storeShape{was.changelog, s.kind, s.size}):
-			d.lose(s.changelog, "the changelog %s has windows of %v, which would count as windows of %v, so the store %s needs a new name",
-				name, time.Duration(was.size)*time.Millisecond, time.Duration(s.size)*time.Millisecond, s.name)
+		case was.size != s.size && !d.hasCommitted(storeShape{was.changelog, s.kind, s.size}) && !slices.Contains(d.config.Abandon, s.changelog):
+			// The advice must not offer Config.Abandon, which keeps the stored windows as long as the store has its name.
+			d.problems = append(d.problems, fmt.Sprintf("the changelog %s has windows of %v, which would count as windows of %v, "+
+				"so the store %s needs a new name", name, time.Duration(was.size)*time.Millisecond, time.Duration(s.size)*time.Millisecond, s.name))
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -147,6 +148,18 @@ func TestTheAdviceOfARefusedDeployWorks(t *testing.T) {
 		wantIn(l.T, fmt.Sprint(l.tryStart(streams.Config{}, counting(1))), fmt.Sprintf("%#v", keep.Renamed), fmt.Sprintf("%#v", abandon.Abandon))
 		if kept, back, lost := next(keep, 1), next(streams.Config{}, 0), next(abandon, 1); kept != 2 || back != 3 || lost != 1 {
 			l.Errorf("the count is %d with Renamed, %d after the rollback, and %d with Abandon", kept, back, lost)
+		}
+	})
+}
+
+func TestTheAdviceForAnotherWindowSizeKeepsNoOldWindows(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.CreateTopic("in", 1)
+		l.put("in", "k=v")
+		l.runFor(1, streams.Config{}, windowing(streams.Tumbling(time.Hour)))
+		err := l.tryStart(streams.Config{}, windowing(streams.Tumbling(time.Minute)))
+		if !errors.Is(err, streams.ErrStateLoss) || strings.Contains(err.Error(), "Abandon") {
+			l.Errorf("Run returned %v", err)
 		}
 	})
 }
