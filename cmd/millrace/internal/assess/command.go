@@ -63,7 +63,7 @@ The exit code is 1 if there is a blocker.`,
 	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "assess the upgrade of a Millrace cluster to this release")
 	registry.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r := &report{Results: []result{}, goal: "migrate"}
+		r := &report{Results: []result{}, ofUpgrade: upgrade}
 		assessCluster, assessConnectors := r.assessCluster, r.assessConnectors
 		hasWorker := worker.Named(cmd)
 		switch {
@@ -78,7 +78,7 @@ The exit code is 1 if there is a blocker.`,
 			if err != nil {
 				return err
 			}
-			r.goal, assessConnectors = "upgrade", u.assess
+			assessConnectors = u.assess
 			assessCluster = func(ctx context.Context, cl *command.Cluster) error {
 				u.queries.Client = cl.Client
 				return r.assessUpgrade(ctx, cl)

@@ -59,8 +59,8 @@ type report struct {
 	Plan       *sizing.Plan `json:"plan,omitempty"`
 	Properties string       `json:"properties,omitempty"` // the converted file
 
-	goal    string            // "migrate" or "upgrade"
-	indexes map[statement]int // in Results
+	ofUpgrade bool
+	indexes   map[statement]int // in Results
 }
 
 // add notes a result. Subjects with the same text share one, so that a thousand topics with one setting make one line.
@@ -123,10 +123,14 @@ func (r *report) summary() string {
 	for _, found := range r.Results {
 		n[found.shownLevel()]++
 	}
-	head := "Ready to " + r.goal
+	goal := "migrate"
+	if r.ofUpgrade {
+		goal = "upgrade"
+	}
+	head := "Ready to " + goal
 	switch {
 	case n[blocker] > 0:
-		head = "Not ready to " + r.goal
+		head = "Not ready to " + goal
 	case n[unknown] > 0:
 		head += ", as far as it was checked"
 	}
