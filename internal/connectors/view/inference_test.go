@@ -38,6 +38,7 @@ func TestAViewKeepsItsInferredTypesOverARestart(t *testing.T) {
 	s.startWorker()
 	s.put(s.spec("v", statement, "n int", "last text"))
 	s.awaitRows(rows, "[[3 2026-01-05T08:00:00.5Z]]")
+	s.awaitRefreshes("v", 1) // a refresh that has not found the records of the one before it yet writes them again
 
 	s.refuses("v", "offset 113 of partition 0 of t: at: the number 7 does not fit the type text", func() { s.repeat("t", `{"at":7}`, 1) })
 	s.put(s.spec("v", "select count(*) as n, max(at::text) as last from t where at::text <> '0'", "n int", "last text"))
