@@ -57,8 +57,9 @@ type comparison struct {
 func (v *View) Compare(ctx context.Context, cfg query.Config, last *Refresh) (*Difference, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, v.Timeout, fmt.Errorf("it took longer than refresh.timeout.ms (%v)", v.Timeout))
 	defer cancel()
-	d, err := v.compare(ctx, cfg, last, v.inferenceAfter(last))
-	if last == nil || last.inference != nil || !IsOfQuery(err) {
+	types := v.inferenceAfter(last)
+	d, err := v.compare(ctx, cfg, last, types)
+	if !types.Optional || !IsOfQuery(err) {
 		return d, err
 	}
 	// The view has run in a release without inferred types, and must keep running.

@@ -20,7 +20,9 @@ type inference struct {
 	Version int                      `json:"version"`
 	Query   string                   `json:"query"` // a hash, because a changed query gets its types anew
 	Topics  map[string]plan.Inferred `json:"topics,omitempty"`
-	// ByValue marks a view that has run without inferred types, and that fails with them. Each value decides its type, as before.
+	// Optional marks a view that has run without inferred types. It gives them up as soon as it fails with them, and runs without them.
+	Optional bool `json:"optional,omitempty"`
+	// ByValue marks a view that has given them up. Each value decides its type, as before.
 	ByValue bool `json:"by_value,omitempty"`
 }
 
@@ -36,9 +38,10 @@ func parseInference(text string) (i *inference) {
 func (v *View) inferenceAfter(last *Refresh) *inference {
 	next := &inference{Version: inferenceVersion, Query: fmt.Sprintf("%.6x", sha256.Sum256([]byte(v.Query))), Topics: make(map[string]plan.Inferred)}
 	if last == nil || last.inference == nil || last.inference.Query != next.Query {
+		next.Optional = last != nil && last.inference == nil
 		return next
 	}
-	next.ByValue = last.inference.ByValue
+	next.Optional, next.ByValue = last.inference.Optional, last.inference.ByValue
 	for topic, types := range last.inference.Topics {
 		next.Topics[topic] = maps.Clone(types)
 	}

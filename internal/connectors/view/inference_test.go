@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -69,4 +70,29 @@ func TestAViewWithoutInferredTypesKeepsRunningIfTheyWouldStopIt(t *testing.T) {
 			t.Errorf("%s: %+v, %v", statement, d, err)
 		}
 	}
+}
+
+func TestAViewWithoutInferredTypesKeepsRunningAtALaterRecordOfAnotherType(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("t", 1, "retention.ms", "-1")
+	s.repeat("t", `{"code":5}`, 2)
+	spec := s.spec("v", "select count(*) as n from t where code = '5'", "n int")
+	s.put(spec)
+	s.awaitRefreshes("v", 1)
+
+	ok := func(status int, answer string) string {
+		t.Helper()
+		if status >= 300 {
+			t.Fatal(answer)
+		}
+		return answer
+	}
+	ok(s.call("PUT", "/connectors/v/stop", ""))
+	withoutTypes := regexp.MustCompile(`"types":"(\\.|[^"\\])*",?`).ReplaceAllString(ok(s.call("GET", "/connectors/v/offsets", "")), "")
+	ok(s.call("PATCH", "/connectors/v/offsets", withoutTypes))
+	ok(s.call("PUT", "/connectors/v/resume", ""))
+	s.awaitRefreshes("v", 1)
+
+	s.repeat("t", `{"code":"5"}`, 1)
+	s.awaitRows("select n from table(v)", "[[3]]")
 }
