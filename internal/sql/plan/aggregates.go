@@ -129,7 +129,9 @@ func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 	}
 	n := s.argument(e, a)
 	a.Argument = n.eval
-	if e.Distinct || kind.sorts {
+	if e.Distinct && e.Text == "count" && n.typ.sampled {
+		a.Argument = s.resolver.notingOtherTypes(e, s.resolver.grouped(e, n))
+	} else if e.Distinct || kind.sorts {
 		a.Argument = s.resolver.grouped(e, n)
 	}
 	if a.comparer = s.comparer(e, forEquality, Type{}); kind.keeps != 0 || kind.sorts {

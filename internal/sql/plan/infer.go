@@ -176,9 +176,17 @@ func (t *Type) adoptSampled(v Value) Value {
 	return v
 }
 
-func errNotAsSampled(v Value, t TypeID) error {
-	return fmt.Errorf("%s does not fit the type %s, which the field has got from the newest records; cast it, as in COLUMN::%[2]s, "+
-		"or read any value with COLUMN::text", v.describe(), t)
+func errNotAsSampled(v Value, t Type) error {
+	cast := t.ID.String()
+	if t.content.isTime() {
+		cast = TypeTimestampTZ.String()
+	}
+	advice := "cast it, as in COLUMN::" + cast + ", or read"
+	if cast == TypeText.String() {
+		advice = "read"
+	}
+	return fmt.Errorf("%s does not fit the type %s, which the field has got from the newest records; %s any value with COLUMN::text",
+		v.describe(), t.ID, advice)
 }
 
 // byValue returns the node of a value of plain JSON as each record has it, whatever the sample has shown. So a cast helps where a record

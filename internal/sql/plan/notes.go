@@ -142,6 +142,18 @@ func (p *path) note() string {
 type grouping struct {
 	expr                                      string
 	numbers, digitStrings, times, timeStrings bool
+	otherTypes                                bool // some values contradict the sample of their field
+}
+
+// notingOtherTypes watches the keys of groups that may contradict the sample of their field without a failure.
+func (r *resolver) notingOtherTypes(e *syntax.Expr, eval Eval) Eval {
+	g := &grouping{expr: r.textOf(e)}
+	r.watchers = append(r.watchers, g)
+	return func(row []Value) (Value, error) {
+		v, err := eval(row)
+		g.otherTypes = g.otherTypes || v.origin == fromOtherType
+		return v, err
+	}
 }
 
 // grouped returns an eval whose values are the keys of groups. It marks the texts that equal others; see Value.AppendKey.
@@ -186,7 +198,7 @@ func (r *resolver) grouped(e *syntax.Expr, n node) Eval {
 }
 
 func (g *grouping) note() string {
-	if !(g.numbers && (g.digitStrings || g.times || g.timeStrings) || g.times && g.timeStrings) {
+	if !(g.otherTypes || g.numbers && (g.digitStrings || g.times || g.timeStrings) || g.times && g.timeStrings) {
 		return ""
 	}
 	return fmt.Sprintf("%.80s: %s", g.expr, mixedTypesNote)

@@ -216,7 +216,7 @@ func (t Type) partReader(part Type) func(json string) Value {
 
 func errOtherType(v Value, t Type) error {
 	if t.sampled {
-		return errNotAsSampled(v, t.ID)
+		return errNotAsSampled(v, t)
 	}
 	return fmt.Errorf("%s does not fit the type %s of the newest schema; ->> reads a field as text whatever its type, as in value->>'name'",
 		v.describe(), t.ID)

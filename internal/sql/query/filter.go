@@ -27,6 +27,7 @@ func NewTableFilter(ctx context.Context, cfg Config, table syntax.Table, text st
 	if err != nil {
 		return nil, err
 	}
+	cfg.ByValue = true // a search must also find the records whose fields have other types than in the newest ones
 	q, err := prepare(ctx, cfg, &syntax.Select{Source: text, From: []syntax.Table{table}, Where: condition, Limit: -1})
 	if err != nil {
 		return nil, err

@@ -6,7 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/sql/query"
+	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
 
 // buried writes a topic whose first record lies before the sample.
@@ -80,8 +82,26 @@ func TestARecordThatContradictsTheSampleNamesTheCastThatHelps(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", statement, got, want)
 		}
 	}
+	m.answers(noted{"select count(distinct n) from t", "[[2]]", "count as different values"})
+	m.buried("epoch", `{"at":1767225600000}`, `{"at":"2026-01-05T08:00:00Z"}`)
+	m.refuses("select count(*) from epoch where at > '2025-12-01'", "as in COLUMN::timestamptz")
+	m.is("select count(*) from epoch where at::timestamptz > '2025-12-01'", "[[111]]", "")
 	m.ByValue = true
 	if got := m.outcome("select count(distinct n) from t"); got != "[[2]]" {
 		t.Error(got)
+	}
+}
+
+func TestAFilterFindsARecordThatContradictsTheSample(t *testing.T) {
+	m := start(t)
+	m.buried("t", `{"code":5}`, `{"code":"a"}`)
+	for _, condition := range []string{"code = 5", "code = '5'"} {
+		f, err := query.NewTableFilter(t.Context(), m.Config, syntax.Table{Topic: "t"}, condition)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !f.Match(0, &record.Record{Value: []byte(`{"code":5}`)}) {
+			t.Errorf("%s: no match; %v", condition, f.Problems())
+		}
 	}
 }
