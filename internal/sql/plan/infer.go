@@ -94,7 +94,7 @@ func (s *sample) element() Type {
 	return elements.typ()
 }
 
-// typ returns the type that the path has got earlier, or else that of the values. It is dynamic while there are only nulls.
+// typ returns the type that the path has got earlier, or else that of the values. It is dynamic while there are only nulls and empty strings.
 func (s *sample) typ() Type {
 	name := s.inferred[s.path]
 	if name == "" {
@@ -131,6 +131,9 @@ func (s *sample) typeName() string {
 	case Null:
 		return ""
 	case Text:
+		if texts == nil { // the strings that are left out may be times
+			return ""
+		}
 		return textNames[contentOf(texts)]
 	case Bool:
 		return TypeBool.String()

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
@@ -90,6 +91,17 @@ func TestARecordThatContradictsTheSampleNamesTheCastThatHelps(t *testing.T) {
 	if got := m.outcome("select count(distinct n) from t"); got != "[[2]]" {
 		t.Error(got)
 	}
+}
+
+func TestEmptyStringsGiveAFieldNoType(t *testing.T) {
+	m := start(t)
+	m.Inferred = make(map[string]plan.Inferred)
+	m.write("t", `{"ended":""}`)
+	const statement = "select max(ended) from t where ended <> ''"
+	m.outcome(statement)
+	m.produce(&kgo.Record{Topic: "t", Value: []byte(`{"ended":"2026-01-05T08:00:00Z"}`)},
+		&kgo.Record{Topic: "t", Value: []byte(`{"ended":"2026-01-05T08:30:00+01:00"}`)})
+	m.is(statement, "[[2026-01-05T08:00:00Z]]", "")
 }
 
 func TestAFilterFindsARecordThatContradictsTheSample(t *testing.T) {
