@@ -125,6 +125,7 @@ func (s scope) castToText(e *syntax.Expr, n node) node {
 
 // operands converts two values that are compared, and returns the type as which they are.
 func (s scope) operands(e *syntax.Expr, a, b node) (_, _ node, _ Type) {
+	a.typ, b.typ = a.typ.enumAsCollated(), b.typ.enumAsCollated()
 	if (a.typ.ID == TypeBits || b.typ.ID == TypeBits) && !bitsAsBytes(a) && !bitsAsBytes(b) {
 		s.ambiguous(e, ambiguousBits)
 	}

@@ -31,6 +31,17 @@ func collationKey(s string) string {
 	}, norm.NFD.String(s)))
 }
 
+// enumAsCollated returns the type as which a value is compared with another. MySQL sorts an enumeration by its labels' positions, but
+// compares it as a string in its collation.
+func (t Type) enumAsCollated() Type {
+	if t.ID == TypeEnum && len(t.declared) > 0 {
+		if _, plain := t.declared[0].Meaning(); plain == TypeCollated {
+			return Type{ID: TypeCollated}
+		}
+	}
+	return t
+}
+
 // asCollated marks a text, so that a join and a set find the texts that may equal it.
 func asCollated(v []Value) (Value, error) {
 	return Value{Kind: Text, origin: keyAsCollated, s: v[0].s}, nil

@@ -20,7 +20,7 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 		err     error
 	)
 	op := e.Text
-	if args[0].typ.ID.ignoresCase() {
+	if args[0].typ.enumAsCollated().ID.ignoresCase() {
 		op = cmp.Or(map[string]string{"like": "ilike", "~": "~*", "!~": "!~*"}[op], op)
 	}
 	args[0], args[1] = s.paddedText(e, args[0]), s.text(e, args[1])

@@ -213,7 +213,7 @@ func (s scope) membership(e *syntax.Expr, op string, isAny bool, args []node) no
 		}
 		tests = append(tests, s.comparison(e, op, held, a))
 	}
-	test, set := s.logic(e, tests, isAny).eval, constantSet(e, args[0].typ.ID, args[1:])
+	test, set := s.logic(e, tests, isAny).eval, constantSet(e, args[0].typ.enumAsCollated().ID, args[1:])
 	return s.combine(e, args, func(row []Value) (_ Value, err error) {
 		if subject, err = args[0].eval(row); err != nil {
 			return Value{}, err

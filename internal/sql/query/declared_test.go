@@ -250,6 +250,7 @@ func TestStringsOfMySQLAreComparedByTheirCollation(t *testing.T) {
 	write("codes", "utf8mb4_general_ci", "DE", "de", "at")
 	write("tokens", "utf8mb4_bin", "DE", "de")
 	write("names", "utf8mb4_0900_ai_ci", "René", "rene")
+	m.write("states", typedRecord("1", `"type":"string","name":"io.debezium.data.Enum","parameters":{"io.millrace.collation":"latin1_swedish_ci"}`, `"PAID"`))
 	const stops = "differ only in accents or trailing spaces"
 	for _, c := range []struct{ statement, want, strict string }{
 		{"select count(*) from table(codes) a join table(codes) b on a.v = b.v", "[[5]]", ""},
@@ -257,6 +258,7 @@ func TestStringsOfMySQLAreComparedByTheirCollation(t *testing.T) {
 		{"select count(*) from table(codes) where 'AT' in (select v from table(codes))", "[[3]]", ""},
 		{"select min(v), count(*) filter (where v::text = 'de') from table(codes)", "[[at 1]]", ""},
 		{"select count(distinct v), count(*) filter (where v = 'de') from table(tokens)", "[[2 1]]", ""},
+		{"select v from table(states) where v = 'paid' and v in ('paid', 'a', 'b', 'c') and v like 'p%'", "[[PAID]]", ""},
 		{"select count(distinct lower(v)) from table(names)", "[[2]]", ""},
 		{"select count(*) from table(codes) where v = 'at '", "[[1]]", stops},
 		{"select count(*) from table(names) a join table(names) b on a.v = b.v", "[[4]]", stops},

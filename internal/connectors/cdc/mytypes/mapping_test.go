@@ -91,6 +91,16 @@ func TestValues(t *testing.T) {
 	}
 }
 
+func TestTextsAndEnumerationsHaveTheirCollation(t *testing.T) {
+	for _, column := range []string{"char(9);latin1", "enum('a');latin1"} {
+		d := declare(column)
+		d.Collation = "latin1_swedish_ci"
+		if have := columnOf(t, "", d, false).Collation; have != d.Collation {
+			t.Errorf("%s has the collation %q", column, have)
+		}
+	}
+}
+
 func TestAKeyCannotHaveAZeroDate(t *testing.T) {
 	for _, text := range []string{"0000-00-00", "2021-02-30"} {
 		if _, err := columnOf(t, "", declare("date"), true).Decode([]byte(text)); !strings.Contains(fmt.Sprint(err), "message.key.columns") {
