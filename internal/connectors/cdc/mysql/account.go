@@ -153,7 +153,7 @@ func (s *stream) renamed(e *binlog.Event, renames []statement.Rename) error {
 			s.account(to)
 		} else if s.captures(to) { // the tool's ALTER TABLE has named another table
 			err = cmp.Or(err, s.noteSuccessor(to))
-			s.diverged(to, capture.AlteredRows)
+			s.divergedBy(to, capture.AlteredRows, s.swap(e, relationOf(r.From), to))
 			s.resnapshot(to)
 		}
 	}

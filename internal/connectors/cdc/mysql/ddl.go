@@ -42,6 +42,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 			return err
 		}
 	}
+	s.shadows.note(e, st)
 	s.noteRenames(st)
 	if err := s.noteHolds(st); err != nil {
 		return err

@@ -51,11 +51,7 @@ func (s *stream) noteSent(t *table) {
 // unknown, so each MODIFY counts as a change of its values.
 func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
 	hash := r.columnHash
-	for _, c := range st.Columns {
-		if c.From != "" && c.From != c.To {
-			s.Retired = s.Retired.With(hash(c.From))
-		}
-	}
+	s.retireColumns(r, st.Columns)
 	rewritten := st.Converts || e.Truncated
 	for _, c := range st.Columns {
 		if c.To != "" && s.capturesColumn(r, c.To) {
@@ -79,17 +75,22 @@ func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
 	}
 }
 
+// retireColumns remembers the names of the columns that are dropped or renamed.
+func (s *stream) retireColumns(r relation, columns []statement.Column) {
+	for _, c := range columns {
+		if c.From != "" && c.From != c.To {
+			s.Retired = s.Retired.With(r.columnHash(c.From))
+		}
+	}
+}
+
 // checkKeyTypes adds a divergence if ALTER TABLE may have changed the values of the primary key, as from CHAR(32) to UUID. A snapshot then
 // leaves the rows with the former keys in a sink. The former type is known only if the session has read a change of the table.
 func (s *stream) checkKeyTypes(st statement.Statement, r relation) error {
 	last := s.feedOf(r).table
 	var suspects []string
 	for _, c := range st.Columns {
-		former := c.Type
-		if last != nil && last.index(c.From) >= 0 {
-			former = last.columns[last.index(c.From)].Type
-		}
-		if c.Type != "" && !keepsKeys(former, c.Type) {
+		if former, same := formerType(last, c); c.Type != "" && !same && !keepsKeys(former, c.Type) {
 			suspects = append(suspects, strings.ToLower(c.To))
 		}
 	}

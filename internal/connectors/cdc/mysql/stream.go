@@ -69,6 +69,7 @@ type stream struct {
 	committed []string                      // the XIDs of the last commits
 	feeds     map[relation]*tableState
 	pending   pendingTables
+	shadows   shadowChanges
 	window    *window // nil: no table is being copied
 
 	recentlyDefined capture.NameSet // the tables with DDL since the last listing began; see creations
@@ -109,7 +110,7 @@ func (t *transaction) id() string {
 
 func newStream(c connect.Config, f *format, outside streamEnv, at position) *stream {
 	s := &stream{format: f, outside: outside, config: c, mode: modeOf(c), limit: heldBytes, position: at,
-		waiting: map[string]*transactionBuffer{}, feeds: map[relation]*tableState{}}
+		waiting: map[string]*transactionBuffer{}, feeds: map[relation]*tableState{}, shadows: shadowChanges{}}
 	f.protected = &s.protections
 	return s
 }

@@ -1,6 +1,9 @@
 package statement
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // readColumns reads what the clauses of ALTER TABLE do to columns. It advances its own copy of the scanner.
 func (st *Statement) readColumns(s scanner) {
@@ -54,8 +57,21 @@ func (st *Statement) readClause(s *scanner) {
 	}
 	if verb.is("MODIFY", "CHANGE") {
 		c.Type = strings.Clone(strings.ToLower(s.text))
+		c.Length, c.Scale = typeSizes(*s)
 	}
 	st.Columns = append(st.Columns, c)
+}
+
+// typeSizes reads the numbers that follow the name of a type. It advances its own copy of the scanner.
+func typeSizes(s scanner) (length, scale int) {
+	if s.next(); !s.take("(") {
+		return 0, 0
+	}
+	length, _ = strconv.Atoi(s.text) // an ENUM has labels there
+	if s.next(); s.take(",") {
+		scale, _ = strconv.Atoi(s.text)
+	}
+	return length, scale
 }
 
 // atOtherObject reports whether ADD or DROP is followed by something else than a column.
