@@ -12,7 +12,9 @@ type Check struct {
 	topic  string
 	states map[string]State // the newest of each table
 	floor  int64
-	epochs map[int32][]span // by partition
+	// unannounced says that Open has found no state in Topic, as for a client that may not read it.
+	unannounced bool
+	epochs      map[int32][]span // by partition
 	// The last header, which most records repeat, with its epoch. counts is false if the header is invalid or about another topic.
 	text   string
 	epoch  int64
@@ -101,11 +103,19 @@ func (c *Check) Problems(reads func(column string) bool) (all []string) {
 		switch s := c.states[table]; {
 		case s.Open != 0 && (s.Columns == nil || slices.ContainsFunc(s.Columns, reads)):
 			all = append(all, fmt.Sprintf("The topic %s lacks a change of the table %s: %s. It is complete again at the end of the table's next "+
-				"snapshot, which `millrace capture copy` starts.", c.topic, table, s.Open.Describe()))
+				"snapshot, which `millrace capture copy` starts.%s", c.topic, table, s.Open.Describe(), c.announcementAdvice()))
 		case s.Floor > 0 && c.isShared():
 			all = append(all, fmt.Sprintf("The topic %s keeps rows that were removed from the table %s without delete events. A snapshot does "+
 				"not show which, because several tables share the topic. Give each table a topic of its own.", c.topic, table))
 		}
 	}
 	return all
+}
+
+func (c *Check) announcementAdvice() string {
+	if !c.unannounced {
+		return ""
+	}
+	return " The end of an empty table's snapshot shows only in the topic " + Topic + ", so let the source create and write that topic, " +
+		"and let this client read it."
 }

@@ -68,3 +68,14 @@ func TestACopiedHeaderSaysNothingAboutAnotherTopic(t *testing.T) {
 		t.Error("the header counts")
 	}
 }
+
+func TestAReaderWithoutAnnouncementsLearnsWhatItLacks(t *testing.T) {
+	for _, unannounced := range []bool{false, true} {
+		c := NewCheck("t")
+		c.unannounced = unannounced
+		c.Record(0, 0, State{Topic: "t", Table: "t", Version: 1, Open: Truncated}.String())
+		if got := c.Problems(nil); len(got) != 1 || strings.Contains(got[0], Topic) != unannounced {
+			t.Errorf("unannounced is %t: %q", unannounced, got)
+		}
+	}
+}

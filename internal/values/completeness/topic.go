@@ -68,5 +68,6 @@ func Open(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) (*Che
 			c.Learn(a.State)
 		}
 	}
+	c.unannounced = len(c.states) == 0
 	return c, err
 }
