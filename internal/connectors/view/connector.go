@@ -102,7 +102,7 @@ func (v *View) probeQuery(ctx context.Context, c connect.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	cfg, newClient := query.Config{Budget: scan.Budget{Time: probeTime / 2, Memory: 64 << 20}}, workerOf(ctx).Client
-	if newClient == nil || dialRegistry(c, &cfg) != nil {
+	if _, err := dialRegistry(c, &cfg); newClient == nil || err != nil {
 		return nil
 	}
 	var err error

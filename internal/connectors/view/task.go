@@ -38,6 +38,8 @@ type task struct {
 	from    *connect.Partition
 	headers []connect.Header
 
+	registry *serde.Registry // nil if the view has none
+
 	adopts  bool   // see keyAdopt
 	topicID string // of the topic that the view has created or has written; "" if there is none
 
@@ -70,7 +72,7 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (c
 	t.cfg.LeaderTimeout = leaderTimeout
 	// The meter counts each byte twice. It gets a little more, so that the reservation refuses first, whose error has the remedy.
 	t.cfg.Budget.Memory = 17 * (min(int64(t.memory.Max()), math.MaxInt64/4) / 8)
-	if err := dialRegistry(c, &t.cfg); err != nil {
+	if t.registry, err = dialRegistry(c, &t.cfg); err != nil {
 		return nil, err
 	}
 	newClient := workerOf(ctx).Client
@@ -85,15 +87,15 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (c
 }
 
 // dialRegistry gives a query the view's schema registry, if it has one.
-func dialRegistry(c connect.Config, cfg *query.Config) error {
+func dialRegistry(c connect.Config, cfg *query.Config) (*serde.Registry, error) {
 	if keyRegistry.Get(c) == "" {
-		return nil
+		return nil, nil
 	}
 	props := maps.Clone(c.Map())
 	maps.DeleteFunc(props, func(key, _ string) bool { return !strings.HasPrefix(key, "schema.registry.") })
 	registry, err := serde.Dial(props)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cfg.Schemas, cfg.SchemaByGUID = registry.ParseID, registry.ParseGUID
 	cfg.SchemaHistory = decode.HistoryOf(registry)
@@ -104,7 +106,7 @@ func dialRegistry(c connect.Config, cfg *query.Config) error {
 		}
 		return registry.Parse(ctx, schema)
 	}
-	return nil
+	return registry, nil
 }
 
 // Close implements io.Closer.
@@ -165,6 +167,9 @@ func (t *task) refresh(began time.Time) error {
 		return nil
 	}
 	cfg := t.cfg
+	if t.registry != nil {
+		cfg.SchemaHistory = decode.HistoryOf(t.registry)
+	}
 	cfg.Now, cfg.Reserve = began, func(bytes int64) error { return t.reserve(ctx, bytes) }
 	d, err := t.Compare(t.taskCtx, cfg, t.last)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,7 +29,13 @@ func (m mill) withVersions(topic string, fields ...string) mill {
 		json.NewEncoder(w).Encode(map[string]any{"id": id, "schema": `{"type":"record","name":"R","fields":[` + fields[id-1] + `]}`})
 	}
 	mux.HandleFunc("/schemas/ids/{id}", schema)
-	mux.HandleFunc(subject+"/{id}", schema)
+	var asked sync.Map
+	mux.HandleFunc(subject+"/{id}", func(w http.ResponseWriter, r *http.Request) {
+		if _, again := asked.LoadOrStore(r.URL.Path, true); again {
+			m.t.Errorf("%s is asked for again", r.URL.Path)
+		}
+		schema(w, r)
+	})
 	mux.HandleFunc(subject, func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode([]int{1, 2, 3}[:len(fields)]) })
 	mux.HandleFunc("/schemas/ids/{id}/versions", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `[{"subject":"other-value","version":1},{"subject":"%s-value","version":%s}]`, topic, r.PathValue("id"))

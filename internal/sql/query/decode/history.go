@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -23,10 +24,11 @@ import (
 // History returns the versions that follow the Avro schema of a topic's values, the oldest first. The schema has an id or else a GUID.
 type History func(ctx context.Context, topic string, id int, guid string) ([]*avroformat.Schema, error)
 
-// HistoryOf returns the History of a registry.
+// HistoryOf returns the History of a registry for one query. It asks for each version once, and a deleted subject may reuse the numbers.
 func HistoryOf(registry *serde.Registry) History {
+	ids := &versionIDs{known: make(map[sr.SubjectVersion]int)}
 	return func(ctx context.Context, topic string, id int, guid string) ([]*avroformat.Schema, error) {
-		later, err := laterVersions(ctx, registry, topic, id, guid)
+		later, err := laterVersions(ctx, registry, ids, topic, id, guid)
 		if refusal, is := errors.AsType[*sr.ResponseError](err); is && refusal.StatusCode == http.StatusNotFound {
 			return nil, nil // no subject has the schema, or its subject is deleted
 		}
@@ -34,14 +36,33 @@ func HistoryOf(registry *serde.Registry) History {
 	}
 }
 
-func laterVersions(ctx context.Context, registry *serde.Registry, topic string, id int, guid string) (later []*avroformat.Schema, _ error) {
+// versionIDs has the schema ids of the versions that have been asked for. Each schema of a topic needs all that follow it.
+type versionIDs struct {
+	mu    sync.Mutex
+	known map[sr.SubjectVersion]int
+}
+
+func (v *versionIDs) of(ctx context.Context, client *sr.Client, version sr.SubjectVersion) (int, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if id, has := v.known[version]; has {
+		return id, nil
+	}
+	stored, err := client.SchemaByVersion(ctx, version.Subject, version.Version)
+	if err == nil {
+		v.known[version] = stored.ID
+	}
+	return stored.ID, err
+}
+
+func laterVersions(ctx context.Context, registry *serde.Registry, ids *versionIDs, topic string, id int, guid string) (later []*avroformat.Schema, _ error) {
 	client := registry.Client()
 	if guid != "" {
-		ids, err := client.SchemaIDsByGUID(ctx, guid)
-		if err != nil || len(ids) == 0 {
+		ofGUID, err := client.SchemaIDsByGUID(ctx, guid)
+		if err != nil || len(ofGUID) == 0 {
 			return nil, err
 		}
-		id = ids[0].ID
+		id = ofGUID[0].ID
 	}
 	uses, err := client.SchemaVersionsByID(sr.WithParams(ctx, sr.ShowDeleted), id)
 	use, found := useInTopic(uses, topic)
@@ -56,11 +77,11 @@ func laterVersions(ctx context.Context, registry *serde.Registry, topic string, 
 		if version <= use.Version {
 			continue
 		}
-		stored, err := client.SchemaByVersion(ctx, use.Subject, version)
+		laterID, err := ids.of(ctx, client, sr.SubjectVersion{Subject: use.Subject, Version: version})
 		if err != nil {
 			return nil, err
 		}
-		parsed, err := registry.ParseID(ctx, stored.ID)
+		parsed, err := registry.ParseID(ctx, laterID)
 		if err != nil {
 			return nil, err
 		}
