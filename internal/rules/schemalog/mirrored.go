@@ -10,14 +10,19 @@ import (
 // A mirror copies records with the schema ids of their source. It therefore tells the target's registry what those ids mean, with one record
 // in that registry's topic for each topic, id and schema:
 //
-//	key    {"keytype":"MIRRORED_ID","topic":"eu.orders","id":1,"digest":"9f86d081884c7d65","magic":0}
+//	key    {"keytype":"NOOP","mirrored":{"topic":"eu.orders","id":1,"digest":"9f86d081884c7d65"},"magic":0}
 //	value  {}
 //
 // The registry refuses a lookup of the id for the topic's subjects while it has a schema with another digest under that id. A tombstone ends
-// that. Release 0.10.0 skips these records.
+// that. The key type is NOOP so that other registries and release 0.10.0 skip these records. Confluent's registry stops reading its topic at a
+// key type that it does not know.
 
-// MirroredIDType is the key type of those records.
-const MirroredIDType = "MIRRORED_ID"
+// mirroredKey is the key of such a record.
+type mirroredKey struct {
+	Type     string     `json:"keytype"`
+	Mirrored MirroredID `json:"mirrored"`
+	Magic    int        `json:"magic"`
+}
 
 // MirroredID says that a topic may have records whose id stands for the schema with this digest.
 type MirroredID struct {
@@ -28,12 +33,15 @@ type MirroredID struct {
 
 // Key returns the key of its record.
 func (m MirroredID) Key() []byte {
-	key, _ := json.Marshal(struct { // texts and numbers cannot fail
-		Type string `json:"keytype"`
-		MirroredID
-		Magic int `json:"magic"`
-	}{MirroredIDType, m, 0})
+	key, _ := json.Marshal(mirroredKey{Type: "NOOP", Mirrored: m}) // texts and numbers cannot fail
 	return key
+}
+
+// MirroredIDOf returns the MirroredID in the key of a record. It returns false for any other record.
+func MirroredIDOf(key []byte) (MirroredID, bool) {
+	var k mirroredKey
+	err := json.Unmarshal(key, &k)
+	return k.Mirrored, err == nil && k.Type == "NOOP" && k.Mirrored.Topic != ""
 }
 
 // Content returns the hash of a version's text, and the versions to which it refers.
@@ -58,15 +66,17 @@ func Digest(root Version, content Content) string {
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
-func (l *Log) addMirroredID(r Record) {
-	var m MirroredID
+// addMirroredID takes a record if it has a MirroredID, and reports whether it has one.
+func (l *Log) addMirroredID(r Record) bool {
+	m, has := MirroredIDOf(r.Key)
 	switch {
-	case json.Unmarshal(r.Key, &m) != nil:
+	case !has:
 	case r.Value == nil:
 		delete(l.mirrored, m)
 	default:
 		l.mirrored[m] = true
 	}
+	return has
 }
 
 // Meanings says what the ids in the records of a cluster stand for. It is a view of a Log at one moment.
@@ -140,8 +150,7 @@ func (m Meanings) Untold(target Meanings, topic, remote string, id int, replicat
 	return untold
 }
 
-// OfAnotherRegistry reports whether only other registries than Millrace's have written to the topic. Those do not know the key type
-// MirroredIDType.
+// OfAnotherRegistry reports whether only other registries than Millrace's have written to the topic. Those do not know a MirroredID.
 func (l *Log) OfAnotherRegistry() bool { return l.foreign && l.leader == "" }
 
 // HasCopies reports whether a mirror has written one of the schemas.

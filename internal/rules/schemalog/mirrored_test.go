@@ -4,10 +4,11 @@ import (
 	"testing"
 )
 
+// The key type must be one that Confluent's registry knows, or that registry could not start on the topic.
 func TestTheStoredFormOfAMirroredID(t *testing.T) {
 	source := logOf([]Record{registered("orders-value", 1, "order")}).Meanings()
 	untold := source.Untold(New().Meanings(), "orders", "eu.orders", 1, false)
-	const want = `{"keytype":"MIRRORED_ID","topic":"eu.orders","id":1,"digest":"0b54849cff24336f","magic":0}`
+	const want = `{"keytype":"NOOP","mirrored":{"topic":"eu.orders","id":1,"digest":"0b54849cff24336f"},"magic":0}`
 	if len(untold) != 1 || string(untold[0].Key()) != want {
 		t.Errorf("got %v, want %s", untold, want)
 	}

@@ -119,11 +119,10 @@ func (l *Log) Add(r Record) {
 		}
 		l.leader, l.epoch = r.Leader, epoch
 	}
-	keyType, s, references := parse(r)
-	if keyType == MirroredIDType {
-		l.addMirroredID(r)
+	if l.addMirroredID(r) {
 		return
 	}
+	keyType, s, references := parse(r)
 	l.foreign = l.foreign || r.Leader == ""
 	if keyType != "SCHEMA" {
 		return
@@ -203,8 +202,8 @@ func (l *Log) Conflicts(target *Log) bool {
 // Admits reports whether a record of this log may be copied to a target with which it does not conflict.
 func (l *Log) Admits(r Record, target *Log) bool {
 	keyType, s, _ := parse(r)
-	switch {
-	case l.fenced[r.Offset], keyType == MirroredIDType: // the latter is about a topic of its own cluster
+	switch _, mirrored := MirroredIDOf(r.Key); {
+	case l.fenced[r.Offset], mirrored: // the latter is about a topic of its own cluster
 		return false
 	case keyType == "SCHEMA" && r.Value != nil: // one that was deleted since may have been the cause of a conflict
 		return l.live[s.Version] == s

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/millrace-io/millrace/internal/rules/schemalog"
 	"github.com/millrace-io/millrace/internal/system/jsoncount"
 	"github.com/millrace-io/millrace/registry/format"
 )
@@ -135,9 +134,8 @@ func (m *Machine) Apply(r Record) error {
 				m.forget(v)
 			}
 		}
-	case schemalog.MirroredIDType:
-		err = m.mirroredID(r)
 	case "NOOP":
+		m.mirroredID(r)
 		err = m.raiseMaxIDs(r.MaxIDs)
 	default:
 		m.Passed[key.KeyType]++

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/rules/schemalog"
@@ -13,18 +12,15 @@ func mirroredIDBefore(a, b schemalog.MirroredID) bool {
 	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), strings.Compare(a.Digest, b.Digest)) < 0
 }
 
-// mirroredID applies a record with which a mirror says what an id stands for in a topic.
-func (m *Machine) mirroredID(r Record) error {
-	var id schemalog.MirroredID
-	if err := json.Unmarshal(r.Key, &id); err != nil {
-		return err
-	}
-	if r.Value == nil {
+// mirroredID applies a NOOP if a mirror says with it what an id stands for in a topic.
+func (m *Machine) mirroredID(r Record) {
+	switch id, has := schemalog.MirroredIDOf(r.Key); {
+	case !has:
+	case r.Value == nil:
 		m.now.mirrored.Delete(id)
-	} else {
+	default:
 		m.now.mirrored.ReplaceOrInsert(id)
 	}
-	return nil
 }
 
 // Misreads reports whether a mirror has stored records in a topic whose id is that of v, and stands for another schema.

@@ -20,7 +20,7 @@ import (
 //	{"keytype":"DELETE_SUBJECT","subject":"s","magic":0}      {"subject":"s","version":3}: all up to there are deleted
 //	{"keytype":"CLEAR_SUBJECT","subject":"s","magic":0}       {"subject":"s"}: what was deleted is gone
 //	{"keytype":"CONTEXT","tenant":"default","context":".x","magic":0}  {"tenant":"default","context":".x"}
-//	{"keytype":"MIRRORED_ID",…}                               {}: Millrace's own, which a mirror writes; see schemalog.MirroredID
+//	{"keytype":"NOOP","mirrored":{…},"magic":0}               {}: Millrace's own, which a mirror writes; see schemalog.MirroredID
 //	{"keytype":"NOOP","magic":0}                              null, and in a header the highest ids that were given
 //
 // A null value is a tombstone, which deletes what was written under the key.
