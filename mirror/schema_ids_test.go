@@ -93,6 +93,21 @@ func TestNoCopyIsDecodedWithAnotherSchemaOfItsID(t *testing.T) {
 			time.Sleep(time.Minute)
 			p.is("the copy", inB.read(p.b, p.byMode("A.orders", "orders")), refused)
 		},
+		"the source's producers use the target's registry": func(p *pair) {
+			inA, inB := p.a.startRegistry(), p.b.startRegistry()
+			inA.write(p.a, "refunds", refundSchema, aRefund)
+			inB.write(p.a, "orders", orderSchema, anOrder)
+			p.run(selection)
+			p.is("the copy", inB.read(p.b, p.byMode("A.orders", "orders")), anOrder)
+		},
+		"the mirror may not access the topic of either registry": func(p *pair) {
+			p.a.startRegistry().write(p.a, "orders", orderSchema, anOrder)
+			for _, s := range []*site{p.a, p.b} {
+				s.grant(deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "_schemas"))
+			}
+			p.run(selection)
+			p.is("the number of copies", len(p.b.records(p.byMode("A.orders", "orders"))), "1")
+		},
 		"the mirror may not write to the target's registry": func(p *pair) {
 			inA, inB := p.a.startRegistry(), p.b.startRegistry()
 			inA.write(p.a, "orders", orderSchema, anOrder)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strings"
 )
 
 // A mirror copies records with the schema ids of their source. It therefore tells the target's registry what those ids mean, with one record
@@ -130,17 +131,35 @@ func (m Meanings) digest(id int) string {
 // digestsIn returns the schemas that an id may stand for in a topic. There are several if both a mirror and local clients write to it.
 func (m Meanings) digestsIn(topic string, id int) []string {
 	digests := slices.Clone(m.mirrored[topic][id])
-	ofSubject := slices.Contains(m.subjects[topic+"-key"], id) || slices.Contains(m.subjects[topic+"-value"], id)
-	if own := m.digest(id); own != "" && (len(digests) == 0 || ofSubject) {
+	if own := m.digest(id); own != "" && (len(digests) == 0 || m.registeredFor(topic, id)) {
 		digests = append(digests, own)
 	}
 	return digests
+}
+
+// registeredFor reports whether one of a topic's subjects has an id.
+func (m Meanings) registeredFor(topic string, id int) bool {
+	return slices.Contains(m.subjects[topic+"-key"], id) || slices.Contains(m.subjects[topic+"-value"], id)
+}
+
+// onlyOfOtherTopics reports whether nothing in this registry connects an id with a topic. A subject that is not named after a topic may
+// serve any.
+func (m Meanings) onlyOfOtherTopics(topic string, id int) bool {
+	for subject, ids := range m.subjects {
+		if !strings.HasSuffix(subject, "-key") && !strings.HasSuffix(subject, "-value") && slices.Contains(ids, id) {
+			return false
+		}
+	}
+	return !m.registeredFor(topic, id) && len(m.mirrored[topic][id]) == 0
 }
 
 // Untold returns what a target's registry must be told before the records of a topic with an id are copied into its topic remote. That
 // includes an id that the target lacks, because it may give that id to another schema later. replicated says that the target's registry
 // gets the source's schemas, so that a missing id is only late.
 func (m Meanings) Untold(target Meanings, topic, remote string, id int, replicated bool) (untold []MirroredID) {
+	if target.registeredFor(topic, id) && m.onlyOfOtherTopics(topic, id) {
+		return nil // the topic's producers use the target's registry, although their own cluster has one too
+	}
 	theirs := target.digest(id)
 	for _, digest := range m.digestsIn(topic, id) {
 		if digest != theirs && (theirs != "" || !replicated) && !slices.Contains(target.mirrored[remote][id], digest) {
