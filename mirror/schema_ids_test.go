@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"testing"
 	"time"
@@ -99,6 +100,21 @@ func TestNoCopyIsDecodedWithAnotherSchemaOfItsID(t *testing.T) {
 			inB.write(p.a, "orders", orderSchema, anOrder)
 			p.run(selection)
 			p.is("the copy", inB.read(p.b, p.byMode("A.orders", "orders")), anOrder)
+		},
+		"a 64-bit integer only seems to have an id": func(p *pair) {
+			inA, inB := p.a.startRegistry(), p.b.startRegistry()
+			inA.write(p.a, "sales", orderSchema, anOrder)
+			inB.write(p.b, "refunds", refundSchema, aRefund)
+			p.a.CreateTopic("orders", 1)
+			produce(p.T, p.a.Cluster, &kgo.Record{Topic: "orders", Value: binary.BigEndian.AppendUint64(nil, 20_000_000)})
+			p.run(selection, "emit.heartbeats.enabled=true")
+			time.Sleep(2 * interval)
+			p.is("the number of copies", len(p.b.records(p.byMode("A.orders", "orders"))), "1")
+			for _, r := range p.b.records("_schemas") {
+				if id, has := schemalog.MirroredIDOf(r.Key); has {
+					p.Errorf("the target's registry was told %v", id)
+				}
+			}
 		},
 		"the mirror may not access the topic of either registry": func(p *pair) {
 			p.a.startRegistry().write(p.a, "orders", orderSchema, anOrder)

@@ -31,6 +31,8 @@ const schemaIDsSeconds = 30
 type topicID struct {
 	topic string
 	id    int
+	// maybeLong says that the data is as long as a 64-bit integer, whose first bytes look like an id from the number 2^24 on.
+	maybeLong bool
 }
 
 // schemaIDTeller tells the target's registry about the schema ids of one flow. One goroutine uses it at a time.
@@ -101,7 +103,7 @@ func (t *schemaIDTeller) freshIDs(fetches kgo.Fetches) (fresh map[topicID]bool) 
 			if len(data) < 5 || data[0] != 0 || r.Attrs.IsControl() { // the magic byte and the id
 				continue
 			}
-			key := topicID{r.Topic, int(binary.BigEndian.Uint32(data[1:]))}
+			key := topicID{r.Topic, int(binary.BigEndian.Uint32(data[1:])), len(data) == 8}
 			switch {
 			case key == last[part], key.id == 0, key.id > t.maxID+nearIDs && !anyID:
 			case t.told[key]:
@@ -141,7 +143,7 @@ func (t *schemaIDTeller) tellSubjects(ctx context.Context) (err error) {
 	var ids []topicID
 	for topic := range metadata.topics {
 		for _, id := range source.IDsOf(topic) {
-			ids = append(ids, topicID{topic, id})
+			ids = append(ids, topicID{topic: topic, id: id})
 		}
 	}
 	return t.tell(ctx, source, ids)
@@ -172,6 +174,9 @@ func (t *schemaIDTeller) tell(ctx context.Context, source schemalog.Meanings, id
 	replicated := t.to.HasCopies() || t.mayShareRegistry(copyrules.SchemasTopic) && t.selectsTopic(copyrules.SchemasTopic, false)
 	untold := map[schemalog.MirroredID]bool{}
 	for _, key := range ids {
+		if t.policy.isHeartbeats(key.topic) || key.maybeLong && source.OnlyOfOtherTopics(key.topic, key.id) { // these only seem to have an id
+			continue
+		}
 		for _, remote := range t.remotes(key.topic) {
 			for _, id := range source.Untold(target, key.topic, remote, key.id, replicated) {
 				untold[id] = true

@@ -142,9 +142,9 @@ func (m Meanings) registeredFor(topic string, id int) bool {
 	return slices.Contains(m.subjects[topic+"-key"], id) || slices.Contains(m.subjects[topic+"-value"], id)
 }
 
-// onlyOfOtherTopics reports whether nothing in this registry connects an id with a topic. A subject that is not named after a topic may
+// OnlyOfOtherTopics reports whether nothing in this registry connects an id with a topic. A subject that is not named after a topic may
 // serve any.
-func (m Meanings) onlyOfOtherTopics(topic string, id int) bool {
+func (m Meanings) OnlyOfOtherTopics(topic string, id int) bool {
 	for subject, ids := range m.subjects {
 		if !strings.HasSuffix(subject, "-key") && !strings.HasSuffix(subject, "-value") && slices.Contains(ids, id) {
 			return false
@@ -157,7 +157,7 @@ func (m Meanings) onlyOfOtherTopics(topic string, id int) bool {
 // includes an id that the target lacks, because it may give that id to another schema later. replicated says that the target's registry
 // gets the source's schemas, so that a missing id is only late.
 func (m Meanings) Untold(target Meanings, topic, remote string, id int, replicated bool) (untold []MirroredID) {
-	if target.registeredFor(topic, id) && m.onlyOfOtherTopics(topic, id) {
+	if target.registeredFor(topic, id) && m.OnlyOfOtherTopics(topic, id) {
 		return nil // the topic's producers use the target's registry, although their own cluster has one too
 	}
 	theirs := target.digest(id)
