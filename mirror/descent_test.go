@@ -156,6 +156,16 @@ func TestOnlyGroupsThatAreOneApplicationMove(t *testing.T) {
 			p.promoteMoving("g")
 			p.is("the offset of the joined group", p.b.offset("g", p.copy), "8")
 		},
+		"any other flow asks about offsets without entries": func(p *pair) {
+			p.beginInBoth(onlyCheckpoints)
+			p.stop()
+			p.a.delete(groupStateTopic)
+			p.b.delete(groupStateTopic)
+			p.run()
+			p.refuses("B", "promote with --move-groups if it is one application")
+			p.promoteMoving("g")
+			p.is("the offsets", p.offsets(), "[8 8]")
+		},
 		"offsets without entries, as MirrorMaker 2 leaves them, keep following": func(p *pair) {
 			p.a.commit("g", "t", 3)
 			p.run()

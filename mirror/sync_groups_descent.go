@@ -36,19 +36,29 @@ func (g *groupSync) decideKinship(positions []*groupPosition, stampOf func(*grou
 // joined returns the target's entry, with the source's lineage if the operator has said that the group is one application. So has one
 // who sets up the failback of a link, which has moved the groups.
 func (g *groupSync) joined(p *groupPosition, entry reconcile.Offset, source reconcile.Stamp) reconcile.Offset {
-	if entry.At != reconcile.NoOffset && (p.adopted || g.isLinkFailback() || slices.Contains(g.joins, p.group)) {
+	switch {
+	case entry.At == reconcile.NoOffset:
+	case g.isLinkFailback() || slices.Contains(g.joins, p.group):
 		return entry.Join(source)
+	case p.adopted:
+		return g.adopt(entry, source)
 	}
 	return entry
 }
 
-// markAdopted finds the offsets that a mirror has committed without an entry in the sync state topic: MirrorMaker 2 has done so, or that topic was
+// adopt returns the entry of an offset that markAdopted has found. A flow that commits offsets by itself takes it and the other cluster's for
+// one application. For any other flow that is unknown, so a planned promotion asks.
+func (g *groupSync) adopt(entry reconcile.Offset, other reconcile.Stamp) reconcile.Offset {
+	if keySyncGroupOffsets.Get(g.config) {
+		return entry.Join(other)
+	}
+	return entry.WithoutDescent()
+}
+
+// markAdopted finds the groups that a mirror has replicated without an entry in the sync state topic: MirrorMaker 2 has done so, or that topic was
 // lost. Their first observation would take them for those of a region's own group, and the flow would stop replicating them. Only a checkpoint
 // in either region then shows the earlier work, because this mirror stores the entry before the checkpoint.
 func (g *groupSync) markAdopted(ctx context.Context, positions []*groupPosition) error {
-	if !keySyncGroupOffsets.Get(g.config) {
-		return nil
-	}
 	for _, side := range []struct {
 		stateLog *syncStateTopic
 		origin   string // the alias of the other cluster

@@ -214,7 +214,7 @@ func (g *groupSync) observe(ctx context.Context) ([]*groupPosition, error) {
 		{source, func(p *groupPosition) reconcile.Offset {
 			entry := p.from.observed(source, p.to.entry.Seen)
 			if p.adopted && p.from.entry.Cluster == "" { // with its first record, because the flow back may store the other entry meanwhile
-				return entry.Join(p.to.entry.Stamp)
+				return g.adopt(entry, p.to.entry.Stamp)
 			}
 			return entry
 		}},

@@ -31,7 +31,7 @@ type groupPosition struct {
 
 	kinship  reconcile.Kinship // of the group in the target's topic
 	separate bool              // the group is a separate application in the target, or may be one
-	adopted  bool              // the target's offset counts as a descendant of the source's; see markAdopted
+	adopted  bool              // a mirror has replicated the group before its entries were stored; see markAdopted
 }
 
 // groupOffset is a group's offset in one partition of one cluster.

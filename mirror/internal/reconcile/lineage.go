@@ -34,6 +34,12 @@ func (o Offset) Join(other Stamp) Offset {
 	return o
 }
 
+// WithoutDescent returns the entry of an offset that is older than the mirror's records.
+func (o Offset) WithoutDescent() Offset {
+	o.Lineage = Lineage{Cluster: o.Home, Unrecorded: true}
+	return o
+}
+
 // Kinship is what the offsets of a group in two clusters show about whether it is one application. Each partition gives evidence, and the
 // greatest value of a topic's partitions holds for all of them. So a partition that got no offset in a forced failover does not separate an
 // application from itself, and a separate application gets no offset in a partition that it has yet to read.
