@@ -68,5 +68,5 @@ func mirrorWithSecondRegistry(s *setup) {
 	target := s.newDatabase("target", "SELECT 1")
 	s.connector("sink", target.jdbcSink()+"topics=NAME_far.NAME table.name.format=orders auto.create=true"+
 		strings.ReplaceAll(converters(avro), "REGISTRY", "http://"+second))
-	target.expect("SELECT cents FROM orders", "1250")
+	target.expect("SELECT cents FROM orders", "(1250)")
 }
