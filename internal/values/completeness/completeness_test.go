@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func TestTheTextOfAState(t *testing.T) {
@@ -76,6 +78,21 @@ func TestAReaderWithoutAnnouncementsLearnsWhatItLacks(t *testing.T) {
 		c.Record(0, 0, State{Topic: "t", Table: "t", Version: 1, Open: Truncated}.String())
 		if got := c.Problems(nil); len(got) != 1 || strings.Contains(got[0], Topic) != unannounced {
 			t.Errorf("unannounced is %t: %q", unannounced, got)
+		}
+	}
+}
+
+func TestARestoredTopicKeepsTheBreaksOfItsOriginal(t *testing.T) {
+	original, restored, recreated := kadm.TopicID{0: 0xff, 15: 7}, kadm.TopicID{0: 1, 15: 7}, kadm.TopicID{0: 1, 15: 8}
+	a := Announcement{State{Topic: "t", Table: "t", Version: 3, Epoch: 2, Floor: 2}, original.String()}
+	for id, want := range map[kadm.TopicID][2]int{original: {0, 2}, restored: {1, 0}, recreated: {0, 0}} {
+		c := NewCheck("t")
+		c.learnAnnounced(a, id)
+		if got := [2]int{len(c.Problems(nil)), int(c.Floor())}; got != want {
+			t.Errorf("%s: the problems and the floor are %v, want %v", id, got, want)
+		}
+		if c.Record(0, 9, a.State.String()); c.Problems(nil) != nil || c.Floor() != 2 {
+			t.Errorf("%s: after the snapshot's last record, the floor is %d, with %q", id, c.Floor(), c.Problems(nil))
 		}
 	}
 }

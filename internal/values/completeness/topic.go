@@ -2,6 +2,7 @@ package completeness
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
 
 // Topic has the last state of each table that has had a break. A source creates it at the first break, with one compacted partition:
@@ -64,10 +67,21 @@ func Open(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) (*Che
 	c := NewCheck(topic.Topic)
 	announced, err := Announced(ctx, client, topic.Topic)
 	for _, a := range announced {
-		if a.TopicID == topic.ID.String() {
-			c.Learn(a.State)
-		}
+		c.learnAnnounced(a, topic.ID)
 	}
 	c.unannounced = len(c.states) == 0
 	return c, err
+}
+
+// learnAnnounced takes an announcement if it is about the topic with an id, or about its original. A restored topic may lack the snapshot
+// that the state counts on, so it is incomplete unless one of its records has that state too.
+func (c *Check) learnAnnounced(a Announcement, id kadm.TopicID) {
+	original, _ := base64.StdEncoding.DecodeString(a.TopicID)
+	switch {
+	case a.TopicID == id.String():
+		c.Learn(a.State)
+	case len(original) == len(id) && copyrules.Related(kafka.TopicID(original), kafka.TopicID(id)):
+		a.Open, a.Columns, a.Floor = a.Open|Missing, nil, 0
+		c.Learn(a.State)
+	}
 }
