@@ -210,6 +210,6 @@ func TestTheSchemasOfARegistryAreBoundedInBytes(t *testing.T) {
 }
 
 func keepsFirst[T any](r *registered[T]) bool {
-	_, err := r.known.Get(schemaID{number: 1}, func() (none T, _ error) { return none, errors.New("forgotten") })
+	_, err := r.known.Get(schemaID{number: 1, topic: "t"}, func() (none T, _ error) { return none, errors.New("forgotten") })
 	return err == nil
 }

@@ -145,6 +145,9 @@ func (s *stage) find(line string) *cobra.Command {
 func (s *stage) command(line string) (code int, stdout, stderr string) {
 	args, c := strings.Fields("millrace "+s.places.Replace(line)), s.find(line)
 	for flag, address := range map[string]string{"bootstrap-server": s.cluster.Addrs()[0], "registry": s.url, "url": s.worker} {
+		if flag == "registry" && c.Name() == "assess" { // only an upgrade needs it
+			continue
+		}
 		if c.Flag(flag) != nil {
 			args = append(args, "--"+flag, address)
 		}

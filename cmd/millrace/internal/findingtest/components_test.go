@@ -54,7 +54,7 @@ var withoutWork = map[string][]string{
 	"it serves or sends the requests of others": {
 		"the HTTP port", "the client of the schema registry", "the connections to other nodes", "the limits of connections",
 		"the requests about share groups", "the requests that wait for metadata", "the requests to other brokers",
-		"the check whether the broker was replaced", "the deletions of share groups",
+		"the check whether the broker was replaced", "the starts of share groups",
 	},
 	"it is a step of the stop": {
 		"the leadership of the quorum", "the leaderships of the broker", "the look at the other brokers", "the members of groups",

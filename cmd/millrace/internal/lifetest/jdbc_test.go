@@ -108,6 +108,7 @@ var (
 	// mysqlCatalog has the rows for the statements that contain a text.
 	mysqlCatalog = map[string][]string{
 		"@@max_allowed_packet": {"0,1000000,0,0,0"},
+		"CREATE_TIME":          {"created 1"},
 		".collations":          {"utf8mb4_bin"},
 		".tables":              {"shop," + topic + ",TABLE"},
 		"SHOW INDEX":           {",,PRIMARY,,__connect_topic", ",,PRIMARY,,__connect_partition", ",,PRIMARY,,__connect_offset"},
@@ -141,7 +142,7 @@ func (db *mysqlMock) newRows(sql string) []string {
 	if m := afterID.FindStringSubmatch(sql); m != nil {
 		id, _ = strconv.Atoi(m[1])
 	}
-	for ; id < len(db.toRead) && !strings.HasSuffix(sql, "LIMIT 0"); id++ {
+	for ; id < len(db.toRead) && !strings.HasSuffix(sql, "LIMIT 0") && !strings.Contains(sql, "witness"); id++ {
 		packets = append(packets, "\x00\x00"+mysqlTexts(strconv.Itoa(id+1), db.toRead[id]))
 	}
 	return append(packets, mysqlEOF)

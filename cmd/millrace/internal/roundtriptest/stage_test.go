@@ -232,6 +232,9 @@ func (s *stage) command(args []string) error {
 	c, _, err := root.Find(args)
 	s.must(err)
 	for flag, address := range map[string]string{"bootstrap-server": s.cluster.Addrs()[0], "registry": "http://registry", "url": "http://worker"} {
+		if flag == "registry" && c.Name() == "assess" { // only an upgrade needs it
+			continue
+		}
 		if c.Flag(flag) != nil && !slices.Contains(args, "--"+flag) {
 			args = append(args, "--"+flag, address)
 		}
