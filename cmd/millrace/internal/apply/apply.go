@@ -71,7 +71,7 @@ type run struct {
 	Targets
 	admin    *kadm.Client
 	versions *versionTable
-	away     *table[error]                // the errors of unreachable targets, so that other resources do not wait for them again
+	away     *table[error]                // by target, why its remaining resources fail at once, such as that it is unreachable
 	declared *table[[]connectors.Setting] // the settings of connector classes
 	warnings []string                     // of the worker, about the current resource
 }
@@ -103,7 +103,9 @@ type job struct {
 	run *run
 	// refers is set if the plan depends on earlier resources of the kind, as that of a schema with references does.
 	refers bool
-	plan   func(context.Context, *view) (plan, error)
+	// onlyIfEmpty is set for defaults that a cluster no longer gets once it has topics.
+	onlyIfEmpty bool
+	plan        func(context.Context, *view) (plan, error)
 }
 
 // target identifies the system that a job talks to by one kind of resource: KindTopic stands for the brokers, and KindConnector for the Connect
@@ -136,8 +138,12 @@ func (r *run) jobs(set *manifest.Set) []job {
 	for i, s := range set.Schemas {
 		schemas[i].refers = len(s.Draft.Schema.References) > 0
 	}
+	defaults := jobsOf(r, set.ClusterDefaults, func(d *manifest.ClusterDefaults) manifest.Header { return d.Header }, (*run).clusterDefaults)
+	for i, d := range set.ClusterDefaults {
+		defaults[i].onlyIfEmpty = d.OnlyIfEmpty
+	}
 	all := slices.Concat(
-		jobsOf(r, set.ClusterDefaults, func(d *manifest.ClusterDefaults) manifest.Header { return d.Header }, (*run).clusterDefaults),
+		defaults,
 		jobsOf(r, set.Policies, func(p *manifest.Policy) manifest.Header { return p.Header }, (*run).policy),
 		jobsOf(r, set.Topics, func(t *manifest.Topic) manifest.Header { return t.Header }, (*run).topic),
 		jobsOf(r, set.Groups, func(g *manifest.ClientGroup) manifest.Header { return g.Header }, (*run).group),
@@ -151,7 +157,7 @@ func (r *run) jobs(set *manifest.Set) []job {
 	return append(slices.DeleteFunc(all, func(j job) bool { return j.Absent }), absent...)
 }
 
-// Apply applies the resources and reports each. One that fails does not stop the others. It returns early only if ctx ends.
+// Apply applies the resources and reports each. One that fails does not stop the others, except as in keepEmpty. It returns early only if ctx ends.
 func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, report func(Result)) Tally {
 	if a.passwords == nil {
 		a.passwords, a.restarts = new(table[[32]byte]), new(table[restarts])
@@ -189,6 +195,9 @@ func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, repo
 			return nil // the concurrent jobs may have changes to report
 		case err != nil:
 			result.Outcome, result.Error = Failed, explain(j, err).Error()
+			if j.onlyIfEmpty && !isUnreachable(err) {
+				r.keepEmpty()
+			}
 		case result.Outcome != Unchanged && !a.DryRun:
 			changed = append(changed, j)
 		}

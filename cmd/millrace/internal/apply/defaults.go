@@ -34,6 +34,15 @@ func (r *run) clusterDefaults(ctx context.Context, v *view, d *manifest.ClusterD
 	return keptDefaults("the cluster has topics", p, err), nil
 }
 
+var errAwaitsDefaults = errors.New("not applied, because the ClusterDefaults with onlyIfEmpty has failed; correct it, or remove it from the files")
+
+// keepEmpty fails the remaining resources of the brokers and the worker. Without it: 1. the defaults fail, 2. the run creates topics,
+// 3. the next run skips the defaults and succeeds, 4. the topics delete records that the exported cluster keeps.
+func (r *run) keepEmpty() {
+	r.away.set(manifest.KindTopic, errAwaitsDefaults)
+	r.away.set(manifest.KindConnector, errAwaitsDefaults)
+}
+
 // keptDefaults replaces a plan, or the error that has prevented it, with one that only names the differences.
 func keptDefaults(why string, p plan, err error) plan {
 	notes := []string{why + ", so it keeps its defaults; remove onlyIfEmpty to change them"}

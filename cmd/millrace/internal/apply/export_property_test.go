@@ -399,6 +399,19 @@ skipped: compatibility FULL → NONE
 2 skipped`)
 }
 
+func TestASecondRunAppliesTheDefaultsThatHaveFailed(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	const file = "ClusterDefaults d {onlyIfEmpty: true, config: {compression.type: %s}}\nKafkaTopic ledger {}"
+	said := s.apply(new(apply.Applier), s.resources("", fmt.Sprintf(file, "unknown")))
+	if !strings.Contains(said, "because the ClusterDefaults with onlyIfEmpty has failed") || !strings.Contains(said, "2 failed") {
+		t.Error(said)
+	}
+	if said = s.apply(new(apply.Applier), s.resources("", fmt.Sprintf(file, "zstd"))); !strings.Contains(said, "1 created, 1 changed") {
+		t.Error(said)
+	}
+}
+
 func TestInvalidDefaultsAndVersionsAreRefused(t *testing.T) {
 	const a, b = `Schema s {schema: '"int"'`, "}\n" + `Schema s {schema: '"long"'`
 	for lines, want := range map[string]string{
