@@ -333,13 +333,13 @@ func (b *Breaks[ID]) hurry(t *trackedTable) { t.unsaved, t.urgent, b.urgent = tr
 // begin precedes the first row of a snapshot of all rows, and the batch must have no records of the table. If it returns true, an epoch
 // begins, and rows that have been read already must be read again. Without that: 1. a chunk is read, 2. a row is inserted into its
 // range, and gets a record of the former epoch, 3. the chunk is written, 4. readers drop the row at the snapshot's end.
-func (b *Breaks[ID]) begin(table ID) (epoch bool) {
+func (b *Breaks[ID]) begin(j *Job[ID]) (epoch bool) {
 	if b == nil {
 		return false
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := b.table(table)
+	t := b.table(j.Table)
 	if t == nil {
 		return false
 	}
@@ -349,6 +349,7 @@ func (b *Breaks[ID]) begin(table ID) (epoch bool) {
 			f.State.Shared, epoch = f.State.Shared || shared, true
 		}
 	})
+	j.Epoch = t.fact.State.Epoch
 	if epoch {
 		b.hurry(t)
 	}
@@ -366,15 +367,15 @@ func (b *Breaks[ID]) shares(t *trackedTable) bool {
 	return b.cluster.SharesTopic(t.topic, others)
 }
 
-// end follows the last row of a snapshot of all rows.
-func (b *Breaks[ID]) end(table ID) {
+// end follows the last row of a snapshot of all rows. One that is older than the table's epoch ends no break.
+func (b *Breaks[ID]) end(j Job[ID]) {
 	if b == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := b.table(table)
-	if t == nil {
+	t := b.table(j.Table)
+	if t == nil || j.Epoch < t.fact.State.Epoch {
 		return
 	}
 	if t.unended == nil {

@@ -23,6 +23,7 @@ type breakBench struct {
 	ctx    context.Context
 	config connect.Config
 	at     Snapshots[string]
+	job    Job[string]
 	stored connect.Fields
 
 	topicID   string
@@ -34,6 +35,7 @@ type breakBench struct {
 func newBreakBench(t *testing.T, settings ...string) *breakBench {
 	b := &breakBench{T: t, ctx: connect.WithFactStore(t.Context(), &connecttest.Facts{}), config: connect.Config{}.With(settings...), topicID: "1"}
 	b.sink = Copy{Connector: "sink", Reads: func(string) bool { return true }, Gaps: map[string]Gap{}, Findings: map[FindingID]bool{}}
+	b.job.Table = "t"
 	b.restart()
 	b.snapshot()
 	return b
@@ -109,8 +111,8 @@ func (b *breakBench) commit() {
 }
 
 func (b *breakBench) snapshot() {
-	b.at.BeginEpoch("t")
-	b.at.CopyEnded("t")
+	b.at.BeginEpoch(&b.job)
+	b.at.CopyEnded(b.job)
 	b.at.Incremental = nil
 	b.hand()
 	b.commit()
@@ -145,17 +147,17 @@ func TestABreakLastsUntilTheStoredEndOfALaterSnapshot(t *testing.T) {
 	b := newBreakBench(t)
 	b.Note("t", Break{Suspected: true})
 	b.is("without a break", b.hand(), "[]")
-	b.at.BeginEpoch("t")
+	b.at.BeginEpoch(&b.job)
 	b.Note("t", Break{Kinds: completeness.Truncated})
-	b.at.CopyEnded("t")
+	b.at.CopyEnded(b.job)
 	b.is("after a snapshot that began earlier", b.hand(), `["truncated" "truncated"]`)
 	b.commit()
 	b.is("the announcement", b.announced.Open.String(), "truncated")
 
-	if !b.at.BeginEpoch("t") || b.at.BeginEpoch("t") {
+	if !b.at.BeginEpoch(&b.job) || b.at.BeginEpoch(&b.job) {
 		t.Error("the snapshot does not begin exactly one epoch")
 	}
-	b.at.CopyEnded("t")
+	b.at.CopyEnded(b.job)
 	b.is("the last batch of a snapshot", b.hand(), `["truncated" ""]`)
 	b.must(b.look(b.ctx))
 	b.is("the announcement before the commit", b.announced.Open.String(), "truncated")
@@ -167,6 +169,32 @@ func TestABreakLastsUntilTheStoredEndOfALaterSnapshot(t *testing.T) {
 	b.is("after the commit", b.hand(), `["" ""]`)
 	if s := b.announced; s.Open != 0 || s.Floor == 0 || s.Floor != s.Epoch {
 		t.Errorf("the announcement is %s", s)
+	}
+}
+
+func TestASnapshotThatResumesInALaterEpochEndsNoBreak(t *testing.T) {
+	b := newBreakBench(t)
+	b.sink.View = true
+	b.at.BeginEpoch(&b.job)
+	b.hand()
+	b.commit()
+	halfway := b.job
+	b.Note("t", Break{Kinds: completeness.Dropped})
+	b.at.CopyEnded(b.job)
+	b.at.BeginEpoch(&b.job)
+	b.hand()
+
+	b.restart()
+	b.at.CopyEnded(halfway)
+	b.is("the end of the resumed snapshot", b.hand(), `["dropped" "dropped"]`)
+	b.commit()
+	if b.announced.Floor != 0 {
+		t.Errorf("readers drop the first half of the snapshot: %s", b.announced)
+	}
+	b.is("for a view", b.react(), "snapshot")
+	b.snapshot()
+	if s := b.announced; s.Open != 0 || s.Floor == 0 {
+		t.Errorf("after a whole snapshot, the announcement is %s", s)
 	}
 }
 

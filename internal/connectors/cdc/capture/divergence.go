@@ -157,22 +157,24 @@ func (c *Snapshots[ID]) CopyBegun(table ID, name uint32) {
 }
 
 // BeginEpoch is Breaks.begin for a snapshot without a filter. It must precede CopyBegun.
-func (c *Snapshots[ID]) BeginEpoch(table ID) bool {
+func (c *Snapshots[ID]) BeginEpoch(j *Job[ID]) bool {
+	table := j.Table
 	if c.HasDivergence(table, MaskedKey) { // an earlier release may have withheld the changes
 		c.Breaks.noteUnlessOpen(table, breakOf(MaskedKey))
 	}
 	if c.HasDivergence(table, ReplacedTable) { // this snapshot begins without the truncate event
 		c.Breaks.noteUnlessOpen(table, breakOf(RemovedRows))
 	}
-	return c.Breaks.begin(table)
+	return c.Breaks.begin(j)
 }
 
 // CopyEnded notes that such a snapshot has written its last chunk. It has not sent the deletions that a masked key has withheld.
-func (c *Snapshots[ID]) CopyEnded(table ID) {
+func (c *Snapshots[ID]) CopyEnded(j Job[ID]) {
+	table := j.Table
 	if slices.Contains(c.Divergences, Divergence[ID]{Table: table, Cause: MaskedKey, Copying: true}) {
 		c.AddBreak(Divergence[ID]{Table: table, Cause: RemovedRows, At: "the time when a hidden key withheld its changes"}, Break{})
 	}
-	c.Breaks.end(table)
+	c.Breaks.end(j)
 	c.Divergences = slices.DeleteFunc(c.Divergences, func(d Divergence[ID]) bool { return d.Table == table && d.Copying })
 }
 

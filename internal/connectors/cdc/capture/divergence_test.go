@@ -7,7 +7,7 @@ func TestASnapshotAfterAMaskedKeyLeavesTheDeletionsOpen(t *testing.T) {
 	for range 2 {
 		for _, table := range []int{1, 2} {
 			s.CopyBegun(table, 0)
-			s.CopyEnded(table)
+			s.CopyEnded(Job[int]{Table: table})
 		}
 		if len(s.Divergences) != 1 || !s.HasDivergence(1, RemovedRows) {
 			t.Fatalf("the divergences are %+v, want only the removed rows of table 1", s.Divergences)

@@ -36,7 +36,7 @@ func TestOnlyASnapshotOfAllRowsEndsAHold(t *testing.T) {
 		t.Errorf("after a dismissal: %+v, and the jobs %v", c, jobs)
 	}
 	c.CopyBegun(1, 7)
-	c.CopyEnded(1)
+	c.CopyEnded(Job[int]{Table: 1})
 	c.Resnapshot(1)
 	if !c.Plans(1) || len(c.Divergences)+len(c.Held)+len(c.HeldNames) > 0 {
 		t.Errorf("after a snapshot: %+v", c)

@@ -17,6 +17,9 @@ type Job[ID comparable] struct {
 	Rows   int64    `json:"rows,omitempty"`
 
 	Automatic bool `json:"automatic,omitempty"` // DDL or a copy has caused it, so MigrationRows applies
+	// Epoch is that of the table's records when the snapshot began. Without it: 1. a snapshot ends, 2. the next one begins an epoch,
+	// 3. the worker crashes, and resumes the first one, 4. at its end, readers drop the rows that it has sent before the crash.
+	Epoch int64 `json:"epoch,omitempty"`
 }
 
 // AtStart reports whether the job has written no chunk yet.

@@ -200,7 +200,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 		return false, nil
 	}
 	if !w.job.Narrowed() && (c.passed == 0 || c.definition == nil) {
-		if s.queryOf(w) == "" && w.sought == nil && s.BeginEpoch(w.job.Table) {
+		if s.queryOf(w) == "" && w.sought == nil && s.BeginEpoch(&w.job) {
 			s.window = nil
 			return false, nil
 		}
@@ -222,7 +222,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	case len(w.cancelled) > 0:
 		s.AddDivergence(divergence{Table: w.job.Table, Cause: capture.EqualRows})
 	case !w.job.Narrowed():
-		s.CopyEnded(w.job.Table)
+		s.CopyEnded(w.job)
 	}
 	s.endJob()
 	return true, nil

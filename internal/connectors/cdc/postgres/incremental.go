@@ -118,7 +118,7 @@ func (f *walReader) writeChunk() error {
 		if f.at.HasDivergence(j.Table, capture.ReplacedTable) && f.format.frame.EmptiesReplaced() {
 			return f.truncateReplaced(c.table, from)
 		}
-		if f.at.BeginEpoch(j.Table) {
+		if f.at.BeginEpoch(j) {
 			f.stream.window.drop()
 			return nil
 		}
@@ -147,7 +147,7 @@ func (f *walReader) writeChunk() error {
 	if c.final {
 		f.Host.Event("an incremental snapshot is complete", "table", c.table.String(), "rows", j.Rows)
 		if !j.Narrowed() {
-			f.at.CopyEnded(j.Table)
+			f.at.CopyEnded(*j)
 		}
 		defer f.Host.RequestCommit()
 		f.at.Incremental = f.at.Incremental[1:]

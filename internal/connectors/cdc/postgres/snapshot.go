@@ -147,7 +147,7 @@ func (r *run) finish(marker string) error {
 	}
 	for _, j := range r.at.Snapshot[:r.done] {
 		if !j.Narrowed() {
-			r.at.CopyEnded(j.Table)
+			r.at.CopyEnded(j)
 		}
 	}
 	r.at.Snapshot, r.done = r.at.Snapshot[r.done:], 0
@@ -175,7 +175,7 @@ func (r *run) prepare(from *listedTable, j *job) (t *table, query string, err er
 	j.Resume(t.order, len(t.key))
 	if j.AtStart() && !j.Narrowed() {
 		if query == "" {
-			r.at.BeginEpoch(j.Table) // the WAL is not streamed during a run, so the rows need no second reading
+			r.at.BeginEpoch(j) // the WAL is not streamed during a run, so the rows need no second reading
 		}
 		r.at.beginBlocking(from.relation)
 		r.Lineage.Release(from.String())
