@@ -47,6 +47,10 @@ func (c sourceCluster) Destination(topic string) string {
 	return ""
 }
 
+func (c sourceCluster) HasOtherSource(destination string) bool {
+	return len(c.run.otherSources(destination)) > 0
+}
+
 func (c sourceCluster) TopicIDs(ctx context.Context, topics []string) (map[string]string, error) {
 	client, err := c.client()
 	if err != nil {

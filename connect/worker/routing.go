@@ -42,7 +42,8 @@ func (s sourceRouting) pathOf(topic string) routing.Path {
 // topic. It assumes that a transform which routes by the content of records keeps topics apart, so only the sink can notice if it does not.
 func (s sourceRouting) SharesTopic(topic string, others []string) bool {
 	own := s.pathOf(topic).Topic
-	return s.run.hasOtherSource(own) || slices.ContainsFunc(others, func(other string) bool { return s.pathOf(other).Topic == own })
+	hasOtherPrefix := slices.ContainsFunc(s.run.otherSources(own), func(prefix string) bool { return prefix != s.run.props["topic.prefix"] })
+	return hasOtherPrefix || slices.ContainsFunc(others, func(other string) bool { return s.pathOf(other).Topic == own })
 }
 
 // Sinks includes paused and stopped connectors, because they read the records later.
@@ -83,15 +84,21 @@ func (a *api) sinkAt(path routing.Path, name string, props map[string]string) ca
 	return capture.Sink{Connector: name, Hidden: slices.Concat(withheld, path.Hidden, path.Columns(excluded))}
 }
 
-// hasOtherSource reports whether a connector with another topic.prefix has written to a topic (KIP-558).
-func (r *run) hasOtherSource(topic string) bool {
+// otherSources returns the topic.prefix of each other connector that has written to a topic (KIP-558).
+func (r *run) otherSources(topic string) (prefixes []string) {
 	const prefix, cluster = "topic.prefix", "producer.override.bootstrap.servers"
-	var others []string
+	others := map[string]string{}
 	(&api{r.w}).View(func(c *herder.Configs) {
-		others = slices.DeleteFunc(c.Names(), func(name string) bool {
-			props := c.Get(name).Props
-			return name == r.unit.Connector || props[prefix] == "" || props[prefix] == r.props[prefix] || props[cluster] != r.props[cluster]
-		})
+		for _, name := range c.Names() {
+			if props := c.Get(name).Props; name != r.unit.Connector && props[prefix] != "" && props[cluster] == r.props[cluster] {
+				others[name] = props[prefix]
+			}
+		}
 	})
-	return slices.ContainsFunc(others, func(name string) bool { return slices.Contains(r.w.statuses.Topics(name), topic) })
+	for name, other := range others {
+		if slices.Contains(r.w.statuses.Topics(name), topic) {
+			prefixes = append(prefixes, other)
+		}
+	}
+	return prefixes
 }

@@ -35,9 +35,14 @@ func (c *Check) Learn(s State) bool {
 	if c.topic != s.Topic && !strings.HasSuffix(c.topic, "."+s.Topic) {
 		return false
 	}
-	if s.Version >= c.states[s.Table].Version {
-		c.states[s.Table] = s
+	older, newer := c.states[s.Table], s
+	if s.Version < older.Version {
+		older, newer = newer, older
 	}
+	if older.Shared { // the newer state may be that of another source's table with the same name
+		newer.Shared, newer.Floor = true, max(newer.Floor, older.Floor)
+	}
+	c.states[s.Table] = newer
 	if !s.Shared {
 		c.floor = max(c.floor, s.Floor)
 	}
@@ -45,10 +50,11 @@ func (c *Check) Learn(s State) bool {
 }
 
 // Record takes the value of a record's Header, and returns the record's epoch. The records of a partition must come in their order.
+// A version counts as an epoch, because a source that has joined or replaced the one with the floor does not know that one's epochs.
 func (c *Check) Record(partition int32, offset int64, header string) (epoch int64, known bool) {
 	if header != c.text {
 		s, err := Parse(header)
-		c.text, c.epoch, c.counts = header, s.Epoch, err == nil && c.Learn(s)
+		c.text, c.epoch, c.counts = header, max(s.Epoch, s.Version), err == nil && c.Learn(s)
 	}
 	if !c.counts {
 		return 0, false
@@ -106,7 +112,7 @@ func (c *Check) Problems(reads func(column string) bool) (all []string) {
 				"snapshot, which `millrace capture copy` starts.%s", c.topic, table, s.Open.Describe(), c.announcementAdvice()))
 		case s.Floor > 0 && c.isShared():
 			all = append(all, fmt.Sprintf("The topic %s keeps rows that were removed from the table %s without delete events. A snapshot does "+
-				"not show which, because several tables share the topic. Give each table a topic of its own.", c.topic, table))
+				"not show which, because several tables or sources share the topic. Give each table a topic of its own.", c.topic, table))
 		}
 	}
 	return all

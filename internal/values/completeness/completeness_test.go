@@ -96,3 +96,23 @@ func TestARestoredTopicKeepsTheBreaksOfItsOriginal(t *testing.T) {
 		}
 	}
 }
+
+func TestALaterBreakOfAnotherSourceWithTheSameTable(t *testing.T) {
+	ended := State{Topic: "t", Table: "t", Version: 101, Epoch: 100, Floor: 100}
+	other := State{Topic: "t", Table: "t", Version: 200, Open: Changed, Columns: []string{"unread"}}
+	c := NewCheck("t")
+	c.Record(0, 0, ended.String())
+	if epoch, _ := c.Record(1, 0, other.String()); epoch < c.Floor() || c.Gone(1, 0, 200) {
+		t.Errorf("a row that is newer than the snapshot is gone, with the epoch %d", epoch)
+	}
+
+	ended.Shared = true
+	for _, states := range [][]State{{ended, other}, {other, ended}} {
+		c = NewCheck("t")
+		c.Learn(states[0])
+		c.Learn(states[1])
+		if problems := c.Problems(func(string) bool { return false }); c.Floor() != 0 || len(problems) != 1 {
+			t.Errorf("the floor of a shared topic is %d, and the problems are %q", c.Floor(), problems)
+		}
+	}
+}

@@ -364,7 +364,7 @@ func (b *Breaks[ID]) shares(t *trackedTable) bool {
 			others = append(others, other.topic)
 		}
 	}
-	return b.cluster.SharesTopic(t.topic, others)
+	return b.cluster.HasOtherSource(t.fact.State.Topic) || b.cluster.SharesTopic(t.topic, others)
 }
 
 // end follows the last row of a snapshot of all rows. One that is older than the table's epoch ends no break.

@@ -27,6 +27,7 @@ type breakBench struct {
 	stored connect.Fields
 
 	topicID   string
+	hasTwin   bool // another source has the same prefix and table
 	announced completeness.State
 	sink      Copy
 	compared  Comparison
@@ -43,6 +44,7 @@ func newBreakBench(t *testing.T, settings ...string) *breakBench {
 
 func (b *breakBench) Event(string, ...any)              {}
 func (b *breakBench) SharesTopic(string, []string) bool { return false }
+func (b *breakBench) HasOtherSource(string) bool        { return b.hasTwin }
 func (b *breakBench) Destination(topic string) string   { return topic }
 func (b *breakBench) Copies() []Copy                    { return []Copy{b.sink} }
 
@@ -195,6 +197,18 @@ func TestASnapshotThatResumesInALaterEpochEndsNoBreak(t *testing.T) {
 	b.snapshot()
 	if s := b.announced; s.Open != 0 || s.Floor == 0 {
 		t.Errorf("after a whole snapshot, the announcement is %s", s)
+	}
+}
+
+func TestASnapshotDropsNoRowOfASourceWithTheSamePrefix(t *testing.T) {
+	b := newBreakBench(t)
+	b.hasTwin = true
+	b.Note("t", Break{Kinds: completeness.Truncated})
+	b.snapshot()
+	reader := completeness.NewCheck("t")
+	reader.Learn(b.announced)
+	if reader.Gone(0, 0, 0) || reader.Problems(nil) == nil {
+		t.Errorf("the floor is %d, and the problems are %q", reader.Floor(), reader.Problems(nil))
 	}
 }
 

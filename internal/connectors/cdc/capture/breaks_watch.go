@@ -15,6 +15,8 @@ type Cluster interface {
 	Routing
 	// Destination returns the name of a topic after the connector's transforms, or "" if that depends on the content of records.
 	Destination(topic string) string
+	// HasOtherSource reports whether another source has written to a destination. Unlike SharesTopic, it counts one with the same topic.prefix.
+	HasOtherSource(destination string) bool
 	// TopicIDs returns the ids of those destinations that exist.
 	TopicIDs(ctx context.Context, topics []string) (map[string]string, error)
 	// Announce writes to completeness.Topic.
