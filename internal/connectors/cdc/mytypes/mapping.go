@@ -62,7 +62,7 @@ func (m *Mapping) Column(table string, a Attribute, inKey bool) (column envelope
 	}
 	column = envelope.Column{Name: a.Name, Schema: c.Schema, Bare: c.Schema, Decode: c.Decode, Length: a.length(), Scale: a.Scale}
 	column.TypeName = a.typeName()
-	if c.Schema.Type() == connect.TypeString && (c.Schema.Name() == "" || a.Type == "enum") {
+	if c.Schema.Type() == connect.TypeString && (c.Schema.Name() == "" || a.Type == "enum" || a.Type == "set") {
 		column.Collation = a.Collation
 	}
 	if a.temporal() {

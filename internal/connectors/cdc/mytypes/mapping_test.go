@@ -92,7 +92,7 @@ func TestValues(t *testing.T) {
 }
 
 func TestTextsAndEnumerationsHaveTheirCollation(t *testing.T) {
-	for _, column := range []string{"char(9);latin1", "enum('a');latin1"} {
+	for _, column := range []string{"char(9);latin1", "enum('a');latin1", "set('a');latin1"} {
 		d := declare(column)
 		d.Collation = "latin1_swedish_ci"
 		if have := columnOf(t, "", d, false).Collation; have != d.Collation {
