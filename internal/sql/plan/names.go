@@ -78,6 +78,7 @@ func (r *resolver) reference(e *syntax.Expr) (reference, bool) {
 		if u := r.element("", nameOf(e)); u != nil {
 			return u.reference(), true
 		}
+		r.refuseSessionWord(e)
 		owners := r.owners(e, len(r.Sources))
 		if len(owners) > 1 {
 			return reference{}, false
@@ -102,6 +103,22 @@ func (r *resolver) reference(e *syntax.Expr) (reference, bool) {
 		return reference{of.source, partHeader, nameOf(e)}, true
 	}
 	return reference{}, false
+}
+
+// sessionWords are the functions of a session that PostgreSQL writes without parentheses. It also has user, which is a common field.
+var sessionWords = []string{"current_user", "session_user", "system_user", "current_role", "current_schema", "current_catalog"}
+
+// refuseSessionWord fails for a name of sessionWords, unless a source may have such a column. A strict plan trusts only a schema.
+func (r *resolver) refuseSessionWord(e *syntax.Expr) {
+	mayHave := func(s *Source) bool {
+		if s.Inner != nil {
+			return r.has(s, e)
+		}
+		return r.shape(s).has(s, nameOf(e)) || r.isOpen(s) && (r.isStrict || !r.shape(s).HasValues())
+	}
+	if !e.Quoted && slices.Contains(sessionWords, strings.ToLower(e.Text)) && !slices.ContainsFunc(r.Sources, mayHave) {
+		r.fail(e, `%s is a function that topics lack; a field of that name needs double quotes, as in "%[1]s"`, e.Text)
+	}
 }
 
 func (r *resolver) named(s *Source, e *syntax.Expr) reference {

@@ -105,6 +105,8 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"digits + 1":                           "::numeric makes it one",
 		"name < now()":                         `the string "Ada" is not a timestamp`,
 		"rowtime - 1000":                       "column 8: there is no operator timestamptz - integer",
+		"current_user":                         "current_user is a function that topics lack; a field of that name needs double quotes",
+		"SESSION_USER = name":                  "SESSION_USER is a function that topics lack",
 		"lowr(name)":                           "column 8: there is no function lowr; did you mean lower?",
 		"name::varchar(3)":                     "only numeric takes a precision",
 		"to_char(price, '999PR')":              "cannot write a number as",

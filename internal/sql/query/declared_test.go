@@ -251,6 +251,7 @@ func TestStringsOfMySQLAreComparedByTheirCollation(t *testing.T) {
 	write("tokens", "utf8mb4_bin", "DE", "de")
 	write("names", "utf8mb4_0900_ai_ci", "René", "rene")
 	m.write("states", typedRecord("1", `"type":"string","name":"io.debezium.data.Enum","parameters":{"io.millrace.collation":"latin1_swedish_ci"}`, `"PAID"`))
+	m.write("tags", typedRecord("1", `"type":"string","name":"io.debezium.data.EnumSet","parameters":{"io.millrace.collation":"latin1_swedish_ci"}`, `"A,B"`))
 	const stops = "differ only in accents or trailing spaces"
 	for _, c := range []struct{ statement, want, strict string }{
 		{"select count(*) from table(codes) a join table(codes) b on a.v = b.v", "[[5]]", ""},
@@ -259,6 +260,7 @@ func TestStringsOfMySQLAreComparedByTheirCollation(t *testing.T) {
 		{"select min(v), count(*) filter (where v::text = 'de') from table(codes)", "[[at 1]]", ""},
 		{"select count(distinct v), count(*) filter (where v = 'de') from table(tokens)", "[[2 1]]", ""},
 		{"select v from table(states) where v = 'paid' and v in ('paid', 'a', 'b', 'c') and v like 'p%'", "[[PAID]]", ""},
+		{"select v from table(tags) where v = 'a,b' and v like '%b'", "[[A,B]]", ""},
 		{"select count(distinct lower(v)) from table(names)", "[[2]]", ""},
 		{"select count(*) from table(codes) where v = 'at '", "[[1]]", stops},
 		{"select count(*) from table(names) a join table(names) b on a.v = b.v", "[[4]]", stops},
@@ -311,4 +313,11 @@ func TestASchemaThatThePlanHasMissedMakesTheAnswerIncomplete(t *testing.T) {
 	if a, err := q.Collect(t.Context()); err != nil || !strings.Contains(fmt.Sprint(a.Incomplete), "Run it again") {
 		t.Errorf("%+v, %v", a, err)
 	}
+}
+
+func TestAFieldMayHaveTheNameOfAFunctionOfTheSession(t *testing.T) {
+	m := start(t)
+	m.CreateTopic("t", 1)
+	m.produce(&kgo.Record{Topic: "t", Value: []byte(`{"current_user":"ada"}`)})
+	m.is(`select current_user, "session_user" is null, t.current_role is null from t`, "[[ada true true]]", "")
 }
