@@ -67,6 +67,9 @@ func (r *resolver) addJoin(tree syntax.Joining) {
 		if n.uses&usesOuter != 0 {
 			r.fail(e, "on cannot name a column of the outer select; put this condition into where")
 		}
+		if !(j.Outer[0] && n.uses&j.sides[0] != 0 || j.Outer[1] && n.uses&j.sides[1] != 0) {
+			r.addTimeConditions(e)
+		}
 		if !inner || !in.toSource(e, n) {
 			in.toJoin(j, e, n)
 		}
@@ -122,6 +125,7 @@ func (r *resolver) filters(s *syntax.Select) {
 	var rest []node
 	for _, e := range conjuncts(s.Where) {
 		n := in.condition(e)
+		r.addTimeConditions(e)
 		switch j := r.openJoin(n); {
 		case n.uses&usesOuter != 0 && len(r.Sources) > 0:
 			in.toJoin(lookup, e, n)

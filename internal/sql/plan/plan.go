@@ -63,7 +63,8 @@ type Plan struct {
 
 	collatedKeys *comparer // of a key of groups or of distinct that has a collation; nil for none
 
-	nameFieldsOf func(column int) namedFields // for the select that has this one in FROM
+	nameFieldsOf    func(column int) namedFields    // for the select that has this one in FROM
+	timeFunctionsOf func(column int) []timeFunction // likewise
 }
 
 // Sample returns the shape of the newest records of a topic. Resolve calls it for the types of keys, values and fields, and for the names
@@ -175,6 +176,7 @@ func (r *resolver) build() {
 	r.groups(s, items)
 	r.outputs(s, items)
 	r.assignWindowColumns()
+	r.offerTimeFunctions(items)
 }
 
 // aliased returns the expression of the item whose alias is a name, nil for none.

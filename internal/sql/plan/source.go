@@ -120,6 +120,8 @@ type Source struct {
 	records, texts int64
 	extra          string // a field that the star lacks
 	lostTypes      *LostTypes
+
+	timeConditions []timeFunction // see Earliest
 }
 
 var (

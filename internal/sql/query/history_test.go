@@ -119,5 +119,33 @@ func TestABoundThatReachesIntoDeletedRecordsIsIncomplete(t *testing.T) {
 	m.is(within+"'30 days'", "[[2]]", "the bound on rowtime may reach into them")
 	m.is(within+"'5 days'", "[[2]]", "")
 	m.is(within+"'3 days'", "[[1]]", "")
+	const reaches, count = "the bound on rowtime may reach into them", "select count(*) from "
+	for _, statement := range []string{
+		count + "t where rowtime::date > current_date - DAYS",
+		count + "t where date_trunc('day', rowtime) >= current_date - DAYS",
+		count + "t where rowtime::date = current_date - DAYS",
+		"with q as (select rowtime as at from t) " + count + "q where at > now() - interval 'DAYS days'",
+		count + "(select rowtime as at from t) q where at - interval '1 second' < now() and at > now() - interval 'DAYS days'",
+		count + "(select rowtime as at from t) q where at between now() - interval 'DAYS days' and now() - interval 'DAYS days' + interval '1 second'",
+		count + "(select rowtime::date as day, count(*) as n from t group by 1) q where day > current_date - DAYS",
+		count + "(select rowtime as at from t union all select now()) q where at > now() - interval 'DAYS days'",
+		count + "(select rowtime as at, row_number() over (order by rowtime) from t) q where at > now() - interval 'DAYS days'",
+		count + "(select 1 as n) a left join t on t.rowtime > now() - interval 'DAYS days'",
+	} {
+		m.is(strings.ReplaceAll(statement, "DAYS", "30"), "*", reaches)
+		m.is(strings.ReplaceAll(statement, "DAYS", "5"), "*", "")
+	}
+	m.is(count+"t where rowtime < now() - interval '3 days'", "[[1]]", reaches)
+	m.is(count+"(select rowtime as at, count(*) over () from t where rowtime::date > current_date - 30) q where at > current_date", "[[0]]", reaches)
+	m.is(count+"t where rowtime is not null and extract(hour from rowtime) <> 9", "*", "")
+	m.is(count+"(select max(rowtime) as at from t) q where at > now() - interval '30 days'", "[[1]]", "")
+
+	m.CreateTopic("kept", 1, "retention.ms", "-1")
+	for _, days := range []time.Duration{6, 4, 2} {
+		m.produce(&kgo.Record{Topic: "kept", Value: []byte("{}"), Timestamp: time.Now().Add(-days * 24 * time.Hour)})
+	}
+	m.trim("kept", 0, 1)
+	m.is(count+"kept where rowtime::date >= current_date - 5", "[[2]]", reaches)
+	m.is(count+"kept where rowtime::date >= current_date - 3", "[[1]]", "")
 	m.is("select count(*) from t", "[[2]]", "")
 }

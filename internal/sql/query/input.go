@@ -234,15 +234,16 @@ func (q *Query) locate(ctx context.Context) error {
 	within, cancel := q.meter.Within(ctx)
 	defer cancel()
 	for _, in := range q.topics() {
-		if err := in.locate(within, q.cfg.Follow); errors.Is(err, context.DeadlineExceeded) {
+		err := in.locate(within, q.cfg.Follow)
+		if err == nil {
+			err = q.checkBound(within, in)
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
 			return cmp.Or(q.meter.Late(), err)
 		} else if err != nil {
 			return err
 		}
 		q.result.Total += in.total
-		if !q.explain {
-			in.checkBound(within, q.cfg)
-		}
 	}
 	return nil
 }

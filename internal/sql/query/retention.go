@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // Cleanup is what a topic's settings say about the removal of records.
@@ -51,16 +54,31 @@ func (c Cleanup) Retains(age time.Duration) bool {
 // it, unless retention keeps all records of that age. A stream without a bound is the records that its topic has.
 //
 // A strict query leaves this to its caller, which may remember what the topic had; see Source.
-func (in *input) checkBound(ctx context.Context, cfg Config) {
-	since := time.UnixMilli(in.Bounds.Time.First)
-	if cfg.Strict || cfg.Follow || in.Bounds.Time.First == 0 || len(in.truncated) == 0 {
-		return
+func (q *Query) checkBound(ctx context.Context, in *input) error {
+	if q.cfg.Strict || q.cfg.Follow || q.explain || len(in.truncated) == 0 {
+		return nil
+	}
+	since, bounded := in.Earliest(cmp.Or(q.cfg.Now, time.Now()), q.account.Reset)
+	if !bounded {
+		return nil
+	}
+	if since > in.Bounds.Time.First {
+		ranges := slices.DeleteFunc(slices.Clone(in.ranges), func(r scan.Range) bool { return !slices.Contains(in.truncated, r.Partition) })
+		bounds := in.Bounds
+		bounds.Time.First = since
+		if err := Narrow(ctx, in.topic, ranges, &bounds); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(ranges, func(r scan.Range) bool { return r.From == in.starts[r.Partition] }) {
+			return nil
+		}
 	}
 	deleted := fmt.Sprintf("The first records of %s were deleted, and the bound on rowtime may reach into them", in.name)
-	switch cleanup, err := CleanupOf(ctx, cfg.Client, in.name); {
+	switch cleanup, err := CleanupOf(ctx, q.cfg.Client, in.name); {
 	case err != nil: // a user who may only read the topic must still get complete answers
 		in.notes = append(in.notes, fmt.Sprintf("%s. That is unknown, after an error in %v.", deleted, err))
-	case !cleanup.Retains(time.Since(since)):
+	case !cleanup.Retains(time.Since(time.UnixMilli(since))):
 		in.expired = deleted + ". Narrow it to the time that the topic retains, or leave it out to read the records that are left."
 	}
+	return nil
 }
