@@ -14,6 +14,7 @@ type heldRows struct {
 	// last finds a row by the hash of its key. The keys themselves are not kept, because the join's condition compares them anyway.
 	last  map[uint64]rowAddress
 	bytes int // the memory of both
+	count int // of the rows
 	row   []byte
 }
 
@@ -34,6 +35,7 @@ type heldRow struct {
 
 // add keeps a row, which last finds if it has a key. It takes the memory from the query's budget first.
 func (h *heldRows) add(q *Query, hash uint64, hasKey bool, values []byte) error {
+	h.count++
 	var previous rowAddress
 	if hasKey {
 		previous = h.last[hash]

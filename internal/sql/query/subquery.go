@@ -12,8 +12,8 @@ const (
 	// A result of a correlated subquery is cached if it has taken at least this many rows. Without the cache, the average of a row's
 	// region would be computed again for each row.
 	minCachedRows = 16
-	// The cache takes at most cacheFactor times the memory of the subquery's rows, which are packed.
-	cacheFactor = 4
+	// The cache takes at most the memory of the subquery's rows, which are packed, and this for each row, so that each fits into one result.
+	cachedRowSize = 192
 	// resultSize is what the runtime needs at most for a plan.Result without its values.
 	resultSize = 64
 )
@@ -114,7 +114,8 @@ func (s *subquery) resultForRow() (*plan.Result, error) {
 		return nil, err
 	}
 	entry := bytes + entrySize + plan.Allocated(len(s.key))
-	if s.lookup.visited-visited >= minCachedRows && s.cacheBytes+entry <= cacheFactor*s.lookup.kept.bytes && s.keepIn(&s.cacheBytes, entry) == nil {
+	limit := s.lookup.kept.bytes + s.lookup.kept.count*cachedRowSize
+	if s.lookup.visited-visited >= minCachedRows && s.cacheBytes+entry <= limit && s.keepIn(&s.cacheBytes, entry) == nil {
 		s.cache[string(s.key)], s.cached, bytes = r, s.cached+entry, 0
 	}
 	if err := s.tickInStep(); err != nil {
