@@ -70,6 +70,9 @@ type timeInputs struct {
 // add reports whether an expression reads only columns that are functions of rowtime.
 func (in *timeInputs) add(e *syntax.Expr) bool {
 	in.charge(e, 0)
+	if in.isOuter(e) {
+		return false
+	}
 	if ref, is := in.reference(e); is {
 		c := in.resolver.columns[ref]
 		if c == nil {

@@ -24,6 +24,7 @@ func TestSubqueriesAndTheFormsOfRecords(t *testing.T) {
 		noted{"select (select max(ts) from u) is null from (select 1 ts)", "[[false]]", "ts stands for rowtime"},
 		noted{"select (array_agg(n order by n desc))[1] from t", "[[9]]", ""},
 	)
+	m.is("select n from t where exists (select 1 from u a join u b on a.m = b.m where t.n < 8)", "[[7]]", "")
 	m.refuses("select 1 from t where s in (select m from u)", `column 23: text cannot be compared with numeric`)
 	m.refuses("select 1 from t where exists (select 1 from u where u.m = t.s and t.n = 9)", "cannot be compared")
 	m.refuses("select 1 from t where n > all (select coalesce(nullif(s, 'x'), n) from t)", "cannot be compared")
