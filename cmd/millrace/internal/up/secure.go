@@ -16,7 +16,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -187,7 +186,7 @@ func (s *nodeSecurity) nameBrokers(addresses string) error {
 // replaceable reports whether a file still has the mode that write gave it. A replacement would undo a user's link, mode and group.
 func (s *nodeSecurity) replaceable(name string) bool {
 	info, err := os.Lstat(s.path(name))
-	return err == nil && info.Mode().IsRegular() && (info.Mode().Perm() == 0o600 || runtime.GOOS == "windows")
+	return err == nil && info.Mode().IsRegular() && info.Mode().Perm() == 0o600
 }
 
 // announce calls nameBrokers for the nodes that have started.
