@@ -366,9 +366,15 @@ func TestSmallRequestsDoNotWaitForTheMemoryOfLargeOnes(t *testing.T) {
 		go c.Write(slices.Concat(metadata(1), produce(2), produce(3, make([]byte, 5000)...)))
 		c.want(1, 2, 3)
 		release()
+		var reading sync.WaitGroup // a pipe has no buffer, so a connection whose answer is not read keeps its memory from the others
 		for i, c := range bulk {
-			c.want(int32(i))
+			reading.Go(func() {
+				if id, _, err := c.read(); err != nil || id != int32(i) {
+					t.Errorf("request %d got the answer %d, %v", i, id, err)
+				}
+			})
 		}
+		reading.Wait()
 		eventually(t, "all buffers given back", func() bool { return n.budget.InUse() == 0 })
 	})
 }

@@ -36,8 +36,6 @@ func TestAPlanIsShownWrittenAndCarriedOut(t *testing.T) {
 	s.fails(2, "it is off, needed or even", "", "cluster", "balance", "--mode", "on")
 	s.fails(2, "--throttle needs --execute", "", "cluster", "balance", "--throttle", "1m")
 	s.fails(1, "--without names broker 7", "", "cluster", "balance", "--without", "7")
-	s.until(`BALANCER\n +1 +broker,controller +up .* 0 +drained\n +2 .* -\n`, "cluster", "status")
-	s.matches(s.run("", "cluster", "status", "-o", "json"), `"replicas": ?0,\s*"activity": ?"drained"`)
 	s.fails(1, "12 of its partitions have up to 2 replicas", "", "cluster", "balance", "--without", "1,2")
 
 	file := filepath.Join(t.TempDir(), "plan.json")
@@ -79,6 +77,8 @@ func TestDrainAndMode(t *testing.T) {
 	}
 	s.matches(stderr, `^Node 1 is one of only 3 voters: .* process.roles=controller`)
 	s.agree()
+	s.until(`BALANCER\n +1 +broker,controller +up .* 0 +drained\n +2 .* -\n`, "cluster", "status")
+	s.matches(s.run("", "cluster", "status", "-o", "json"), `"replicas": ?0,\s*"activity": ?"drained"`)
 	s.fails(1, "12 of its partitions have up to 2 replicas, and the brokers that would remain are 1", "", "cluster", "drain", "2")
 
 	s.matches(s.run("", "cluster", "balance", "--mode", "needed"), `^Balancing is on \(needed\)`)
