@@ -103,7 +103,7 @@ func TestTheCasesOfAllCopiers(t *testing.T) {
 				p.Errorf("the target has %q, and differs in %q", p.b.pairs(copyrules.SchemasTopic), all)
 			}
 			if c.Outcome == copyrules.SchemasClash {
-				p.differs(true, "decoded with the wrong schema")
+				p.differs(true, "cannot be decoded with the target's registry")
 			}
 		}
 	}
