@@ -11,14 +11,13 @@ import (
 )
 
 // The supplement "capture" has a CDC connector for PostgreSQL, with its offset, its schemas and its records in Protobuf. The connector masks
-// a column that was renamed since, which only its offset knows. Only the header of a record tells a date from a number, and a null from 0.
+// a column that was renamed since, which only its stored state knows. Only the header of a record tells a date from a number, and a null from 0.
 //
 // A data directory of PostgreSQL is too large to keep, and fits only one version. So each run starts a new server, and the connector
 // continues as it does after the restore of a dump.
 
 const (
 	captureConverter = "io.confluent.connect.protobuf.ProtobufConverter"
-	capturedRows     = "select id, day, amount from captured(shop.public.orders) order by id"
 	maskedText       = "secret"
 )
 
@@ -56,8 +55,16 @@ func (c captureSource) exec(statements string) {
 	c.must(err)
 }
 
+// table returns the SQL for the captured table. The rename is a break, unless 0.10.0 has seen it: an upgrade must not make it one.
+func (c captureSource) table() string {
+	if c.version == "0.10.0" {
+		return "captured(shop.public.orders)"
+	}
+	return "captured(shop.public.orders) with (history = 'partial')"
+}
+
 func (c captureSource) expectRows(rows ...string) {
-	c.expectQuery(capturedRows, append([]string{"id,day,amount"}, rows...), "--registry", c.registry)
+	c.expectQuery("select id, day, amount from "+c.table()+" order by id", append([]string{"id,day,amount"}, rows...), "--registry", c.registry)
 }
 
 func writeCapture(s *site, _ string) {
@@ -82,7 +89,7 @@ func checkCapture(s *site) {
 	c.exec(fmt.Sprintf("INSERT INTO orders VALUES (3, '%s', '1969-12-31', NULL); DELETE FROM orders WHERE id = 1", maskedText))
 	s.workerURL()
 	c.expectRows("2,,0", "3,1969-12-31,")
-	s.expectQuery("select contact from captured(shop.public.orders)", []string{"contact", "***", "***"}, "--registry", c.registry)
+	s.expectQuery("select contact from "+c.table(), []string{"contact", "***", "***"}, "--registry", c.registry)
 	if records := s.run("", "consume shop.public.orders --registry", c.registry, "-b", s.main); strings.Contains(records, maskedText) {
 		s.t.Errorf("the topic has the masked column in clear text:\n%s", records)
 	}
