@@ -16,18 +16,13 @@ import (
 // assessConnectors validates the connectors of a worker as a Millrace worker would. None is a blocker, because Kafka's workers can use
 // a Millrace cluster.
 func (r *report) assessConnectors(ctx context.Context, api *service.Service) error {
-	origin, err := connectors.Dial(ctx, api)
-	if err != nil {
-		return err
-	}
-	names, err := origin.Names(ctx)
+	origin, names, err := listConnectors(ctx, api)
 	if err != nil {
 		return err
 	}
 	if len(names) == 0 {
 		r.add(note, "connectors", "", "%s has no connectors.", origin)
 	}
-	slices.Sort(names)
 	return parallel.Ahead(ctx, names, parallel.Requests, origin.Config, func(name string, config map[string]string, err error) error {
 		var refusals, warnings []string
 		if err == nil {
@@ -48,4 +43,15 @@ func (r *report) assessConnectors(ctx context.Context, api *service.Service) err
 		}
 		return nil
 	})
+}
+
+// listConnectors returns a worker, and the sorted names of its connectors.
+func listConnectors(ctx context.Context, api *service.Service) (*connectors.Worker, []string, error) {
+	origin, err := connectors.Dial(ctx, api)
+	if err != nil {
+		return nil, nil, err
+	}
+	names, err := origin.Names(ctx)
+	slices.Sort(names)
+	return origin, names, err
 }

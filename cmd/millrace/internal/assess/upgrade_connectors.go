@@ -15,7 +15,6 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/worker"
-	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/sql/query"
@@ -58,15 +57,10 @@ var levelsOfSQL = map[sqlupgrade.Effect]level{
 }
 
 func (u *connectorUpgrade) assess(ctx context.Context, api *service.Service) error {
-	origin, err := connectors.Dial(ctx, api)
+	origin, names, err := listConnectors(ctx, api)
 	if err != nil {
 		return err
 	}
-	names, err := origin.Names(ctx)
-	if err != nil {
-		return err
-	}
-	slices.Sort(names)
 	type outcome struct {
 		storedConnector
 		worker.Rehearsal
