@@ -18,7 +18,7 @@ const inferenceVersion = 1
 // with the newest records of its sources.
 type inference struct {
 	Version int                      `json:"version"`
-	Query   string                   `json:"query"` // a hash, because a changed query gets its types anew
+	Query   string                   `json:"query"` // a hash, because the types of a changed query are inferred again
 	Topics  map[string]plan.Inferred `json:"topics,omitempty"`
 	// Optional marks a view that has run without inferred types. It gives them up as soon as it fails with them, and runs without them.
 	Optional bool `json:"optional,omitempty"`
