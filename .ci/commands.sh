@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The commands that the jobs of .ci/jobs share. .ci/run sources this file, and sets $root, $scratch and $run.
+# The commands that the jobs of .ci/jobs share. .ci/run sources this file, and sets $root, $results, $scratch and $run.
 
 MODULE=github.com/millrace-io/millrace
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -201,12 +201,14 @@ download() {
   thrice "$@" || exit "$UNPREPARED"
 }
 
-install_package() {
+# install_package waits for a background job that installs one too, because apt would fail instead.
+install_package() (
   confirm "Install Debian's package $1 with apt-get"
+  flock 9
   [ -e "$scratch/apt-updated" ] || download as_root apt-get update -qq
   touch "$scratch/apt-updated"
   download as_root DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$1" >/dev/null
-}
+) 9>"$results/apt.lock"
 
 # need COMMAND[:PACKAGE]… installs the Debian package of each command that is missing.
 need() {

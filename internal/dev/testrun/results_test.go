@@ -39,6 +39,18 @@ func TestTheGateReusesNoResult(t *testing.T) {
 	c.wantTested("bash .ci/run a unknown", false, "")
 }
 
+func TestTheGateRunsItsBackgroundJobsBesideTheOthers(t *testing.T) {
+	c := newCheckout(t)
+	// The jobs vet and b each wait for the other, so they end only if they run at the same time.
+	c.run(`printf 'vet gate echo >../meeting; tested ./a\nb gate cat ../meeting; tested ./b\n' >.ci/jobs; mkfifo ../meeting
+		bash .ci/run list gate`, true)
+	out, _ := c.run("CI=true bash .ci/run", true)
+	wantMatch(t, out, `(?s)<== b passed.*<== vet passed`)
+	out, _ = c.run("CI=true BROKEN=a bash .ci/run", false)
+	wantMatch(t, out, `(?s)<== vet failed.*FAILED in the background jobs`)
+	c.run("CI=true BROKEN=b bash .ci/run", false)
+}
+
 func TestTheQualificationResumesAndKeepsAFailure(t *testing.T) {
 	c := withThreeJobs(t)
 	c.wantTested("NEED=helm bash .ci/run qualification a", false, "a") // a missing prerequisite is no failure of the tree

@@ -31,11 +31,12 @@ esac`,
 	"apt-get": `case $* in *build-essential) cp "$0" "${0%/*}/gcc" ;; *prometheus) cp "$0" "${0%/*}/promtool" ;; esac`,
 	"python3": ``,
 	"gofmt":   ``,
+	"flock":   ``,
 	"sudo":    `exec "$@"`,
 }
 
 // utilities are the real programs on the PATH of a checkout. A compiler is not among them.
-const utilities = "awk basename bash cat cksum cp cut dirname env git grep id mkdir mktemp mv paste rm sed sort tar tee touch tr uniq " +
+const utilities = "awk basename bash cat cksum cp cut dirname env git grep id mkdir mkfifo mktemp mv nice paste rm sed sort tar tee touch tr uniq " +
 	"wc xargs"
 
 // A checkout is a repository with .ci, four modules, and the packages a, b and c. Its one commit is also the last release.
