@@ -9,6 +9,8 @@ type Report struct {
 	Gauges   []Gauge
 	// Conditions are findings that have a code of their own. For Findings, the cluster learns only that there are some.
 	Conditions []Condition
+	// Blocked says that the task runs, but writes nothing for a reason that is among Findings. Its status then shows that on all workers.
+	Blocked bool
 }
 
 // Condition is a finding with one of the codes connector.* and capture.* of docs/reference/findings.md. Its text goes to the

@@ -22,6 +22,7 @@ type diagnosis struct {
 	target             herder.State
 	tasks, running     int
 	retrying, skipping []string // a clause for each such task
+	blocked            int      // tasks
 	problems           []problem
 	histories          []*unitHistory // of the units that have run here
 }
@@ -127,6 +128,10 @@ func (d *diagnosis) addWarnings(u unitState) {
 		if u.State == store.Running {
 			u.Trace = u.warningTrace() // the status may be some seconds old
 		}
+	}
+	if service.Blocked(u.Trace) { // the task's report has the reason
+		d.blocked++
+		_, u.Trace, _ = strings.Cut(u.Trace, "\n")
 	}
 	if u.Trace == "" || u.State == store.Failed {
 		return

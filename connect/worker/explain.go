@@ -74,6 +74,8 @@ func (d *diagnosis) summary() string {
 		return "It has no tasks yet."
 	case len(d.retrying) > 0:
 		return fmt.Sprintf("It is retrying after an error: %s.", firstOf(d.retrying))
+	case d.blocked > 0:
+		return fmt.Sprintf("It is blocked, with %d of %d tasks.", d.blocked, d.tasks)
 	case d.running == d.tasks && len(d.skipping) > 0:
 		return fmt.Sprintf("It runs, with %d of %d tasks, but %s.", d.running, d.tasks, firstOf(d.skipping))
 	case d.running == d.tasks:

@@ -21,13 +21,15 @@ func (h *unitHistory) retryCause() task.StallCause {
 	return task.StallCause{}
 }
 
-// warningTrace returns the trace of a task that has not failed: a line if it retries, and one for each reason of skipped records.
+// warningTrace returns the trace of a task that has not failed: a line if it retries or is blocked, and one for each reason of skipped records.
 // Kafka Connect has no task state for either, but its tools show a trace in any state.
 func (h *unitHistory) warningTrace() string {
 	var lines []string
 	if o := h.retryCause(); o.Err != nil {
 		reason := strings.Join(strings.Fields(h.secrets.hide(o.Err.Error())), " ")
 		lines = []string{service.RetryingSince + o.Since.UTC().Format(time.RFC3339) + ": " + reason}
+	} else if h.report().Blocked {
+		lines = []string{service.BlockedTrace}
 	}
 	return strings.Join(append(lines, h.skips()...), "\n")
 }
@@ -67,8 +69,8 @@ func (r *run) watch(health *task.Health) (stop func()) {
 	}
 }
 
-// putWarningTrace writes the status if the task has started or stopped retrying. With anyChange, it also does so if the text of the trace has
-// changed.
+// putWarningTrace writes the status if the task has started or stopped retrying or being blocked. With anyChange, it also does so if the text of
+// the trace has changed.
 func (r *run) putWarningTrace(ctx context.Context, anyChange bool) (written bool) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -80,7 +82,7 @@ func (r *run) putWarningTrace(ctx context.Context, anyChange bool) (written bool
 	}
 	trace := r.warningTrace()
 	if ctx.Err() != nil || state != store.Running && state != store.Unassigned || trace == before ||
-		!anyChange && service.Retrying(trace) == service.Retrying(before) {
+		!anyChange && service.Retrying(trace) == service.Retrying(before) && service.Blocked(trace) == service.Blocked(before) {
 		return false
 	}
 	r.write(state, trace)

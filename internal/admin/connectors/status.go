@@ -33,18 +33,22 @@ type TaskStatus struct {
 // The states of Shown that callers act on.
 const (
 	Running  = "running"
+	Blocked  = "blocked"
 	Retrying = "retrying"
 	Failed   = "failed"
 )
 
 // severities lists the states from the best to the worst.
-var severities = []string{Running, "paused", "stopped", "restarting", "unassigned", Retrying, Failed}
+var severities = []string{Running, "paused", "stopped", "restarting", "unassigned", Blocked, Retrying, Failed}
 
-// Shown returns the state in lower case, or Retrying for a unit that has not failed, but moves no data because of an error.
+// Shown returns the state in lower case. A unit that has not failed, but moves no data, is Retrying after an error, and Blocked if it says so.
 func (u UnitStatus) Shown() string {
 	state := strings.ToLower(u.State)
 	if state != Failed && service.Retrying(u.Trace) {
 		return Retrying
+	}
+	if state == Running && service.Blocked(u.Trace) {
+		return Blocked
 	}
 	return state
 }

@@ -3,6 +3,8 @@ package connectors
 import (
 	"encoding/json"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/client/service"
 )
 
 func TestTheStateOfAConnectorIsItsWorst(t *testing.T) {
@@ -10,6 +12,7 @@ func TestTheStateOfAConnectorIsItsWorst(t *testing.T) {
 	for tasks, want := range map[string]string{
 		``: "running ",
 		`{"state":"RUNNING"},{"state":"RUNNING","trace":"skipped 1 record"}`:                     "running skipped 1 record",
+		`{"state":"RUNNING"},{"state":"RUNNING","trace":"` + service.BlockedTrace + `"}`:         "blocked " + service.BlockedTrace,
 		`{"state":"RUNNING"},{"state":"UNASSIGNED"}`:                                             "unassigned ",
 		`{"state":"UNASSIGNED","trace":"retrying since noon: down"}`:                             "retrying retrying since noon: down",
 		`{"state":"RUNNING","trace":"retrying since"},{"state":"FAILED","trace":"` + java + `"}`: "failed SQLException: cannot connect password authentication failed",

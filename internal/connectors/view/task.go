@@ -235,6 +235,7 @@ func (t *task) report(failure error) {
 	}
 	if failure != nil {
 		r.Findings = []string{refused + strings.TrimSuffix(failure.Error(), ".") + "."}
+		r.Blocked = true
 	}
 	if failure != nil && time.Since(t.fresh) >= staleAfter*t.Every { // the reason may quote a record, so it stays out of the condition
 		r.Conditions = []connect.Condition{{Code: string(finding.ConnectorViewStale),

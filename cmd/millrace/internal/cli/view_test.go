@@ -46,6 +46,8 @@ func TestViewCommands(t *testing.T) {
 	says("view verify revenue", 3, "cannot hold the number")
 	says("connect restart revenue", 0, "")
 	await("view status revenue -o json", `"state":"blocked"`)
+	await("connect list", "task 0 is blocked")
+	says("connect explain revenue", 0, "It is blocked")
 	says("view status revenue", 0, "The last refresh wrote nothing: the type numeric(38,2)")
 
 	s.run(`{"region":"eu","amount":0.009}`, "produce", "sales")

@@ -28,7 +28,7 @@ func (s connectStatus) summary() (state, tasks string) {
 			running++
 		}
 		switch {
-		case shown == connectors.Retrying && shown == state:
+		case (shown == connectors.Retrying || shown == connectors.Blocked) && shown == state:
 			retries = cmp.Or(retries, fmt.Sprintf("; task %d is %s", task.ID, line))
 		case line != "" && (shown == connectors.Running || shown == "paused"):
 			skips = cmp.Or(skips, fmt.Sprintf("; task %d has %s", task.ID, line))
@@ -43,8 +43,8 @@ func (c workerClient) list() *cobra.Command {
 		Use: "list", Short: "List the connectors", Args: command.Arguments(0, 0, "no argument"),
 		Example: "  millrace connect list --output json",
 		Long: `List prints each connector with the worst state among itself and its tasks: failed if one of them has failed, retrying if a
-task moves no data because of an error, and unassigned if a task has no worker. Skipped records are named beside the tasks.
-"millrace connect explain NAME" says more.`,
+task moves no data because of an error, blocked if a view writes nothing, and unassigned if a task has no worker. Skipped records
+are named beside the tasks. "millrace connect explain NAME" says more.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out, err := c.call(cmd, "GET", "/connectors?expand=status", nil)
 			if err != nil {
