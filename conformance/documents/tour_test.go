@@ -49,7 +49,7 @@ func tourPages(t *testing.T) []string {
 		t.Fatalf("the guide has the files %q, but its table of contents has %q", files, guide)
 	}
 	use, _ := filepath.Glob(manual + "use/*.md")
-	first := []string{manual + "start/quickstart.md", "../../README.md"}
+	first := []string{manual + "start/quickstart.md"}
 	return slices.Concat(first, guide, []string{manual + "start/clients.md", manual + "start/records.md"}, use)
 }
 
@@ -76,7 +76,7 @@ func followTour(t *testing.T, pages []string) {
 		if !selected(file) {
 			continue
 		}
-		t.Run(strings.TrimPrefix(strings.TrimPrefix(file, manual), "../../"), func(t *testing.T) {
+		t.Run(strings.TrimPrefix(file, manual), func(t *testing.T) {
 			s := openTerminal(t)
 			defer s.interrupt()
 			if err := runOnSharedNode(t, s, file); err != nil {

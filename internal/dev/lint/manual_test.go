@@ -104,7 +104,7 @@ func checkManual(t *testing.T, tree fs.FS) []string {
 		case entry.IsDir() && slices.Contains([]string{".git", "dist", "node_modules", "testdata"}, entry.Name()):
 			return fs.SkipDir
 		case entry.IsDir(), file == "internal/dev/lint/manual_test.go":
-		case suffix == ".md" && (inDocs || path.Dir(file) == "." || path.Dir(file) == "bench"):
+		case suffix == ".md" && (inDocs || path.Dir(file) == "." || path.Dir(file) == "bench" || path.Dir(file) == "release"):
 			c.page(file)
 			if inDocs && file != "docs/README.md" && !slices.Contains(indexed, file) {
 				c.report(file, "the page is not in docs/README.md or %s", edgeCaseIndex)
@@ -134,7 +134,7 @@ func (c *manualCheck) page(file string) {
 			c.report(file, "the sentence with %q belongs in CHANGELOG.md", words)
 		}
 	}
-	if file == "ARCHITECTURE.md" || file == "CONTRIBUTING.md" || file == "VERIFICATION.md" { // these explain the source code's words
+	if slices.Contains([]string{"ARCHITECTURE.md", "CONTRIBUTING.md", "DECISIONS.md", "VERIFICATION.md"}, file) { // these explain the source code's words
 		return
 	}
 	for _, word := range privateWord.FindAllString(linkTarget.ReplaceAllString(codeSpan.ReplaceAllString(prose, ""), ""), -1) {
