@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/java/classname"
 	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
@@ -140,6 +141,11 @@ func AnyCase(values ...string) Option {
 			return text
 		}
 	}
+}
+
+// ShortNames lets a key name each of these classes without its package. Get returns the full name. The option follows [OneOf].
+func ShortNames(classes ...string) Option {
+	return func(k *KeyInfo) { k.spell = func(text string) string { return classname.Full(text, classes...) } }
 }
 
 // Trimmed ignores the white space around a text. It is for a key that selects topics or fields, or whose [Check] accepts a few choices.

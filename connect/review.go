@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/java/classname"
 )
 
 // Support says what a plugin does with a key.
@@ -57,7 +58,7 @@ func (r *Rule) Info() *KeyInfo { return &r.info }
 func (r *Rule) parse(text string) (any, error) { return text, nil }
 
 func (r *Rule) refuses(value string, c Config) bool {
-	value = strings.TrimSpace(value)
+	value = classname.Full(value, r.info.Harmless...)
 	harmless := value == "" || slices.ContainsFunc(r.info.Harmless, func(h string) bool { return strings.EqualFold(h, value) })
 	return r.info.Support == Unsupported && !harmless && (r.acts == nil || r.acts(c))
 }

@@ -91,8 +91,9 @@ func keepsNull(c connect.Config, use connect.Use) bool {
 
 func strategy(side string) *connect.Key[string] {
 	const class = "io.confluent.kafka.serializers.subject."
+	all := []string{class + "TopicNameStrategy", class + "RecordNameStrategy", class + "TopicRecordNameStrategy"}
 	return connect.Optional(side+".subject.name.strategy", class+"TopicNameStrategy", "The strategy that determines the subject name of a schema.",
-		connect.OneOf(class+"TopicNameStrategy", class+"RecordNameStrategy", class+"TopicRecordNameStrategy"))
+		connect.OneOf(all...), connect.ShortNames(all...))
 }
 
 // registryTime bounds a request to the registry. A converter is called without a context.

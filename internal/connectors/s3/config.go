@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/java/classname"
 	"github.com/millrace-io/millrace/internal/network/aws"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
 )
@@ -39,7 +40,11 @@ const (
 	parquetFormat = formats + "parquet.ParquetFormat"
 )
 
-var lenient = connect.Lenient()
+var (
+	lenient         = connect.Lenient()
+	allPartitioners = []string{defaultPartitioner, dailyPartitioner, hourlyPartitioner, timePartitioner, fieldPartitioner}
+	allFormats      = []string{jsonFormat, bytesFormat, parquetFormat, avroFormat}
+)
 
 // The names of keys and values are those of Confluent's connector.
 var (
@@ -70,8 +75,8 @@ var (
 	fileDelim = connect.Optional("file.delim", "+", "The separator of topic, partition and offset in a file name.", connect.NotEmpty())
 	padWidth  = connect.Optional("filename.offset.zero.pad.width", 10, "The number of digits of the offset in a file name.", lenient, connect.AtLeast(0), connect.AtMost(100))
 
-	partition = connect.Optional("partitioner.class", defaultPartitioner, "What selects the directory of a record: DefaultPartitioner (its partition), DailyPartitioner, HourlyPartitioner, TimeBasedPartitioner or FieldPartitioner, each after "+partitioners,
-		connect.OneOf(defaultPartitioner, dailyPartitioner, hourlyPartitioner, timePartitioner, fieldPartitioner), connect.RefuseIf(incompletePartitioner))
+	partition = connect.Optional("partitioner.class", defaultPartitioner, "What selects the directory of a record: DefaultPartitioner (its partition), DailyPartitioner, HourlyPartitioner, TimeBasedPartitioner or FieldPartitioner.",
+		connect.OneOf(allPartitioners...), connect.ShortNames(allPartitioners...), connect.RefuseIf(incompletePartitioner))
 	partitionFields = connect.Optional("partition.field.name", []string(nil), "For FieldPartitioner: the fields whose values name the directories. A dot selects a nested field.")
 	duration        = connect.Optional("partition.duration.ms", -time.Millisecond, "For TimeBasedPartitioner: the span of time of one directory.", lenient)
 	pathFormat      = connect.Optional("path.format", "", "For TimeBasedPartitioner: the directory as a pattern of Joda-Time, such as 'year'=YYYY/'month'=MM/'day'=dd.")
@@ -94,19 +99,23 @@ var (
 	maxOpen = connect.Optional("partitioner.max.open.files", 100,
 		"A partition's open files are committed when they would span more directories than this. -1: no limit.", lenient, connect.AtLeast(-1))
 
-	format        = connect.Optional("format.class", jsonFormat, "JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged. ParquetFormat and AvroFormat need records with a schema.", formatOf(jsonFormat, bytesFormat, parquetFormat, avroFormat))
-	decimals      = connect.Optional("json.decimal.format", "BASE64", "How JsonFormat writes decimals: BASE64 or NUMERIC.", lenient, connect.AnyCase("BASE64", "NUMERIC"))
-	extension     = connect.Optional("format.bytearray.extension", ".bin", "The extension of the files of ByteArrayFormat.")
-	separator     = connect.Optional("format.bytearray.separator", "\n", "What ByteArrayFormat writes after each record. By default it is a line feed.", connect.NullDefault())
-	compression   = connect.Optional("s3.compression.type", "none", "The compression of JsonFormat and ByteArrayFormat: none or gzip.", connect.AnyCase("none", "gzip"), connect.RefuseIf(gzipOfSchemaFiles))
-	gzipLevel     = connect.Optional("s3.compression.level", -1, "The level of gzip, from 0 to 9. -1: its default.", lenient, connect.AtLeast(-1), connect.AtMost(9))
-	storeKeys     = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient, needsFormat("store.kafka.keys", "keys.format.class", jsonFormat, bytesFormat, parquetFormat, avroFormat))
-	keysFormat    = connect.Optional("keys.format.class", jsonFormat, "The format of that file, as in format.class. store.kafka.keys needs it.", connect.NullDefault())
+	format      = connect.Optional("format.class", jsonFormat, "JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged. ParquetFormat and AvroFormat need records with a schema.", formatOf(allFormats...))
+	decimals    = connect.Optional("json.decimal.format", "BASE64", "How JsonFormat writes decimals: BASE64 or NUMERIC.", lenient, connect.AnyCase("BASE64", "NUMERIC"))
+	extension   = connect.Optional("format.bytearray.extension", ".bin", "The extension of the files of ByteArrayFormat.")
+	separator   = connect.Optional("format.bytearray.separator", "\n", "What ByteArrayFormat writes after each record. By default it is a line feed.", connect.NullDefault())
+	compression = connect.Optional("s3.compression.type", "none", "The compression of JsonFormat and ByteArrayFormat: none or gzip.", connect.AnyCase("none", "gzip"), connect.RefuseIf(gzipOfSchemaFiles))
+	gzipLevel   = connect.Optional("s3.compression.level", -1, "The level of gzip, from 0 to 9. -1: its default.", lenient, connect.AtLeast(-1), connect.AtMost(9))
+	storeKeys   = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient, needsFormat("store.kafka.keys", "keys.format.class", allFormats...))
+	keysFormat  = connect.Optional("keys.format.class", jsonFormat, "The format of that file, as in format.class. store.kafka.keys needs it.",
+		connect.NullDefault(), connect.ShortNames(allFormats...))
 	storeHeaders  = connect.Optional("store.kafka.headers", false, "Whether the headers are written to a file beside the values.", lenient, needsFormat("store.kafka.headers", "headers.format.class", jsonFormat, parquetFormat, avroFormat))
-	headersFormat = connect.Optional("headers.format.class", jsonFormat, "The format of that file: JsonFormat, ParquetFormat or AvroFormat. store.kafka.headers needs it.", connect.NullDefault())
+	headersFormat = connect.Optional("headers.format.class", jsonFormat, "The format of that file: JsonFormat, ParquetFormat or AvroFormat. store.kafka.headers needs it.",
+		connect.NullDefault(), connect.ShortNames(allFormats...))
 
 	parquetCodec = connect.Optional("parquet.codec", "snappy", "The compression of ParquetFormat: none, snappy, gzip, zstd, lz4 or brotli.",
 		lenient, connect.AnyCase("none", "snappy", "gzip", "zstd", "lz4", "brotli"))
+	logicalTypes = connect.Optional("parquet.logical.types", "auto", "Whether ParquetFormat uses the logical types that Kafka Connect lacks, "+
+		"such as Avro's timestamp-micros. auto: it does unless the topic's directory has files without them.", connect.AnyCase("auto", "true", "false"))
 	avroCodec = connect.Optional("avro.codec", "null", "The compression of AvroFormat: null, deflate, snappy or zstandard.",
 		lenient, connect.AnyCase("null", "deflate", "snappy", "zstandard"))
 	avroMetaData  = connect.Optional("connect.meta.data", true, "Whether the schemas of Avro files have the connect.* properties.", lenient)
@@ -122,7 +131,7 @@ var (
 		encryption, kmsKey, customerKey, cannedACL, tagging, extraTags, onTagError, topicsDir, dirDelim, fileDelim, padWidth,
 		partition, partitionFields, duration, pathFormat, locale, zone, extractor, timeField, flushSize, flushBytes, rotate, schedule, rotateOnDir, maxOpen,
 		format, decimals, extension, separator, compression, gzipLevel, storeKeys, keysFormat, storeHeaders, headersFormat, onNull, tombstoneDir, reportNull,
-		parquetCodec, avroCodec, avroMetaData, compatibility, conditionalWrites, unavailable.WatchKey,
+		parquetCodec, logicalTypes, avroCodec, avroMetaData, compatibility, conditionalWrites, unavailable.WatchKey,
 
 		connect.Refused("storage.class", "For another store with the protocol of S3, set store.url.", "io.confluent.connect.s3.storage.S3Storage"),
 		connect.Refused("s3.credentials.provider.*", useKeys),
@@ -210,6 +219,7 @@ func tagsOf(pairs []string) (map[string]string, error) {
 
 func formatOf(classes ...string) connect.Option {
 	return func(k *connect.KeyInfo) {
+		connect.ShortNames(classes...)(k)
 		connect.Recommend(func(connect.Config) []string { return classes })(k)
 		connect.Check(func(class string) error {
 			if !slices.Contains(classes, class) {
@@ -223,7 +233,7 @@ func formatOf(classes ...string) connect.Option {
 // needsFormat also refuses a format that is not set, because Confluent's connector writes Avro then.
 func needsFormat(key, formatKey string, classes ...string) connect.Option {
 	return connect.RefuseIf(func(c connect.Config) error {
-		if strings.EqualFold(text(c, key), "true") && !slices.Contains(classes, text(c, formatKey)) {
+		if strings.EqualFold(text(c, key), "true") && !slices.Contains(classes, classname.Full(text(c, formatKey), classes...)) {
 			return fmt.Errorf("%s needs %s set to %s", key, formatKey, strings.Join(classes, " or "))
 		}
 		return nil
@@ -259,6 +269,6 @@ func checkExtractor(class string) error {
 }
 
 func incompletePartitioner(c connect.Config) error {
-	_, err := newPartitioner(c, text(c, "partitioner.class"))
+	_, err := newPartitioner(c, classname.Full(text(c, "partitioner.class"), allPartitioners...))
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
+	"github.com/millrace-io/millrace/internal/values/castrow"
 	"github.com/millrace-io/millrace/internal/values/columns"
 	"github.com/millrace-io/millrace/internal/values/digits"
 	"github.com/millrace-io/millrace/internal/values/invalidtext"
@@ -34,6 +35,8 @@ type layout struct {
 type fileFormat struct {
 	ending   string // of file names
 	layoutOf func(d connect.Datum) (*layout, error)
+	// typedLayoutOf takes its place in a data set with all logical types. It is nil for the formats other than Parquet.
+	typedLayoutOf func(d connect.Datum) (*layout, error)
 }
 
 func needsSchema(class string) bool { return class == avroFormat || class == parquetFormat }
@@ -48,10 +51,13 @@ func digitsOf(class string) digits.Format {
 func newFormat(c connect.Config, class, what string) (fileFormat, error) {
 	switch class {
 	case parquetFormat:
-		p := parquetFiles{what, parquetCodec.Get(c), partSize.Get(c) / 2}
-		return fileFormat{columns.Codecs[p.codec].Extension, bySchema(what, p)}, nil
+		codec := parquetCodec.Get(c)
+		with := func(typing columns.Typing) func(connect.Datum) (*layout, error) {
+			return bySchema(what, parquetFiles{what, codec, partSize.Get(c) / 2, typing})
+		}
+		return fileFormat{columns.Codecs[codec].Extension, with(columns.ByName), with(columns.ByLogicalType)}, nil
 	case avroFormat:
-		return fileFormat{".avro", bySchema(what, avroFiles{avroCodec.Get(c), avroMetaData.Get(c), partSize.Get(c) / 2})}, nil
+		return fileFormat{ending: ".avro", layoutOf: bySchema(what, avroFiles{avroCodec.Get(c), avroMetaData.Get(c), partSize.Get(c) / 2})}, nil
 	}
 	encode, ending, err := newEncoder(c, class, what)
 	l := &layout{zipped: compression.Get(c) == "gzip"}
@@ -68,7 +74,7 @@ func newFormat(c connect.Config, class, what string) (fileFormat, error) {
 			return &gzipWriter{body: body, compressor: compressor}, err
 		}
 	}
-	return fileFormat{ending, func(connect.Datum) (*layout, error) { return l, nil }}, err
+	return fileFormat{ending: ending, layoutOf: func(connect.Datum) (*layout, error) { return l, nil }}, err
 }
 
 // schemaFiles are the settings of a format that needs a schema. They must be comparable, because they are the key under which a schema caches its
@@ -88,7 +94,8 @@ func bySchema(what string, files schemaFiles) func(connect.Datum) (*layout, erro
 			return nil, fmt.Errorf("the record has no %s, and an Avro or Parquet file has no row for that: use JsonFormat for it", what)
 		case d.Schema == nil:
 			return nil, fmt.Errorf("the %s has no schema, which Avro and Parquet files need: set %[1]s.converter to AvroConverter, "+
-				"ProtobufConverter, JsonSchemaConverter, or JsonConverter with schemas.enable=true; for plain JSON use JsonFormat", what)
+				"ProtobufConverter, JsonSchemaConverter, or JsonConverter with schemas.enable=true; for plain JSON, add the transform "+
+				"Sql with a cast for each column, or use JsonFormat", what)
 		}
 		made := d.Schema.Cached(files, func() any {
 			l, err := files.layout(d.Schema.Required())
@@ -101,10 +108,11 @@ func bySchema(what string, files schemaFiles) func(connect.Datum) (*layout, erro
 type parquetFiles struct {
 	column, codec string
 	groupBytes    int
+	typing        columns.Typing
 }
 
 func (p parquetFiles) layout(s *connect.Schema) (*layout, error) {
-	l, err := columns.NewLayout(s, p.column)
+	l, err := columns.NewLayout(s, p.column, p.typing)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +188,7 @@ func newEncoder(c connect.Config, class, what string) (encoder, string, error) {
 	return func(dst []byte, d connect.Datum) (_ []byte, err error) {
 		start := len(dst)
 		if !numeric || d.IsNull() {
-			dst = d.AppendJSON(dst)
+			dst = castrow.Plain(d).AppendJSON(dst)
 		} else {
 			dst, err = converter.Encode(dst, "", nil, d)
 		}

@@ -21,6 +21,7 @@ type sink struct {
 	partitioner *partitioner
 	rotation    rotation
 	views       []*view
+	typings     typings
 	watch       *unavailable.Watch
 	values      digits.Watch
 	keys        *digits.Format // nil: keys are not stored
@@ -80,6 +81,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SinkContext) (connec
 	if s.store, err = newStore(c, t.Log); err != nil {
 		return nil, err
 	}
+	s.typings = newTypings(c, s)
 	if interval := schedule.Get(c); interval > 0 {
 		t.Go("rotate files on schedule", func(ctx context.Context) error { return s.rotateOnSchedule(ctx, interval) })
 	}
@@ -147,8 +149,12 @@ func (s *sink) take(ctx context.Context, p *part, r *connect.SinkRecord) error {
 	if tombstone {
 		views = views[1:]
 	}
+	typing, err := s.typings.of(ctx, r.Mark.TopicPartition().Topic)
+	if err != nil {
+		return err
+	}
 	defer s.forgetRecord()
-	at, err := s.encode(r, views)
+	at, err := s.encode(r, views, typing)
 	if errors.Is(err, context.Canceled) { // the task has ended while it waited for memory
 		return err
 	} else if errors.Is(err, columns.ErrNotUTF8) || errors.Is(err, errJSONNotUTF8) { // errors.tolerance=all would lose the whole record
@@ -222,9 +228,9 @@ func (s *sink) skip(m connect.Mark) error {
 }
 
 // encode puts the entries of a record into the views and its directory into s.dir, and returns its time.
-func (s *sink) encode(r *connect.SinkRecord, views []*view) (at time.Time, err error) {
+func (s *sink) encode(r *connect.SinkRecord, views []*view, typing columns.Typing) (at time.Time, err error) {
 	for _, v := range views {
-		if err := v.encode(r); err != nil {
+		if err := v.encode(r, typing); err != nil {
 			return at, err
 		}
 	}

@@ -56,9 +56,13 @@ func newViews(c connect.Config, reserve columns.Reserve) (views []*view, err err
 
 // encode sets layout and entry for a record. The parts of a split record become one entry, so that they are in the same file, which covers their
 // offset.
-func (v *view) encode(r *connect.SinkRecord) error {
+func (v *view) encode(r *connect.SinkRecord, typing columns.Typing) error {
 	if len(r.Parts) > 0 && !v.lines {
 		return errors.New("the record was split into several, which Avro and Parquet files cannot take")
+	}
+	layoutOf := v.layoutOf
+	if typing == columns.ByLogicalType && v.typedLayoutOf != nil {
+		layoutOf = v.typedLayoutOf
 	}
 	v.entry = v.entry[:0]
 	for part := range r.Each {
@@ -66,7 +70,7 @@ func (v *view) encode(r *connect.SinkRecord) error {
 		if err != nil {
 			return err
 		}
-		if v.layout, err = v.layoutOf(d); err != nil {
+		if v.layout, err = layoutOf(d); err != nil {
 			return err
 		}
 		if v.entry, err = v.layout.append(v.entry, d, v.reserve); err != nil {

@@ -24,6 +24,8 @@ type chunk struct {
 	pages      [][]byte // the closed pages with their headers
 	rows       int64    // in them
 	statistics bounds   // of them
+	nans       int64
+	text       *bounds // of all values of text or bytes, which point into the entries; nil if nobody needs them
 	metadata   format.ColumnMetaData
 	index      format.ColumnIndex
 	offsets    format.OffsetIndex // from the start of the chunk
@@ -76,10 +78,13 @@ func (c *chunk) add(repeated, defined byte, value []byte) {
 	}
 	p.values = append(p.values, value...)
 	if c.leaf.column.isFloat() && math.IsNaN(floatOf(value)) {
+		c.nans++
 		c.order = nil // readers sort NaN in different positions, and would skip it by bounds that leave it out
 	}
 	if c.order != nil {
 		p.include(value, c.order)
+	} else if c.text != nil {
+		c.text.include(value, bytes.Compare)
 	}
 }
 
@@ -170,7 +175,7 @@ func (c *chunk) keep(stored []byte, uncompressedSize int) {
 	c.metadata.TotalCompressedSize += int64(len(stored))
 	c.metadata.TotalUncompressedSize += int64(uncompressedSize)
 	if c.order != nil {
-		lowest, greatest := c.stored(p.bounds)
+		lowest, greatest := c.leaf.column.stored(p.bounds)
 		c.index.NullPages = append(c.index.NullPages, p.lowest == nil)
 		c.index.NullCounts = append(c.index.NullCounts, int64(p.nulls))
 		c.index.MinValues, c.index.MaxValues = append(c.index.MinValues, lowest), append(c.index.MaxValues, greatest)
@@ -183,9 +188,9 @@ func (c *chunk) keep(stored []byte, uncompressedSize int) {
 }
 
 // stored returns a copy of bounds for the file. Parquet wants a zero as -0 at the lower end, and as +0 at the upper one.
-func (c *chunk) stored(b bounds) (lowest, greatest []byte) {
+func (t columnType) stored(b bounds) (lowest, greatest []byte) {
 	lowest, greatest = bytes.Clone(b.lowest), bytes.Clone(b.greatest)
-	if lowest == nil || !c.leaf.column.isFloat() {
+	if lowest == nil || !t.isFloat() {
 		return lowest, greatest
 	}
 	const sign = 0x80 // in the last byte

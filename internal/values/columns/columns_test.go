@@ -17,7 +17,7 @@ import (
 )
 
 func writerOf(t testing.TB, s *connect.Schema, out io.Writer, groupBytes int) *Writer {
-	l, err := NewLayout(s, "value")
+	l, err := NewLayout(s, "value", ByName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestRefusals(t *testing.T) {
 		"10000 columns":     wide(maxColumns + 1),
 		"200 levels":        {Schema: deep},
 	} {
-		l, err := NewLayout(d.Schema, "value")
+		l, err := NewLayout(d.Schema, "value", ByName)
 		if err == nil {
 			_, err = l.Append(nil, d.Value)
 		}

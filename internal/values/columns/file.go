@@ -45,10 +45,14 @@ type file struct {
 	// one row group has a NaN, 2. DataFusion takes the bounds of the others for those of the file, 3. a filter skips the file, and max() is
 	// wrong.
 	unbounded []bool
+	totals    []totals // of each column; nil unless the layout is for Iceberg
 }
 
 func newFile(out io.Writer, layout *Layout, codec compress.Codec) *file {
 	f := &file{out: out, layout: layout, codec: codec, unbounded: make([]bool, len(layout.leaves))}
+	if layout.typing == ForIceberg {
+		f.totals = make([]totals, len(layout.leaves))
+	}
 	f.write([]byte(magic))
 	return f
 }
@@ -92,6 +96,9 @@ func (f *file) writeGroup(entries []byte) error {
 	for i := range chunks {
 		m := f.writeChunk(&chunks[i])
 		f.unbounded[i] = f.unbounded[i] || chunks[i].order == nil
+		if f.totals != nil {
+			f.totals[i].add(&chunks[i])
+		}
 		group.Columns[i].MetaData = m
 		group.TotalByteSize += m.TotalUncompressedSize
 		group.TotalCompressedSize += m.TotalCompressedSize
@@ -105,6 +112,9 @@ func (f *file) spread(entries []byte) ([]chunk, error) {
 	chunks := make([]chunk, len(f.layout.leaves))
 	for i, leaf := range f.layout.leaves {
 		chunks[i].leaf, chunks[i].order = leaf, leaf.column.order()
+		if f.totals != nil && leaf.column.physical == format.ByteArray {
+			chunks[i].text = new(bounds)
+		}
 	}
 	pageBytes := min(max(len(entries)/len(chunks)/4, 4<<10), 256<<10)
 	pages := pager{codec: f.codec}
@@ -140,7 +150,7 @@ func (f *file) writeChunk(c *chunk) format.ColumnMetaData {
 	if c.order == nil {
 		c.index = format.ColumnIndex{}
 	} else {
-		m.Statistics.MinValue, m.Statistics.MaxValue = c.stored(c.statistics)
+		m.Statistics.MinValue, m.Statistics.MaxValue = c.leaf.column.stored(c.statistics)
 	}
 	f.indexes, f.offsets = append(f.indexes, c.index), append(f.offsets, c.offsets)
 	return m
@@ -173,6 +183,9 @@ func (f *file) close(metadata map[string]string) error {
 	footer.ColumnOrders = slices.Repeat([]format.ColumnOrder{{Value: &format.TypeDefinedOrder{}}}, len(paths))
 	if f.layout.spark != "" {
 		footer.KeyValueMetadata = []format.KeyValue{{Key: sparkKey, Value: f.layout.spark}}
+	}
+	if f.layout.typing == ByLogicalType {
+		footer.KeyValueMetadata = append(footer.KeyValueMetadata, format.KeyValue{Key: typingKey, Value: "true"})
 	}
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
 		footer.KeyValueMetadata = append(footer.KeyValueMetadata, format.KeyValue{Key: key, Value: metadata[key]})

@@ -35,6 +35,7 @@ type Layout struct {
 	leaves []*node
 	top    []*node // the fields of the file's schema
 	spark  string  // see sparkSchema
+	typing Typing
 }
 
 // node is a part of the schema.
@@ -48,10 +49,23 @@ type node struct {
 	scalar           // of a leaf
 }
 
+// Typing says which types the columns get. Readers refuse a data set in which a column has integers in some files, and timestamps in
+// others, so a data set keeps one typing.
+type Typing uint8
+
+const (
+	// ByName uses only the logical types that a schema's name states.
+	ByName Typing = iota
+	// ByLogicalType uses all logical types, such as Avro's timestamp-micros. The footer says so; see [TypingOf].
+	ByLogicalType
+	// ForIceberg writes the data files of a table: they have the ids from [WithFieldID], and [Writer.Statistics].
+	ForIceberg
+)
+
 // NewLayout returns the layout in which each field of a struct is a column. Another value is one column with this name.
-func NewLayout(s *connect.Schema, name string) (*Layout, error) {
-	l := &Layout{root: &node{schema: s}}
-	_, isScalar := scalarOf(s)
+func NewLayout(s *connect.Schema, name string, typing Typing) (*Layout, error) {
+	l := &Layout{root: &node{schema: s}, typing: typing}
+	_, isScalar := typing.scalarOf(s)
 	isRow := !isScalar && s.Type() == connect.TypeStruct
 	if isRow {
 		l.root.schema = s.Required()
@@ -64,7 +78,9 @@ func NewLayout(s *connect.Schema, name string) (*Layout, error) {
 		l.root.name = name
 		l.top = []*node{l.root}
 	}
-	l.spark = l.sparkSchema(l.top...)
+	if typing != ForIceberg { // Spark takes a table's schema from its metadata
+		l.spark = l.sparkSchema(l.top...)
+	}
 	return l, nil
 }
 
@@ -77,7 +93,7 @@ func (l *Layout) add(n *node) error {
 		n.defined++
 	}
 	n.from = len(l.leaves)
-	if leaf, is := scalarOf(n.schema); is {
+	if leaf, is := l.typing.scalarOf(n.schema); is {
 		n.scalar, l.leaves = leaf, append(l.leaves, n)
 	} else if err := l.addParts(n); err != nil {
 		return err

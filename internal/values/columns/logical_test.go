@@ -32,7 +32,7 @@ func TestTheColumnOfEachLogicalType(t *testing.T) {
 		logical.Bytes: connect.BytesSchema, logical.Struct: connect.StructOf("", connect.Field{Name: "x", Schema: connect.Int32Schema}),
 	}
 	columnOf := func(s *connect.Schema) string {
-		leaf, _ := scalarOf(s)
+		leaf, _ := ByName.scalarOf(s)
 		return fmt.Sprint(leaf.column.logical)
 	}
 	short := strings.NewReplacer("org.apache.kafka.connect.", "", "io.debezium.", "", "io.millrace.", "")

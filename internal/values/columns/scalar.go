@@ -30,10 +30,13 @@ type scalar struct {
 }
 
 // scalarOf reports false for a schema whose parts have columns of their own.
-func scalarOf(s *connect.Schema) (scalar, bool) {
-	// Only a type that the schema's name states counts. Readers refuse a data set in which a column has integers in some files, and
-	// timestamps in others.
-	if t := logical.Of(s); t.Name == s.Name() {
+func (typing Typing) scalarOf(s *connect.Schema) (scalar, bool) {
+	if typing == ForIceberg {
+		if column, has := icebergScalar(s); has {
+			return column, true
+		}
+	}
+	if t := logical.Of(s); typing != ByName || t.Name == s.Name() {
 		if column, has := logicalScalar(t, s); has {
 			return column, true
 		}

@@ -66,10 +66,19 @@ func (t columnType) order() func(a, b []byte) int {
 		}
 	case format.Float, format.Double:
 		return func(a, b []byte) int { return cmp.Compare(floatOf(a), floatOf(b)) }
-	case format.FixedLenByteArray: // a decimal: two's complement, high byte first
+	case format.FixedLenByteArray:
+		if !t.isDecimal() {
+			return nil
+		}
+		// Two's complement, with the high byte first.
 		return func(a, b []byte) int { return cmp.Or(cmp.Compare(int8(a[0]), int8(b[0])), bytes.Compare(a, b)) }
 	}
 	return nil
+}
+
+func (t columnType) isDecimal() bool {
+	_, is := t.logical.(*format.DecimalType)
+	return is
 }
 
 func (t columnType) isFloat() bool { return t.physical == format.Float || t.physical == format.Double }
@@ -89,6 +98,9 @@ func (l *Layout) describe() (elements []format.SchemaElement, paths [][]string) 
 		e := format.SchemaElement{Name: name, RepetitionType: thrift.New(format.Required)}
 		if n.schema.IsOptional() {
 			e.RepetitionType.Set(format.Optional)
+		}
+		if l.typing == ForIceberg {
+			e.FieldID = int32(fieldID(n.schema))
 		}
 		// A list or a map has one repeated group, whose fields are the parts.
 		repeat := func(logical format.LogicalTypeValue, group string) []string {

@@ -90,7 +90,7 @@ func (p *parquetFormat) finish(notes io.Writer) error {
 		fields[i], rows.converters = connect.Field{Name: c.name, Schema: schema.Optional()}, append(rows.converters, convert)
 	}
 	row := connect.Struct(connect.StructOf("", fields...))
-	layout, err := columns.NewLayout(row.Schema, "")
+	layout, err := columns.NewLayout(row.Schema, "", columns.ByName)
 	if err != nil {
 		return err
 	}

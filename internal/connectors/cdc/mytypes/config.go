@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/logical"
+	"github.com/millrace-io/millrace/internal/java/classname"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
@@ -46,7 +47,7 @@ func booleanRules(c connect.Config) (rules []booleanRule, err error) {
 	names, _ := c.Lookup(convertersKey)
 	for name := range strings.FieldsSeq(strings.ReplaceAll(names, ",", " ")) {
 		own := c.Under(name + ".")
-		if class := strings.TrimSpace(own["type"]); class != booleanConverter && class != formerBooleanConverter {
+		if class := classname.Full(own["type"], booleanConverter); class != booleanConverter && class != formerBooleanConverter {
 			return nil, fmt.Errorf("converters: %s.type is %q, and only %s is built in. Use a transform, or run the connector on Java's worker",
 				name, class, booleanConverter)
 		}
