@@ -17,8 +17,11 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/query"
 )
 
-// Class is the connector.class of a view.
-const Class = "io.millrace.connect.view.MaterializedViewConnector"
+// The values of connector.class. A stored view has its own, so that a worker without stored views refuses it, and does not rerun its query.
+const (
+	Class       = "io.millrace.connect.view.MaterializedViewConnector"
+	StoredClass = "io.millrace.connect.view.StoredViewConnector"
+)
 
 // The formats of a view's records.
 const (
@@ -28,6 +31,9 @@ const (
 
 // DefaultEvery is the interval of a view that names none.
 const DefaultEvery = time.Minute
+
+// IncrementalEvery is the interval that suits a view which does not rerun its query.
+const IncrementalEvery = 250 * time.Millisecond
 
 // RegistryKey is the setting with the address of the schema registry.
 const RegistryKey = "schema.registry.url"
@@ -47,8 +53,9 @@ var (
 	keyRegistry = connect.Optional(RegistryKey, "", "The addresses of the schema registry, for sources whose records have a schema id.",
 		connect.NullDefault())
 
-	settings = connect.ConfigDef{keyQuery, keyColumns, keyKey, keyEvery, keyTimeout, keyAdopt, keyRegistry,
-		connect.Family("schema.registry.*", "The credentials and the TLS settings for that registry, as a converter takes them.")}
+	registryFamily = connect.Family("schema.registry.*", "The credentials and the TLS settings for that registry, as a converter takes them.")
+
+	settings = connect.ConfigDef{keyQuery, keyColumns, keyKey, keyEvery, keyTimeout, keyAdopt, keyRegistry, registryFamily}
 
 	converters = map[string]string{JSON: "org.apache.kafka.connect.json.JsonConverter", Avro: "io.confluent.connect.avro.AvroConverter"}
 	sides      = []string{"key.converter", "value.converter"}
@@ -63,6 +70,12 @@ type Spec struct {
 	Every   time.Duration     // 0 for DefaultEvery
 	Format  string            // "" for JSON
 	Config  map[string]string // further settings of the connector
+
+	Stored      bool   // the view keeps its state in a topic, so its streams may expire once it has read them
+	Append      bool   // the topic gets a record for each new row, and is not compacted. It implies Stored.
+	Rejects     string // the topic for the records that a stored view cannot process; "" blocks the view at such a record
+	Shards      int    // of a stored view; 0 for one
+	Partitioner string // by which the producers of a sharded view's streams place keys; "" for that of Java
 }
 
 // Props returns the configuration of the view's connector. Config has no effect on the settings that the other fields stand for.
@@ -78,6 +91,7 @@ func (s Spec) Props() map[string]string {
 		keyColumns.Info().Name: strings.Join(columns, ", "), keyKey.Info().Name: strings.Join(s.Key, ","),
 		keyEvery.Info().Name: strconv.FormatInt(cmp.Or(s.Every, DefaultEvery).Milliseconds(), 10),
 	})
+	s.addStoredProps(props)
 	for _, side := range sides {
 		props[side] = converters[cmp.Or(s.Format, JSON)]
 		if s.Format != Avro {
@@ -94,7 +108,21 @@ func (s Spec) Props() map[string]string {
 }
 
 // Is reports whether a connector is a view.
-func Is(props map[string]string) bool { return isClass(props["connector.class"], Class, "Connector") }
+func Is(props map[string]string) bool {
+	return isClass(props["connector.class"], Class, "Connector") || IsStored(props)
+}
+
+// IsStored reports whether a connector is a stored view.
+func IsStored(props map[string]string) bool {
+	return isClass(props["connector.class"], StoredClass, "Connector")
+}
+
+func settingsOf(props map[string]string) connect.ConfigDef {
+	if IsStored(props) {
+		return storedSettings
+	}
+	return settings
+}
 
 // isClass reports whether a name stands for a class. A worker also takes its last part, with or without a suffix.
 func isClass(name, class, suffix string) bool {
@@ -104,11 +132,16 @@ func isClass(name, class, suffix string) bool {
 
 // SpecOf is the inverse of Props.
 func SpecOf(props map[string]string) (Spec, error) {
-	c, err := settings.Parse(props)
+	c, err := settingsOf(props).Parse(props)
 	if err != nil {
 		return Spec{}, err
 	}
-	s := Spec{Name: c.Name(), Query: keyQuery.Get(c), Key: keyKey.Get(c), Every: keyEvery.Get(c), Columns: splitColumns(keyColumns.Get(c))}
+	s := Spec{Name: c.Name(), Query: keyQuery.Get(c), Every: keyEvery.Get(c), Columns: splitColumns(keyColumns.Get(c))}
+	if IsStored(props) {
+		s.readStoredProps(c)
+	} else {
+		s.Key = keyKey.Get(c)
+	}
 	for format, class := range converters {
 		if !slices.ContainsFunc(sides, func(side string) bool {
 			schemaless := format == JSON && strings.EqualFold(strings.TrimSpace(props[side+".schemas.enable"]), "false")
@@ -128,7 +161,9 @@ func SpecOf(props map[string]string) (Spec, error) {
 			return is && s.Format == Avro && strings.HasPrefix(own, "schema.registry.") && props[own] == value
 		})
 	}
-	for key := range (Spec{Format: s.Format}).Props() {
+	own := s
+	own.Config = nil
+	for key := range own.Props() {
 		delete(s.Config, key)
 	}
 	return s, nil
@@ -163,7 +198,7 @@ func Parse(props map[string]string) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, _ := settings.Parse(props) // SpecOf has reported the error
+	c, _ := settingsOf(props).Parse(props) // SpecOf has reported the error
 	v := &View{Spec: spec, Timeout: keyTimeout.Get(c)}
 	for _, step := range []struct {
 		key   string
@@ -177,6 +212,9 @@ func Parse(props map[string]string) (*View, error) {
 		if err := step.check(); err != nil {
 			return nil, connect.KeyError{Key: step.key, Err: err}
 		}
+	}
+	if err := v.checkStored(props); err != nil {
+		return nil, err
 	}
 	const cluster = ".override.bootstrap.servers"
 	refuse := func(key, why string) error { return connect.KeyError{Key: key, Err: errors.New(why)} }

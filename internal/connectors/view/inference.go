@@ -34,9 +34,11 @@ func parseInference(text string) (i *inference) {
 	return i
 }
 
+func (v *View) queryHash() string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(v.Query))) }
+
 // inferenceAfter returns the types with which the refresh after another begins. That one may be nil.
 func (v *View) inferenceAfter(last *Refresh) *inference {
-	next := &inference{Version: inferenceVersion, Query: fmt.Sprintf("%.6x", sha256.Sum256([]byte(v.Query))), Topics: make(map[string]plan.Inferred)}
+	next := &inference{Version: inferenceVersion, Query: v.queryHash(), Topics: make(map[string]plan.Inferred)}
 	if last == nil || last.inference == nil || last.inference.Query != next.Query {
 		next.Optional = last != nil && last.inference == nil
 		return next

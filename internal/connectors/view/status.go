@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
@@ -42,6 +43,10 @@ type Status struct {
 	Format  string   `json:"format"`
 	EveryMs int64    `json:"everyMs"`
 	Sources []string `json:"sources"`
+	// Choice is that of the last refresh, and empty before the first.
+	Choice
+	// Bad has the records that block the view, and that `millrace connect skip` passes.
+	Bad []connectors.Position `json:"badRecords,omitempty"`
 	// State is that of the connector or of its task in lower case, or "blocked" if it runs and the last refresh has written nothing.
 	State    string   `json:"state"`
 	Refresh  *Refresh `json:"refresh"`      // nil before the first
@@ -57,28 +62,55 @@ type Status struct {
 // Get decodes the response of a worker to a GET request.
 type Get func(ctx context.Context, path string, into any) error
 
-// LastRefresh returns the stored offset of a view, or nil if it has none.
+// LastRefresh returns the stored offset of a view, or nil if it has none. It merges those of shards.
 func LastRefresh(ctx context.Context, get Get, name string) (*Refresh, error) {
+	offsets, err := storedOffsets(ctx, get, name)
+	return mergedRefresh(offsets), err
+}
+
+func mergedRefresh(offsets []connect.Fields) (all *Refresh) {
+	for _, fields := range offsets { // an earlier connector of this name may have left others
+		if one := refreshOf(fields); all == nil {
+			all = one
+		} else if one != nil {
+			all.add(one)
+		}
+	}
+	return all
+}
+
+func storedOffsets(ctx context.Context, get Get, name string) (all []connect.Fields, _ error) {
 	var response struct {
 		Offsets []struct{ Offset json.RawMessage }
 	}
 	if err := get(ctx, "/connectors/"+url.PathEscape(name)+"/offsets", &response); err != nil {
 		return nil, err
 	}
-	for _, one := range response.Offsets { // an earlier connector of this name may have left others
-		if fields, err := connect.ParseFields(one.Offset); err == nil && fields.Int("at_ms") != 0 {
-			return refreshOf(fields), nil
+	for _, one := range response.Offsets {
+		if fields, err := connect.ParseFields(one.Offset); err == nil {
+			all = append(all, fields)
 		}
 	}
-	return nil, nil
+	return all, nil
 }
 
 // Status asks the view's worker. It leaves Behind unknown.
 func (v *View) Status(ctx context.Context, get Get) (s Status, err error) {
 	s = Status{Name: v.Name, Query: v.Query, Key: v.Key, Columns: v.Columns, Format: v.Format, EveryMs: v.Every.Milliseconds(),
 		Sources: append([]string{}, v.Topics...), Problems: []string{}, Notes: []string{}}
-	if s.Refresh, err = LastRefresh(ctx, get, v.Name); err != nil {
+	offsets, err := storedOffsets(ctx, get, v.Name)
+	if err != nil {
 		return s, err
+	}
+	following := 0 // shards that have caught up with the present query
+	for _, fields := range offsets {
+		s.Bad = append(s.Bad, BadRecords(fields)...)
+		if r := refreshOf(fields); r != nil && r.Positions != nil && r.inference != nil && r.inference.Query == v.queryHash() {
+			following++
+		}
+	}
+	if s.Refresh = mergedRefresh(offsets); s.Refresh != nil {
+		s.Choice = s.Refresh.Choice
 	}
 	path := "/connectors/" + url.PathEscape(v.Name)
 	var explained struct{ Findings, Progress []string }
@@ -93,6 +125,7 @@ func (v *View) Status(ctx context.Context, get Get) (s Status, err error) {
 			s.Notes = append(s.Notes, sentence)
 		}
 	}
+	s.Current = s.Current || s.Refreshed && following >= v.shardCount()
 	var units struct {
 		Connector struct{ State string }
 		Tasks     []struct{ State string }

@@ -63,7 +63,7 @@ func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (c
 	if err != nil {
 		return nil, err
 	}
-	t := &task{View: v, taskCtx: ctx, host: host, memory: host.NewReservation(), from: host.Partition(partition), fresh: time.Now(),
+	t := &task{View: v, taskCtx: ctx, host: host, memory: host.NewReservation(), from: host.Partition(partitionOf(0)), fresh: time.Now(),
 		headers: []connect.Header{{Key: header, Value: connect.String(v.mark())}}}
 	t.adopts, t.topicID = keyAdopt.Get(c), t.from.Stored().Text(topicField)
 	if t.last = refreshOf(t.from.Stored()); t.last != nil {
