@@ -591,3 +591,8 @@ select make_date(2024, 2, 29), extract(isoyear from date '2027-01-01'), extract(
 !select make_date(2026, 2, 29)
 select var_pop(qty), stddev_pop(qty), var_samp(qty), stddev_samp(qty) from orders
 select bool 't', int8 '7' / 2, to_char(1e20::float8, '999999999999999999999D9'), '9223372036854773760'::float8::int8
+
+-- What Nexmark's queries need: the groups of a pattern, and hopping windows
+select (regexp_match('a&channel_id=7&b', '(&|^)channel_id=([^&]*)'))[2], regexp_match('ab', 'x') is null, regexp_match('aB', '(x)?(b)', 'i')::text
+select id, (regexp_match(note, '[aeiou]+'))[1], (regexp_match(note, '(\w+) (\w+)'))[2] from orders
+!select regexp_match('a', 'a', 'g')

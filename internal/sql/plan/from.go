@@ -15,16 +15,17 @@ func (r *resolver) from(s *syntax.Select) {
 	}
 	joins := s.Joins()
 	for side, t := range s.From {
+		asOf := r.asOf(t.AsOf)
 		r.addSource(side, t)
 		if side > 0 {
-			r.addJoin(joins[side-1])
+			r.addJoin(joins[side-1], asOf)
 		}
 	}
 }
 
 func (r *resolver) addSource(side int, t syntax.Table) {
 	s := &Source{Topic: t.Topic, Latest: t.Latest, Captured: t.Captured, Bounds: unbounded(), table: t, side: side, uses: usesSource << side}
-	s.lostTypes = r.lostTypes
+	s.lostTypes, s.Versioned = r.lostTypes, t.AsOf != nil
 	s.alias = cmp.Or(t.Alias, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:])
 	if t.Select != nil {
 		s.alias = cmp.Or(t.Alias, "subquery")

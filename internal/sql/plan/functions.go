@@ -53,6 +53,7 @@ var functionAliases = map[string]string{"ifnull": "coalesce", "ceiling": "ceil",
 
 var functions = sync.OnceValue(func() map[string]function {
 	ofNumbers, asInstant := takes(aNumber).derives(fractionType), takes(aNumber).gives(TypeTimestampTZ)
+	asTexts := takes(aText).derives(func([]node) Type { return arrayType(Type{ID: TypeText}) })
 	all := map[string]function{
 		// scope.function makes the bodies that are missing here.
 		"now": {}, "coalesce": {minArgs: 1, greatest: many}, "nullif": {minArgs: 2, greatest: 2},
@@ -87,7 +88,8 @@ var functions = sync.OnceValue(func() map[string]function {
 		"to_jsonb":           {1, 1, toJSONB, false, takes(aMember).gives(TypeJSONB)},
 
 		"array_length":    {2, 2, typed(dimensionLength, asArray, asInt), false, takes(anArray, aNumber).gives(TypeInt)},
-		"string_to_array": {2, 2, stringToArray, true, takes(aText).derives(func([]node) Type { return arrayType(Type{ID: TypeText}) })},
+		"string_to_array": {2, 2, stringToArray, true, asTexts},
+		"regexp_match":    {2, 3, nil, false, asTexts},
 	}
 	maps.Copy(all, textFunctions())
 	for alias, name := range functionAliases {
@@ -160,6 +162,8 @@ func (s scope) function(e *syntax.Expr, name string, args []node) node {
 	switch {
 	case name == "regexp_replace":
 		f.body = s.replacer(e, args)
+	case name == "regexp_match":
+		f.body = s.groupFinder(e, args)
 	case name == "power" && t.ID == TypeNumeric:
 		f.body = numericPower
 	case name == "timezone":

@@ -47,7 +47,7 @@ func TestFunctionsAndOperatorsGrowLinearly(t *testing.T) {
 		"(a = b) is true", "(a = b) is false", "a is distinct from b", "o = o", "a || b",
 		"a like '%ä%ä%ä%x'", "a ilike '%Ä%Ä%Ä%x'", "a ~ '(ä|ää)*x'", "a ~* '(Ä|ÄÄ)*x'", "a !~ 'ä{20}x'", "a !~* 'Ä{20}x'",
 		"l[-1]", "o->>'k'", "n + n", "n - n", "n * n", "n / n", "n % n", "n ^ n", "l::text", "n::text::numeric",
-		"date(z)", "z at time zone 'UTC'", "to_char(z, 'YYYY')", "regexp_replace(a, 'ä', 'x', 'g')",
+		"date(z)", "z at time zone 'UTC'", "to_char(z, 'YYYY')", "regexp_replace(a, 'ä', 'x', 'g')", "regexp_match(a, '(.*)')",
 		"age(z, z)", "width_bucket(n, 0, 2, 9)", "initcap(a)", "lpad(b, length(a), b)", "rpad(b, length(a), b)",
 		"l @> '[2]'", `'{"k":1}' <@ o`,
 		"cardinality(l)", "jsonb_build_array(a, l, o)", "2 = any(l)", "1 = all(l)",

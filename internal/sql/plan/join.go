@@ -14,6 +14,9 @@ type Join struct {
 	Keys      [2][]Eval // of each side; they are equal in a pair. Without keys, each row meets all rows of the other side.
 	Condition Eval      // the whole ON condition
 	Outer     [2]bool   // unmatched rows of this side are returned too
+	// AsOf gives a row of the first side the time, or null, at which it meets the versions of the second. It is nil for a plain join.
+	// Of each key, the row meets the last version whose record is not stamped later.
+	AsOf Eval
 
 	comparers []*comparer // of the keys
 }
@@ -46,10 +49,23 @@ func (j *joining) shares(n name) bool {
 	})
 }
 
+// asOf compiles the time of an as-of join, before its table becomes a source. It returns nil for a plain join.
+func (r *resolver) asOf(e *syntax.Expr) Eval {
+	if e == nil {
+		return nil
+	}
+	in := scope{resolver: r, clause: "for system_time as of"}
+	n := in.instant(e, "for system_time as of", in.compile(e))
+	if n.uses&usesOuter != 0 {
+		r.fail(e, "for system_time as of cannot name a column of the outer select")
+	}
+	return n.eval
+}
+
 // addJoin joins the last source to those before it.
-func (r *resolver) addJoin(tree syntax.Joining) {
+func (r *resolver) addJoin(tree syntax.Joining, asOf Eval) {
 	in, last := scope{resolver: r, clause: "on"}, r.Sources[len(r.Sources)-1]
-	j := &joining{Join: new(Join), tree: tree, sides: [2]uses{last.uses - usesSource, last.uses}}
+	j := &joining{Join: &Join{AsOf: asOf}, tree: tree, sides: [2]uses{last.uses - usesSource, last.uses}}
 	j.Outer = [2]bool{tree.Kind == syntax.Left || tree.Kind == syntax.Full, tree.Kind == syntax.Right || tree.Kind == syntax.Full}
 	r.joins = append(r.joins, j)
 	if r.Join == nil {

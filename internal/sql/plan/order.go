@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 	"github.com/millrace-io/millrace/internal/system/work"
@@ -44,14 +45,64 @@ func (o Order) directed(a, b *Value) (int, error) {
 
 // Sorter orders rows by some keys.
 type Sorter struct {
-	Order   []Order
+	Order []Order
+	// Ties are the indexes of the values that decide between rows with equal keys. Without them, the rows under a limit would depend on
+	// the order in which they arrive, and a view could differ from its query.
+	Ties    []int
 	Account *work.Account
 
 	mixed error // of the first two values that could not be compared
 }
 
-// Compare orders two rows. Values that cannot be compared count as equal, and Err then has their error.
+// Sorter returns the order of rows of Outputs. It finds two of them equal only if they are the same.
+func (p *Plan) Sorter() *Sorter {
+	return &Sorter{Order: p.Order, Ties: indexesBelow(len(p.Outputs)), Account: p.outermostAccount}
+}
+
+func indexesBelow(n int) []int {
+	all := make([]int, n)
+	for i := range all {
+		all[i] = i
+	}
+	return all
+}
+
+// Compare orders two rows by the keys, and then by Ties.
 func (s *Sorter) Compare(a, b []Value) int {
+	if order := s.CompareKeys(a, b); order != 0 {
+		return order
+	}
+	for _, i := range s.Ties {
+		if size := len(a[i].s) + len(b[i].s); size > smallText && !s.Account.Step(size) {
+			return 0
+		}
+		if order := compareTied(&a[i], &b[i]); order != 0 {
+			return order
+		}
+	}
+	return 0
+}
+
+// compareTied is a total order of the values of all kinds, with null last. It also tells apart equal values that are printed differently,
+// such as 1.0 and 1.00.
+func compareTied(a, b *Value) int {
+	order := 0
+	switch {
+	case a.Kind == Null || b.Kind == Null:
+		return cmp.Compare(b.Kind, a.Kind)
+	case a.Kind.Numeric() && b.Kind.Numeric():
+		order = compareNumbers(*a, *b)
+	case a.Kind == Interval && b.Kind == Interval:
+		order = cmp.Or(cmp.Compare(a.length(), b.length()), cmp.Compare(a.days(), b.days()))
+	}
+	if order != 0 {
+		return order
+	}
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.scale, b.scale), cmp.Compare(a.n, b.n), strings.Compare(a.s, b.s))
+}
+
+// CompareKeys orders two rows by the keys alone. Values that cannot be compared count as equal, and Err then has their error.
+func (s *Sorter) CompareKeys(a, b []Value) int {
 	for _, key := range s.Order {
 		order, err := key.directed(&a[key.Output], &b[key.Output])
 		s.mixed = cmp.Or(s.mixed, err)

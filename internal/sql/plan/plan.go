@@ -54,6 +54,8 @@ type Plan struct {
 
 	Bindings Bindings // of the whole statement
 
+	outermostAccount *work.Account
+
 	headings []string // Columns before duplicate names were numbered
 	results  []node   // of Outputs
 	asUnited []Eval   // of a select in a union: each converts a column of its rows to the type of the union's
@@ -166,6 +168,7 @@ func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Sub
 
 func (r *resolver) build() {
 	s := r.statement
+	r.outermostAccount = r.Account
 	r.Distinct, r.Limit, r.Offset = s.Distinct, s.Limit, s.Offset
 	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]node), make(map[string]*path)
 	r.windows, r.windowCalls = make(map[string]*Window), make(map[string]node)
@@ -175,6 +178,7 @@ func (r *resolver) build() {
 	r.filters(s)
 	r.groups(s, items)
 	r.outputs(s, items)
+	r.declareLateness()
 	r.assignWindowColumns()
 	r.offerTimeFunctions(items)
 }

@@ -201,6 +201,8 @@ func FuzzStatement(f *testing.F) {
 	f.Add("select 3 <> all(array[1, null])")
 	f.Add("select e.x from t left join jsonb_array_elements_text(tags) e(x) on true where at::time > time '08:00' and x = any(tags)")
 	f.Add("describe shop.orders")
+	f.Add("select session_start('1 hour') over (partition by name order by at) from stream(t) with (event_time = 'at', lateness = '1 day')")
+	f.Add("select (regexp_match(a.name, '(a)|(b)', 'i'))[2] from t a left join table(u) for system_time as of a.at - interval '1s' b on a.key = b.key")
 	f.Add("select distinct on (a.name) (select total from u where key = a.key), 1 < all (select 2) from t a, t b left join t c on true")
 	f.Add("(select 1 from t where exists (select 1 from unnest(t.tags) x) limit 1) union all select 2 union select 3 order by 1")
 	f.Add("select lag(total, 2) over w, sum(price) over (order by at range '1 day' preceding) from t window w as (partition by name)")

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	resyntax "regexp/syntax"
@@ -12,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/system/work"
 )
 
-// replacement is a compiled pattern of regexp_replace. In both expressions, group 1 is the match.
+// replacement is a compiled pattern of regexp_replace or regexp_match. In both expressions, group 1 is the match.
 type replacement struct {
 	pattern, flags string
 	first          *regexp.Regexp
@@ -22,12 +23,23 @@ type replacement struct {
 	steps int // for each character
 }
 
-// replacer returns the body of a call of regexp_replace. It keeps the last pattern compiled, as match does.
+// replacer returns the body of a call of regexp_replace.
 func (s scope) replacer(e *syntax.Expr, args []node) body {
+	return s.searcher(e, args, 3, func(r *replacement, v []Value) (Value, error) { return r.apply(s.Account, v[0].s, v[2].s) })
+}
+
+// groupFinder returns the body of a call of regexp_match.
+func (s scope) groupFinder(e *syntax.Expr, args []node) body {
+	return s.searcher(e, args, 2, func(r *replacement, v []Value) (Value, error) { return r.groups(s.Account, v[0].s) })
+}
+
+// searcher returns the body of a function of a text and a pattern, whose flags may follow at an index. It keeps the last pattern compiled,
+// as match does.
+func (s scope) searcher(e *syntax.Expr, args []node, flagsAt int, search func(*replacement, []Value) (Value, error)) body {
 	var r *replacement
 	flags := constant(TextOf(""))
-	if len(args) > 3 {
-		flags = args[3]
+	if len(args) > flagsAt {
+		flags = args[flagsAt]
 	}
 	if args[1].constant.Kind == Text && flags.constant.Kind == Text {
 		var err error
@@ -37,15 +49,15 @@ func (s scope) replacer(e *syntax.Expr, args []node) body {
 	}
 	return typed(func(v []Value) (result Value, err error) {
 		letters := ""
-		if len(v) > 3 {
-			letters = v[3].s
+		if len(v) > flagsAt {
+			letters = v[flagsAt].s
 		}
 		if r == nil || r.pattern != v[1].s || r.flags != letters {
 			if r, err = newReplacement(s.Account, v[1].s, letters); err != nil {
 				return Value{}, err
 			}
 		}
-		result, err = r.apply(s.Account, v[0].s, v[2].s)
+		result, err = search(r, v)
 		if s.Account.Used() > compiledKept && args[1].uses|flags.uses != 0 {
 			r = nil
 		}
@@ -114,6 +126,34 @@ func (r *replacement) apply(account *work.Account, text, with string) (Value, er
 	}
 	err := add(text[copied:])
 	return TextOf(view(b)), err
+}
+
+// groups returns the groups of the first match as an array, or the match itself if the pattern has none. It is null without a match.
+func (r *replacement) groups(account *work.Account, text string) (Value, error) {
+	if r.later != nil {
+		return Value{}, errors.New("the flag g is not supported, because the result is that of the first match")
+	}
+	bounds := r.first.FindReaderSubmatchIndex(&chargedText{rest: text, steps: r.steps, account: account})
+	if bounds == nil || account.Err() != nil {
+		return Value{}, account.Err()
+	}
+	if bounds = bounds[2:]; len(bounds) > 2 {
+		bounds = bounds[2:]
+	}
+	all, size := make([]Value, len(bounds)/2), 0
+	for i := range all {
+		if from, to := bounds[2*i], bounds[2*i+1]; from >= 0 {
+			all[i], size = TextOf(text[from:to]), size+to-from
+		}
+	}
+	if size > maxText { // groups may be nested, so each can have the whole text
+		return Value{}, errTextLength
+	}
+	if !account.Step(size) || !account.Take(size) {
+		return Value{}, account.Err()
+	}
+	defer account.Give(size) // the caller charges the result
+	return arrayOf(all, Value{})
 }
 
 // expandGroups adds the replacement text. It replaces \1 to \9 with the groups, \& with the match, and \\ with a backslash.

@@ -94,6 +94,9 @@ type Source struct {
 	Captured bool    // the value of a record is the row of its change event; see Datum.After
 	Filter   Eval    // of its rows alone; nil for none
 	Bounds   Bounds  // a part of the filter that shortens what is read
+	// Versioned is set, with Latest, for the table of an as-of join. A version that fails Filter is like a tombstone.
+	Versioned bool
+	Lateness  *Lateness // nil unless the stream declares one
 	// Key and Value say what Fill needs decoded.
 	Key, Value bool
 	// NeedsWhole says that the statement reads the value itself, so that its fields are not enough.

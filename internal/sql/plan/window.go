@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/sql/syntax"
 )
@@ -16,14 +17,40 @@ type Window struct {
 	calls  []*windowCall
 }
 
+// WindowCall describes a call over a window.
+type WindowCall struct {
+	Function string
+	Slot     int // of the result
+
+	// These are set for session_start. A row begins a new session if its time is more than Gap after that of the row before it.
+	Gap  time.Duration
+	Time Eval // gives a time or null
+}
+
+// Calls returns the calls over the window.
+func (w *Window) Calls() []WindowCall {
+	all := make([]WindowCall, len(w.calls))
+	for i, c := range w.calls {
+		all[i] = c.WindowCall
+	}
+	return all
+}
+
+// Sorter returns the order of the rows that Fill has completed: by partition, by the keys, and then by their other columns.
+func (w *Window) Sorter() *Sorter { return &w.sorter }
+
+// Partition returns the slot into which Fill writes the bytes that identify a row's partition.
+func (w *Window) Partition() int { return w.sorter.Order[0].Output }
+
 // windowCall is a window function or an aggregate over a window.
 type windowCall struct {
+	WindowCall
 	frame     frame
 	args      []node
 	compute   func(*cursor) (Value, error)
 	aggregate *Aggregate        // nil for a window function
 	placed    func(error) error // adds the text of the expression to an error
-	slot      int               // of the result
+	seesTies  bool              // the order of rows with equal keys changes its result
 }
 
 // Budget is what the work on a window is charged to.
@@ -53,11 +80,16 @@ func (s scope) windowCall(e *syntax.Expr) node {
 	s.takesWindows, s.clause = false, "a window"
 	w := s.window(e)
 	c := &windowCall{frame: s.frame(e), compute: f.compute, placed: func(err error) error { return s.placed(e, err) }}
-	n := node{eval: func(row []Value) (Value, error) { return row[c.slot], nil }, uses: usesRecords}
-	if kind != nil {
+	n := node{eval: func(row []Value) (Value, error) { return row[c.Slot], nil }, uses: usesRecords}
+	c.Function, c.seesTies = e.Text, !slices.Contains(functionsOfPeers, e.Text)
+	switch {
+	case kind != nil:
 		c.aggregate, c.compute = s.aggregate(e, kind), (*cursor).aggregated
 		n.typ = c.aggregate.result
-	} else {
+		c.seesTies = c.frame.unit == syntax.Rows || c.aggregate.collect != nil
+	case e.Text == sessionStart:
+		n.typ = s.session(e, c)
+	default:
 		s.refuseAggregateWords(e)
 		s.count(e, f.minArgs, f.maxArgs)
 		c.args = s.all(e.Args)
@@ -76,6 +108,9 @@ func (s scope) windowCall(e *syntax.Expr) node {
 // window returns the window of a call. Calls with the same keys share one, and so one sort.
 func (s scope) window(call *syntax.Expr) *Window {
 	text := call.Over.FormatKeys(s.canonical)
+	if call.Text == sessionStart { // it orders strings as the times that they are, whatever their offsets from UTC
+		text += " in time"
+	}
 	if w := s.windows[text]; w != nil {
 		return w
 	}
@@ -83,6 +118,9 @@ func (s scope) window(call *syntax.Expr) *Window {
 	w.sorter = Sorter{Order: []Order{{comparer: &comparer{typ: Type{ID: TypeBytea}}}}, Account: s.Account}
 	for _, o := range call.Over.OrderBy {
 		key := s.compile(o.Expr)
+		if call.Text == sessionStart {
+			key = s.instant(o.Expr, sessionStart, key)
+		}
 		w.keys, w.sorter.Order = append(w.keys, key.eval), append(w.sorter.Order, s.order(o, key, 0))
 	}
 	s.windows[text], s.Windows = w, append(s.Windows, w)
@@ -91,20 +129,39 @@ func (s scope) window(call *syntax.Expr) *Window {
 
 // assignWindowColumns gives the windows their slots in a row. Only now is the width of the rows before them known.
 func (r *resolver) assignWindowColumns() {
+	position := r.positionSlots()
 	r.WindowWidth = r.Width
 	if r.Grouped {
 		r.WindowWidth = len(r.Keys) + len(r.Aggregates)
 	}
+	ties := append(position, indexesBelow(r.WindowWidth)...)
 	for _, w := range r.Windows {
+		if w.seesTies() && (len(w.keys) > 1 || position != nil) { // over () keeps the order of a select in from
+			w.sorter.Ties = ties
+		}
 		for i := range w.keys {
 			w.sorter.Order[i].Output = r.WindowWidth
 			r.WindowWidth++
 		}
 		for _, c := range w.calls {
-			c.slot = r.WindowWidth
+			c.Slot = r.WindowWidth
 			r.WindowWidth++
 		}
 	}
+}
+
+func (w *Window) seesTies() bool {
+	return slices.ContainsFunc(w.calls, func(c *windowCall) bool { return c.seesTies })
+}
+
+// positionSlots returns the slots of rowpartition and rowoffset if the rows of the windows are the records of one stream. These decide
+// ties first, so that lag finds the previous record also within one millisecond.
+func (r *resolver) positionSlots() []int {
+	if r.Grouped || len(r.Sources) != 1 || r.Sources[0].Inner != nil || r.Sources[0].Latest || !slices.ContainsFunc(r.Windows, (*Window).seesTies) {
+		return nil
+	}
+	s := r.Sources[0]
+	return []int{r.column(reference{source: s, part: partPartition}).slot, r.column(reference{source: s, part: partOffset}).slot}
 }
 
 // Fill writes the keys of the window into a row.
@@ -122,7 +179,7 @@ func (w *Window) Compute(rows [][]Value, budget Budget) error {
 	if err := w.sorter.sortStable(rows); err != nil {
 		return err
 	}
-	for partition := w.sorter.Order[0].Output; len(rows) > 0; {
+	for partition := w.Partition(); len(rows) > 0; {
 		size := slices.IndexFunc(rows, func(row []Value) bool { return row[partition].s != rows[0][partition].s })
 		if size < 0 {
 			size = len(rows)
@@ -150,6 +207,8 @@ type cursor struct {
 	ranks  int    // how many different keys there are up to it
 	framed extent // its frame. Both ends only move forward.
 	slide  slide
+
+	session struct{ start, last Value } // the times of the first row of the present session, and of the row before the present one
 }
 
 // extent is the rows from an index up to another, which is not included.
@@ -161,7 +220,7 @@ func (c *cursor) run() error {
 		row := c.rows[c.at]
 		if c.at == c.peers.to {
 			c.peers, c.ranks = extent{c.at, c.at + 1}, c.ranks+1
-			for c.peers.to < len(c.rows) && c.sorter.Compare(row, c.rows[c.peers.to]) == 0 {
+			for c.peers.to < len(c.rows) && c.sorter.CompareKeys(row, c.rows[c.peers.to]) == 0 {
 				c.peers.to++
 			}
 		}
@@ -175,7 +234,7 @@ func (c *cursor) run() error {
 		if err := cmp.Or(c.Keep(v.Size()), c.Tick()); err != nil {
 			return err
 		}
-		row[c.slot] = v.Clone()
+		row[c.Slot] = v.Clone()
 	}
 	return nil
 }

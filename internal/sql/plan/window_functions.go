@@ -26,7 +26,11 @@ var windowFunctions = map[string]windowFunction{
 	"first_value": {1, 1, TypeDynamic, func(c *cursor) (Value, error) { return c.inFrame(c.framed.from) }},
 	"last_value":  {1, 1, TypeDynamic, func(c *cursor) (Value, error) { return c.inFrame(c.framed.to - 1) }},
 	"nth_value":   {2, 2, TypeDynamic, (*cursor).nthValue},
+	sessionStart:  {1, 1, TypeTimestampTZ, (*cursor).sessionStart},
 }
+
+// functionsOfPeers give the same result to all rows with equal keys.
+var functionsOfPeers = []string{"rank", "dense_rank", "cume_dist", "percent_rank", sessionStart}
 
 var errNotPositive = errors.New("the number must be greater than zero")
 

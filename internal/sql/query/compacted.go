@@ -19,6 +19,7 @@ func (q *Query) scanTable(ctx context.Context, in *input, each func(*scan.Record
 		if gaps, err := q.scan(ctx, in, ranges, each); err != nil || !gaps {
 			return err
 		}
+		in.compacted = true
 		partitions := make([]int32, len(ranges))
 		for i, r := range ranges {
 			partitions[i] = r.Partition
@@ -30,7 +31,8 @@ func (q *Query) scanTable(ctx context.Context, in *input, each func(*scan.Record
 		for i, r := range ranges {
 			ranges[i].From, ranges[i].To = r.To, max(r.To, ends[r.Partition])
 		}
-		if scan.Size(ranges) == 0 {
+		grown := scan.Size(ranges) > 0
+		if in.overtaken = grown && in.until != nil; !grown || in.overtaken {
 			return nil
 		}
 	}

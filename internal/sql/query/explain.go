@@ -68,7 +68,7 @@ func (q *Query) explainSteps() {
 		}
 		addStep(b.Time.First > 0, "Begin with the first record from %s on.", timeText(b.Time.First))
 		addStep(b.Time.Last != plan.Unbounded, "Records after %s end a partition only if the broker sets the times (LogAppendTime).", timeText(b.Time.Last))
-		addStep(in.Latest, "Keep the last record of each key in memory; conditions apply after that.")
+		addStep(in.Latest && !in.Versioned, "Keep the last record of each key in memory; conditions apply after that.")
 		addStep(in.Captured, "Take the field after of each change event as its row.")
 		addStep(!in.Latest && in.Filter != nil && size == in.total && size > 0 && len(in.ranges) == len(in.topic.Detail.Partitions),
 			"The conditions shorten nothing. Only those on rowtime, rowoffset and rowpartition can.")
@@ -76,6 +76,10 @@ func (q *Query) explainSteps() {
 	p := q.plan
 	for i, join := range p.Joins() {
 		sides, held := sidesOf(q.inputs[:i+2])
+		if join.AsOf != nil {
+			addStep(true, "Keep all versions of the rows of %s in memory, and look up those that were valid for each row of %s.", nameOf(sides[1]), nameOf(sides[0]))
+			continue
+		}
 		kept, other := nameOf(sides[held]), nameOf(sides[1-held])
 		addStep(len(join.Keys[0]) > 0, "Keep the rows of %s in memory, and look up those of %s.", kept, other)
 		addStep(len(join.Keys[0]) == 0, "Keep the rows of %s in memory, and pair all of them with each row of %s.", kept, other)

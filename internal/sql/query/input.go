@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -40,6 +41,9 @@ type input struct {
 	keys              keyReader
 	flush             func() error
 
+	until     map[int32]int64     // see Config.Until; nil for the ends of the log
+	compacted bool                // the scan of a table has found offsets missing
+	overtaken bool                // see Source.Overtaken
 	total     int64               // offsets of the topic
 	ranges    []scan.Range        // that are read
 	truncated []int32             // the partitions whose log starts above 0, if what is deleted may lie within the bounds
@@ -70,6 +74,8 @@ type recordPosition struct {
 func (p recordPosition) String() string {
 	return fmt.Sprintf("offset %d of partition %d of %s", p.offset, p.partition, p.in.topic.Detail.Topic)
 }
+
+func (p recordPosition) exported() Position { return Position{p.in.name, p.partition, p.offset} }
 
 // tally counts the records that have an error, and keeps the first.
 type tally struct {
@@ -102,6 +108,10 @@ func (in *input) problems() []string {
 func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
 	in = &input{table: t, name: t.Topic, captured: t.Captured, partial: t.PartialHistory, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Timeout: cfg.LeaderTimeout}, decoder: decode.New(ctx, cfg.Schemas)}
+	if until, has := cfg.Until[t.Topic]; has {
+		in.until = make(map[int32]int64)
+		maps.Copy(in.until, until)
+	}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
 	if !cfg.Untyped {
 		in.decoder.History, in.decoder.Topic = cfg.SchemaHistory, t.Topic
@@ -263,6 +273,7 @@ func (in *input) locate(ctx context.Context, follow bool) (err error) {
 	if err := Narrow(ctx, in.topic, in.ranges, &in.Bounds); err != nil {
 		return err
 	}
+	in.stopAtUntil(whole)
 	in.starts = make(map[int32]int64, len(whole))
 	for i := range in.ranges {
 		start := whole[i].From
@@ -275,6 +286,20 @@ func (in *input) locate(ctx context.Context, follow bool) (err error) {
 		}
 	}
 	return nil
+}
+
+// stopAtUntil shortens the ranges to the ends that the caller has given. whole has the ranges of the log.
+func (in *input) stopAtUntil(whole []scan.Range) {
+	if in.until == nil {
+		return
+	}
+	for i, r := range in.ranges {
+		until := in.until[r.Partition]
+		if until > whole[i].To {
+			in.lost = append(in.lost, fmt.Sprintf("The log ends before %s.", recordPosition{in, r.Partition, until - 1}))
+		}
+		in.ranges[i].To = max(r.From, min(r.To, until))
+	}
 }
 
 // endless returns the range of a partition that is followed from its beginning.
@@ -344,6 +369,14 @@ func (q *Query) scan(ctx context.Context, in *input, ranges []scan.Range, each f
 	}
 	if in.flush != nil {
 		s.Fetched = func() error { return failure(in.flush()) }
+	}
+	if skip, take := q.cfg.Skip, each; skip != nil {
+		each = func(r *scan.Record) error {
+			if skip(in.name, r.Partition, r.Offset) {
+				return nil
+			}
+			return take(r)
+		}
 	}
 	err := s.Run(ctx, each)
 	in.lost = append(in.lost, s.Problems...)

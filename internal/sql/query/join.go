@@ -62,6 +62,9 @@ func (q *Query) readAll(ctx context.Context, inputs []*input, row Row, next func
 	if len(inputs) == 1 {
 		return q.read(ctx, inputs[0], row, next)
 	}
+	if inputs[len(inputs)-1].Versioned {
+		return q.joinAsOf(ctx, inputs, row, next)
+	}
 	sides, held := sidesOf(inputs)
 	var slots []int
 	for _, in := range sides[held] {

@@ -26,6 +26,7 @@ type latest struct {
 	changes  tableChanges
 	history  *history
 	absences absences
+	versions *versions // nil unless the table is that of an as-of join
 }
 
 // kept is the last record of a key.
@@ -38,9 +39,13 @@ type kept struct {
 	tombstone bool   // the record has no value
 }
 
+func (q *Query) newLatest(in *input, row Row) *latest {
+	return &latest{Query: q, in: in, row: row, slots: in.Slots(), index: make(map[string]*kept), history: newHistory(in)}
+}
+
 // readLatest hands out the last record of each key, unless that removes the key.
 func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Row) error) error {
-	l := &latest{Query: q, in: in, row: row, slots: in.Slots(), index: make(map[string]*kept), history: newHistory(in)}
+	l := q.newLatest(in, row)
 	err := q.scanTable(ctx, in, l.add)
 	l.dropGone()
 	l.report()
@@ -85,14 +90,14 @@ func (l *latest) add(r *scan.Record) error {
 		}
 		k = new(kept)
 		l.index[string(key)], l.all, l.indexSize = k, append(l.all, k), l.indexSize+size
-	case k.partition != r.Partition && k.timestamp > r.Timestamp:
+	case k.partition != r.Partition && k.timestamp > r.Timestamp && l.versions == nil:
 		return nil
 	}
 	k.partition, k.offset, k.timestamp = r.Partition, r.Offset, r.Timestamp
 	k.tombstone = r.Value == nil
 	if r.Value == nil || !l.fill(l.in, r, l.row) {
 		l.remove(k)
-		return nil
+		return l.keepVersion(k)
 	}
 	if l.in.layouts != nil {
 		k.layout = l.in.layouts.last
@@ -105,7 +110,7 @@ func (l *latest) add(r *scan.Record) error {
 		return err
 	}
 	k.values = append([]byte{}, l.packed...)
-	return nil
+	return l.keepVersion(k)
 }
 
 func (l *latest) addKeyless(r *scan.Record) {
@@ -113,6 +118,7 @@ func (l *latest) addKeyless(r *scan.Record) {
 	case !l.changes.isTruncation(l.in, r):
 		l.keyless++
 	case l.changes.obstacle == "":
+		l.versions.truncate(r.Timestamp)
 		for _, k := range l.all {
 			l.remove(k)
 			l.release(keptSize)
@@ -144,5 +150,8 @@ func (l *latest) report() {
 		in.notes = append(in.notes, caveats...)
 	}
 	owns := func(table string) bool { return l.changes.owns(in, table) }
-	in.lost = slices.Concat(in.lost, l.history.problems(in, owns), l.absences.problems(in, l.all))
+	in.lost = append(in.lost, l.history.problems(in, owns)...)
+	if l.versions == nil { // an as-of join reports the versions that its rows can meet
+		in.lost = append(in.lost, l.absences.problems(in, l.all)...)
+	}
 }

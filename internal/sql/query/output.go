@@ -22,7 +22,7 @@ type output struct {
 	seen      map[string]seenRow
 	seenBytes int
 
-	sorter   plan.Sorter
+	sorter   *plan.Sorter
 	sorted   []Row
 	wanted   int64 // how many of the first sorted rows can be part of the result
 	worst    Row   // the last of them, once there are enough
@@ -39,9 +39,12 @@ type seenRow struct {
 
 func newOutput(q *Query, emit func(Row) error) *output {
 	o := &output{Query: q, emit: emit, row: make(Row, len(q.plan.Outputs)), seen: make(map[string]seenRow),
-		distinct: q.plan.DistinctOn, sorter: plan.Sorter{Order: q.plan.Order, Account: q.account}, examples: make(Row, len(q.plan.Order))}
+		distinct: q.plan.DistinctOn, sorter: q.plan.Sorter(), examples: make(Row, len(q.plan.Order))}
 	for i := 0; q.plan.Distinct && i < len(o.row); i++ {
 		o.distinct = append(o.distinct, i)
+	}
+	if q.plan.Limit < 0 && q.plan.Offset == 0 && q.plan.DistinctOn == nil { // the answer has all tied rows
+		o.sorter.Ties = nil
 	}
 	o.wanted = math.MaxInt64 / 8
 	if q.plan.Limit >= 0 {

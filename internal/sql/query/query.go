@@ -6,6 +6,7 @@
 //	input.go     records → mask → decode → row → the last of each key → the filter of the source
 //	from.go      or the rows of a select in from, or of the selects of a union, which have these steps, too
 //	join.go      pairs of rows, source by source; the smaller side is kept in memory
+//	asof.go      or of a row and the versions of a table (versions.go) that were valid at its time
 //	from.go      a row of each element of an array
 //	groups.go    keys and aggregates
 //	windows.go   window functions; all rows are kept in memory
@@ -53,6 +54,11 @@ type Config struct {
 	ByValue  bool      // plain JSON gets no types, so each value decides its own
 	Now      time.Time // the value of now(); zero for the time of Prepare
 
+	// Until has, by topic and partition, the first offset that is not read. Of a topic that it has, only these partitions are read.
+	Until map[string]map[int32]int64
+	// Skip, unless nil, selects records that the query treats as if their topic lacked them.
+	Skip func(topic string, partition int32, offset int64) bool
+
 	// SchemaByGUID finds a schema that a header names, and SchemaByName one that key_schema or value_schema names. Both may be nil.
 	SchemaByGUID, SchemaByName decode.Finder
 	// SchemaHistory finds the fields that older Avro records get. It may be nil.
@@ -74,6 +80,7 @@ type Result struct {
 	Rows []Row // of Collect
 	// Incomplete says in sentences why rows may be missing or wrong. It is empty only if every record that could count was read.
 	Incomplete []string
+	Bad        []Position // of each topic, the first record that cannot be decoded
 	Notes      []string
 	Read       int64 // records
 	Total      int64 // offsets of the topics
@@ -91,6 +98,29 @@ func (a *Result) Summary() string {
 type Failure struct{ error }
 
 func (f *Failure) Unwrap() error { return f.error }
+
+// At returns the record that was being read, and reports whether there was one.
+func (f *Failure) At() (Position, bool) {
+	if e, has := errors.AsType[*recordError](f.error); has {
+		return e.at, true
+	}
+	return Position{}, false
+}
+
+// Position names a record.
+type Position struct {
+	Topic     string
+	Partition int32
+	Offset    int64
+}
+
+// recordError is the error of an expression, with the record at which it came.
+type recordError struct {
+	error
+	at Position
+}
+
+func (e *recordError) Unwrap() error { return e.error }
 
 // Query is a statement that is ready to run, once. Each select within it is a Query, too.
 type Query struct {
@@ -155,7 +185,7 @@ func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) 
 	p, err := resolve(s, func(t syntax.Table) (_ *plan.Shape, err error) {
 		topics := q.topics()
 		in := topics[slices.IndexFunc(topics, func(in *input) bool { return in.table == t })]
-		t.At, t.Alias = 0, ""
+		t.At, t.Alias, t.AsOf = 0, "", nil
 		switch {
 		case cfg.Untyped:
 			return new(plan.Shape), nil
@@ -221,6 +251,9 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 		a.Incomplete = append(a.Incomplete, in.problems()...)
 		a.Notes = slices.Concat(a.Notes, in.notes, in.keys.notes(in.name), in.decoder.Notes())
 		a.Sources = append(a.Sources, in.source())
+		if in.skipped.count > 0 {
+			a.Bad = append(a.Bad, in.skipped.at.exported())
+		}
 		if in.missedSchema && !q.cfg.Untyped && !q.cfg.Follow {
 			a.Incomplete = append(a.Incomplete,
 				fmt.Sprintf("The schema of %s became known only after the query had begun. Run it again.", in.name))
@@ -346,7 +379,7 @@ func (q *Query) fail(err error) error {
 	case q.at.in == nil, q.at.in.inner != nil:
 		return &Failure{err}
 	}
-	return &Failure{fmt.Errorf("%s: %w", q.at, err)}
+	return &Failure{&recordError{fmt.Errorf("%s: %w", q.at, err), q.at.exported()}}
 }
 
 // tick is called for each step of a loop that reads no records. It ends the row, and returns an error when the context has ended.

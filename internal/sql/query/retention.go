@@ -19,7 +19,7 @@ import (
 type Cleanup struct {
 	Compacts, Deletes bool
 	// The settings of these names, in milliseconds or bytes; -1 is no limit.
-	retentionMs, retentionBytes, DeleteRetentionMs int64
+	retentionMs, retentionBytes, DeleteRetentionMs, MinCompactionLagMs int64
 }
 
 // CleanupOf reads the settings of a topic.
@@ -30,7 +30,7 @@ func CleanupOf(ctx context.Context, client *kgo.Client, topic string) (c Cleanup
 		return c, fmt.Errorf("reading the settings of the topic %s, which takes the permission DescribeConfigs: %w", topic, err)
 	}
 	numbers := map[string]*int64{"retention.ms": &c.retentionMs, "retention.bytes": &c.retentionBytes,
-		"delete.retention.ms": &c.DeleteRetentionMs}
+		"delete.retention.ms": &c.DeleteRetentionMs, "min.compaction.lag.ms": &c.MinCompactionLagMs}
 	for _, setting := range one.Configs {
 		value := setting.MaybeValue()
 		if setting.Key == "cleanup.policy" {

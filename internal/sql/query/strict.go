@@ -84,10 +84,12 @@ type Source struct {
 	// Truncated has the partitions whose first records are deleted, and in which no record that is left lies before the bounds of the
 	// statement. The answer of a table says by itself whether it lacks rows.
 	Truncated []int32
+	// Overtaken says that a table has records beyond Config.Until, and was compacted. One of them may have replaced a row that the answer lacks.
+	Overtaken bool
 }
 
 func (in *input) source() Source {
-	s := Source{Topic: in.name, ID: in.topic.Detail.ID, Latest: in.Latest, Partial: in.partial, Truncated: in.truncated,
+	s := Source{Topic: in.name, ID: in.topic.Detail.ID, Latest: in.Latest, Partial: in.partial, Truncated: in.truncated, Overtaken: in.overtaken,
 		MinOffset: in.Bounds.Offset.First, Start: in.starts, From: make(map[int32]int64)}
 	for _, r := range in.ranges {
 		s.From[r.Partition] = r.From

@@ -125,6 +125,9 @@ func (p *parser) beginsJoin() bool {
 
 func (p *parser) join(s *Select, kind Join) {
 	p.table(s)
+	if t := s.From[len(s.From)-1]; t.AsOf != nil && kind != Inner && kind != Left {
+		p.fail(t.At, "for system_time as of needs an inner join or a left join")
+	}
 	j := Joining{Kind: kind}
 	switch {
 	case kind == Cross:
@@ -215,6 +218,7 @@ func (p *parser) table(s *Select) {
 		p.spend(cost{topics: 1}, t.At)
 	}
 	given := p.tableOptions(&t)
+	p.asOf(s, &t)
 	p.refuseOtherJoin()
 	alias := p.alias()
 	if t.Alias = cmp.Or(alias, t.Alias); alias != "" && t.Select != nil {
@@ -223,7 +227,27 @@ func (p *parser) table(s *Select) {
 	if !given {
 		p.tableOptions(&t)
 	}
+	if p.beginsAsOf() {
+		p.fail(p.token.at, "for system_time as of stands before the alias of its table")
+	}
 	s.From = append(s.From, t)
+}
+
+// beginsAsOf reports whether for system_time follows. Elsewhere for is a name.
+func (p *parser) beginsAsOf() bool { return p.token.word == "for" && p.peek().word == "system_time" }
+
+// asOf reads for system_time as of, if that follows.
+func (p *parser) asOf(s *Select, t *Table) {
+	switch {
+	case !p.beginsAsOf():
+		return
+	case !t.Latest:
+		p.fail(p.token.at, "for system_time as of follows table(TOPIC) or captured(TOPIC), whose records are the versions of rows")
+	case len(s.From) == 0:
+		p.fail(p.token.at, "for system_time as of follows a join, as in: from payments p join table(profiles) for system_time as of p.rowtime r on …")
+	}
+	p.expect("for", "system_time", "as", "of")
+	t.AsOf = p.expr()
 }
 
 // refuseOtherJoin refuses the joins of other databases. Their first word would be read as an alias, and the join as a usual one.
@@ -231,12 +255,16 @@ func (p *parser) refuseOtherJoin() {
 	if !slices.Contains([]string{"outer", "anti", "semi", "asof", "any"}, p.token.word) {
 		return
 	}
-	if next := p.peek().word; next == "join" || joinKind(next) != "" {
+	switch next := p.peek().word; {
+	case next != "join" && joinKind(next) == "":
+	case p.token.word == "asof":
+		p.fail(p.token.at, "asof join is not supported; write join table(TOPIC) for system_time as of TIME")
+	default:
 		p.fail(p.token.at, "%s join is not supported; a join is inner, left, right or full", p.token.word)
 	}
 }
 
-// tableOptions reads with (key_format = '…', key_schema = '…', value_schema = '…', history = 'partial'), and reports whether that followed.
+// tableOptions reads the options of a topic, such as with (key_format = 'int64'), and reports whether that followed.
 func (p *parser) tableOptions(t *Table) bool {
 	if p.token.word != "with" || p.peek().word != "(" {
 		return false
@@ -250,14 +278,23 @@ func (p *parser) tableOptions(t *Table) bool {
 		case p.accept("key_format"):
 			t.KeyFormat = p.keyFormat()
 		case p.accept("key_schema"):
-			t.KeySchema = p.schemaName()
+			t.KeySchema = p.optionText("the name of a schema")
 		case p.accept("value_schema"):
-			t.ValueSchema = p.schemaName()
+			t.ValueSchema = p.optionText("the name of a schema")
 		case p.token.word == "history":
 			p.partialHistory(t)
+		case t.Latest && (p.token.word == "event_time" || p.token.word == "lateness"):
+			p.fail(p.token.at, "%s applies to a stream; a table keeps the last record of each key, however late it is", p.token.word)
+		case p.accept("event_time"):
+			t.EventTime = p.optionText("the name of a column")
+		case p.accept("lateness"):
+			t.Lateness = p.optionText("an interval")
 		default:
-			p.expected("key_format, key_schema, value_schema or history")
+			p.expected("key_format, key_schema, value_schema, history, event_time or lateness")
 		}
+	}
+	if t.EventTime != "" && t.Lateness == "" {
+		p.fail(p.token.at, "event_time has no effect without lateness; add one, such as lateness = '1 hour'")
 	}
 	if t.KeyFormat != "" && t.KeySchema != "" {
 		p.fail(p.token.at, "key_format and key_schema both say what keys are; keep one")
@@ -288,10 +325,10 @@ func (p *parser) keyFormat() KeyFormat {
 	return format
 }
 
-func (p *parser) schemaName() string {
+func (p *parser) optionText(what string) string {
 	p.expect("=")
 	if p.token.kind != tokenString || p.token.text == "" {
-		p.expected("the name of a schema in single quotes")
+		p.expected(what + " in single quotes")
 	}
 	return p.next().text
 }

@@ -79,7 +79,8 @@ func (b *printer) table(t Table) {
 	b.clause(t.Select != nil, "(%v)", t.Select)
 	b.clause(t.Select == nil && !t.Latest, "%s", quote(t.Topic, `"`))
 	var options []string
-	for _, o := range [][2]string{{"key_format", string(t.KeyFormat)}, {"key_schema", t.KeySchema}, {"value_schema", t.ValueSchema}} {
+	for _, o := range [][2]string{{"key_format", string(t.KeyFormat)}, {"key_schema", t.KeySchema}, {"value_schema", t.ValueSchema},
+		{"event_time", t.EventTime}, {"lateness", t.Lateness}} {
 		if o[1] != "" {
 			options = append(options, o[0]+" = "+quote(o[1], "'"))
 		}
@@ -88,6 +89,7 @@ func (b *printer) table(t Table) {
 		options = append(options, "history = 'partial'")
 	}
 	b.clause(options != nil, " with (%s)", strings.Join(options, ", "))
+	b.clause(t.AsOf != nil, " for system_time as of (%v)", t.AsOf)
 	b.clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
 	if t.Select != nil && t.Select.Names != nil {
 		for i, name := range t.Select.Names {

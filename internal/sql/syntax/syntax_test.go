@@ -24,6 +24,9 @@ func TestStatementsPrintBack(t *testing.T) {
 
 		"select 1 from stream(a), captured(b) with (history = 'partial')": `select 1 from "a" cross join captured("b") with (history = 'partial')`,
 
+		"select 1 from a with (lateness = '1h', event_time = 'at') for":       `select 1 from "a" with (event_time = 'at', lateness = '1h') as "for"`,
+		"select 1 from a join table(b) for system_time as of a.t c using (d)": `select 1 from "a" inner join table("b") for system_time as of (a.t) as "c" using (d)`,
+
 		"describe my.topic":                                            `describe "my.topic"`,
 		"select -a at time zone b ^ 2, at":                             `select ("timezone"(b, (- a)) ^ 2), at`,
 		"select c <> ALL(array[1])":                                    `select (c <> all ("jsonb_build_array"(1)))`,
@@ -63,6 +66,15 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 		"with recursive a as (select 1)":         "with recursive is not supported",
 
 		"with t as (select 1) select 1 from table(t)": "t is a name of with",
+
+		"select 1 from table(a) with (lateness = '1h')":                     "lateness applies to a stream",
+		"select 1 from a with (event_time = 'at')":                          "no effect without lateness",
+		"select 1 from a with (lateness = 1)":                               "expected an interval in single quotes",
+		"select 1 from table(a) for system_time as of now()":                "follows a join",
+		"select 1 from a join b for system_time as of a.t on x":             "follows table(TOPIC)",
+		"select 1 from a join table(b) c for system_time as of a.t on x":    "before the alias",
+		"select 1 from a full join table(b) for system_time as of a.t on x": "an inner join or a left join",
+		"create materialized view v as select 1":                            "millrace view create",
 
 		"select f() over (rows 1 following)":         "the frame ends before it begins",
 		"select f() over (groups 1 preceding)":       "groups is not supported",

@@ -72,8 +72,8 @@ func (s *Select) Exprs() []*Expr {
 	for _, item := range s.Items {
 		exprs = append(exprs, item.Expr)
 	}
-	for _, j := range s.Joins() {
-		exprs = append(exprs, j.On)
+	for i, j := range s.Joins() {
+		exprs = append(exprs, j.On, s.From[i+1].AsOf)
 	}
 	for _, u := range s.Unnests {
 		exprs = append(exprs, u.Array)
@@ -115,6 +115,12 @@ type Table struct {
 	KeyFormat KeyFormat // "": each key decides its format
 	// KeySchema and ValueSchema name the schema of keys and values that have no id in front; "" for none.
 	KeySchema, ValueSchema string
+
+	// Lateness is the interval for which a view accepts the records of a stream out of order, and EventTime is the column that has their
+	// time. Each is "" unless it is given.
+	EventTime, Lateness string
+	// AsOf is the time of: join table(topic) for system_time as of …. It is an expression of the tables before this one, or nil.
+	AsOf *Expr
 }
 
 // KeyFormat is the format of a topic's keys, as in: from orders with (key_format = 'int64').
