@@ -22,6 +22,7 @@ type Driver struct {
 	topics   map[string][]message // what was written, changelogs too
 	now      int64
 	offsets  map[string]int64
+	gaps     gaps
 }
 
 // queue has the records of a topic that were not taken yet.
@@ -88,7 +89,7 @@ func (d *Driver) match(topic string) {
 
 // start restores the stores of a subtopology, and then opens its operators, as a worker does.
 func (d *Driver) start(group int) error {
-	db, e := state.NewMemory(), env{lookup: d.global, emit: d.written}
+	db, e := state.NewMemory(), env{lookup: d.global, emit: d.written, gaps: &d.gaps}
 	t, err := openStores(d.Topology, group, 0, db, e)
 	if err != nil {
 		return err
@@ -237,7 +238,7 @@ func Lookup[K, V any](d *Driver, name string, key K) (Null[V], error) {
 		for _, t := range d.tasks {
 			if kv, ok := t.stores[name].(*state.KeyValues); ok {
 				got, _, err := (&values[K, V]{KeyValues: kv, key: k, value: v}).get(key)
-				return got, err
+				return got, errors.Join(err, incomplete(d.gaps.of(taskID{t.group, 0})))
 			}
 		}
 	}

@@ -44,6 +44,8 @@ type found struct {
 	Time  int64  `json:"time"`
 	Start *int64 `json:"start,omitempty"`
 	End   *int64 `json:"end,omitempty"`
+	// Incomplete has the reasons of Task.SetIncomplete.
+	Incomplete string `json:"incomplete,omitempty"`
 }
 
 // Handler answers questions about the stores while the application runs, from committed state only:
@@ -130,13 +132,16 @@ func (s queried) serveKey(r *http.Request) (any, error) {
 	for _, e := range answer.Entries {
 		v, err := s.store.text.value(e.Value)
 		if err != nil || single {
-			return found{Value: v, Time: e.Time}, err
+			return found{Value: v, Time: e.Time, Incomplete: answer.Incomplete}, err
 		}
-		f := found{Value: v, Time: e.Time, Start: &e.Start}
+		f := found{Value: v, Time: e.Time, Start: &e.Start, Incomplete: answer.Incomplete}
 		if s.store.kind == sessions {
 			f.End = &e.End
 		}
 		all = append(all, f)
+	}
+	if len(all) == 0 && answer.Incomplete != "" {
+		return nil, refused{http.StatusServiceUnavailable, incomplete(answer.Incomplete).Error()}
 	}
 	if single {
 		return nil, refused{http.StatusNotFound, "the store does not have the key"}

@@ -61,5 +61,6 @@ func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
 		restoring.Add(float64(r.Total-r.Done), "application", id, "topic", r.Topic, "partition", partition, "state", "left")
 	}
 	ready := metrics.Gauge(metricPrefix+"ready", "Whether the instance runs all its tasks.").Add(float64(flag(a.Ready())), "application", id)
-	metrics.Write(w, tasks, restoring, ready)
+	gaps := metrics.Gauge(metricPrefix+"incomplete", "Whether an input of a task is known to be incomplete.")
+	metrics.Write(w, tasks, restoring, ready, gaps.Add(float64(flag(a.Incomplete() != nil)), "application", id))
 }

@@ -37,6 +37,8 @@ type question struct {
 type page struct {
 	Entries []state.Entry
 	Next    []byte // the key at which a scan continues; nil at its end
+	// Incomplete has the reasons of Task.SetIncomplete.
+	Incomplete string `json:",omitempty"`
 }
 
 // elsewhere is the error of a question for a partition that the instance at this address has.
@@ -117,7 +119,9 @@ func (s queried) askHere(q question) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	return q.answer(opened)
+	found, err := q.answer(opened)
+	found.Incomplete = s.app.gaps.of(id)
+	return found, err
 }
 
 // askAt sends a question to another instance, which does not pass it on.
@@ -151,9 +155,11 @@ func (s queried) askAt(ctx context.Context, host string, q question) (found page
 	return found, err
 }
 
-// merge visits the entries of a scan over all partitions in the order of their keys, until visit returns false.
+// merge visits the entries of a scan over all partitions in the order of their keys, until visit returns false. At their end, it
+// returns ErrIncomplete if a partition was.
 func (s queried) merge(ctx context.Context, q question, visit func(state.Entry) bool) (err error) {
 	pages := slices.Repeat([]page{{Next: append([]byte{}, q.Key...)}}, int(s.partitionCount()))
+	reason := ""
 	for {
 		var first *page
 		for n := range pages {
@@ -163,12 +169,16 @@ func (s queried) merge(ctx context.Context, q question, visit func(state.Entry) 
 				if *p, err = s.ask(ctx, q); err != nil {
 					return err
 				}
+				reason = cmp.Or(reason, p.Incomplete)
 			}
 			if len(p.Entries) > 0 && (first == nil || bytes.Compare(p.Entries[0].Key, first.Entries[0].Key) < 0) {
 				first = p
 			}
 		}
-		if first == nil || !visit(first.Entries[0]) {
+		if first == nil {
+			return incomplete(reason)
+		}
+		if !visit(first.Entries[0]) {
 			return nil
 		}
 		first.Entries = first.Entries[1:]

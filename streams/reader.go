@@ -127,7 +127,7 @@ func (r StoreReader[K, V]) byKey(ctx context.Context, key K, from, to int64, kin
 			return nil, err
 		}
 	}
-	return entries, nil
+	return entries, incomplete(found.Incomplete)
 }
 
 func (r StoreReader[K, V]) scan(ctx context.Context, bounds func(codec.Codec[K]) (question, error)) iter.Seq2[Entry[K, V], error] {

@@ -27,6 +27,7 @@ type App struct {
 	suspects suspects
 	large    live.LargeTopics
 	warnings warnings
+	gaps     gaps
 	deployed atomic.Bool // checkDeploy has passed
 	// quota is how many records a turn may take, or 0 for any number. Without it: 1. a service fails for one call in a thousand,
 	// 2. each turn on a backlog meets an ErrRetry and is aborted, 3. nothing is ever committed.
@@ -34,7 +35,11 @@ type App struct {
 }
 
 // New makes an application, which does nothing before Run.
-func New(define func(*Builder), c Config) *App { return &App{define: define, config: c} }
+func New(define func(*Builder), c Config) *App {
+	a := &App{define: define, config: c}
+	a.gaps.warn = a.warnIncomplete
+	return a
+}
 
 // Run computes until the context ends, then commits and leaves the group. With ExactlyOnce every result is written exactly
 // once: outputs, changelogs and consumed offsets are one transaction. Several instances with the same application id

@@ -83,6 +83,7 @@ type env struct {
 	checkOutput  func(topic string) error // may be nil
 	unprocessed  func(*store) bool        // may be nil; see running.unprocessed
 	repartitions map[string]string        // the full names of repartition topics
+	gaps         *gaps                    // may be nil
 	cache        int                      // how many bytes of changes may wait for a flush
 }
 

@@ -303,7 +303,7 @@ func (w *worker) inputsOf(id taskID, assigned []string) (all []*input) {
 // env returns the environment of a task, without the function that writes.
 func (i *instance) env() env {
 	e := env{app: i.config.ApplicationID, lookup: i.global, onError: i.config.OnError, deadLetter: i.config.DeadLetter, dropped: i.config.Dropped,
-		repartitions: map[string]string{}}
+		repartitions: map[string]string{}, gaps: &i.app.gaps}
 	for topic, n := range i.sources {
 		if n.internal {
 			e.repartitions[n.topic] = topic

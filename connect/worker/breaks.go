@@ -47,10 +47,6 @@ func (c sourceCluster) Destination(topic string) string {
 	return ""
 }
 
-func (c sourceCluster) HasOtherSource(destination string) bool {
-	return len(c.run.otherSources(destination)) > 0
-}
-
 func (c sourceCluster) TopicIDs(ctx context.Context, topics []string) (map[string]string, error) {
 	client, err := c.client()
 	if err != nil {
@@ -64,6 +60,14 @@ func (c sourceCluster) TopicIDs(ctx context.Context, topics []string) (map[strin
 		}
 	}
 	return ids, err
+}
+
+func (c sourceCluster) Announced(ctx context.Context, topics []string) ([]completeness.Announcement, error) {
+	client, err := c.client()
+	if err != nil {
+		return nil, err
+	}
+	return completeness.Announced(ctx, client, topics...)
 }
 
 func (c sourceCluster) Announce(ctx context.Context, all []completeness.Announcement) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -17,8 +18,10 @@ type entry struct {
 	Stamp stamp   `json:"stamp"`
 	Time  int64   `json:"time"`
 	Row   columns `json:"row,omitempty"` // only of a Table
-	// Epoch is that of the row's last event, or nil. Under tableKey, it is the epoch before which all rows are gone.
-	Epoch *int64 `json:"epoch,omitempty"`
+	// Mark is that of the row's last event. Under tableKey, it is that of the last truncate event.
+	Mark completeness.Mark `json:"mark,omitzero"`
+	// Breaks is set only under tableKey.
+	Breaks breaks `json:"breaks,omitzero"`
 	// AwaitsTombstone marks a live row whose delete event was repeated. Without it: 1. a row is deleted and inserted again, 2. the
 	// connector repeats both, 3. the delete event is ignored by its position, 4. its tombstone, which has none, deletes the row.
 	AwaitsTombstone bool `json:"awaits_tombstone,omitempty"`
@@ -47,16 +50,24 @@ const clockSkew = 10 * time.Minute
 // applier applies the changes of one partition of the repartition topic, and forwards the rows that differ.
 type applier[K, V any] struct {
 	reader[K, V]
+	topic         string
+	task          *streams.Task
 	live, deleted streams.KeyValue[string, entry]
 	forward       func(streams.Record[K, V]) error
 
-	table  entry           // the one under tableKey
-	newest map[int32]int64 // the highest time of a change since the task was opened, by the partition of the captured topic
+	table  entry               // the one under tableKey
+	check  *completeness.Check // has table.Breaks
+	newest map[int32]int64     // the highest time of a change since the task was opened, by the partition of the captured topic
 }
 
 func (a *applier[K, V]) open(t *streams.Task) error {
 	table, err := a.deleted.Get(tableKey)
 	a.table, a.newest = table.V, map[int32]int64{}
+	a.check = completeness.NewCheck(a.topic)
+	if !a.inserts {
+		a.table.Breaks.teach(a.check)
+		a.report()
+	}
 	t.Every(expiryInterval, streams.StreamTime, a.expire)
 	return err
 }
@@ -87,8 +98,8 @@ func (a *applier[K, V]) apply(r streams.Record[K, change]) error {
 	if c.Op == opTruncate {
 		return a.truncate(c)
 	}
-	if c.Op == opFloor {
-		return a.raiseFloor(c)
+	if c.Op == opBreaks {
+		return a.learn(c)
 	}
 	text, err := json.Marshal(r.Key)
 	if err != nil {
@@ -107,10 +118,12 @@ func (a *applier[K, V]) apply(r streams.Record[K, change]) error {
 		last.V.AwaitsTombstone = false
 		return a.live.Put(id, last.V)
 	case c.Op == opTombstone && isLive && last.V.Stamp.Partition == c.Stamp.Partition: // compaction has removed the delete event
-		return a.remove(r.Key, id, entry{Stamp: last.V.Stamp, Time: last.V.Time})
-	case c.Op == opTombstone, c.Op != opDelete && a.isGone(c.Epoch, c.Stamp): // the end of a snapshot has overtaken it in another partition
+		return errors.Join(a.count(last.V, -1), a.remove(r.Key, id, entry{Stamp: last.V.Stamp, Time: last.V.Time}))
+	case c.Op == opTombstone:
 		return nil
-	case c.Stamp.superseded(a.table.Stamp), c.Stamp.superseded(last.V.Stamp):
+	case c.Op != opDelete && a.fate(c.Mark, c.Stamp) == completeness.Gone: // the end of a snapshot has overtaken it in another partition
+		return nil
+	case a.precedesTruncation(c), c.Stamp.superseded(last.V.Stamp):
 		if c.Op != opDelete || !isLive {
 			return nil
 		}
@@ -154,7 +167,7 @@ func (a *applier[K, V]) delete(key K, id string, c *change, last entry, isLive b
 			return err
 		}
 	}
-	return a.remove(key, id, gone)
+	return errors.Join(a.count(last, -1), a.remove(key, id, gone))
 }
 
 // remove deletes a live row, and remembers its key.
@@ -173,7 +186,7 @@ func (a *applier[K, V]) forget(key K, id string, at int64) error {
 }
 
 func (a *applier[K, V]) upsert(key K, id string, c *change, last streams.Null[entry], isLive bool) error {
-	now := entry{Stamp: c.Stamp.following(last.V.Stamp), Time: c.Time, Epoch: c.Epoch, AwaitsTombstone: last.V.AwaitsTombstone}
+	now := entry{Stamp: c.Stamp.following(last.V.Stamp), Time: c.Time, Mark: c.Mark, AwaitsTombstone: last.V.AwaitsTombstone}
 	out := streams.Record[K, V]{Key: key, Time: c.Time}
 	copied := last.V.Replaced && (c.Op != opCreate || c.Stamp.Log == last.V.Stamp.Log)
 	// A later create event proves that the row was deleted, even if that event was skipped or is still in another partition.
@@ -200,7 +213,12 @@ func (a *applier[K, V]) upsert(key K, id string, c *change, last streams.Null[en
 			return err
 		}
 	}
-	if err := a.live.Put(id, now); err != nil || !forwards {
+	if isLive {
+		if err := a.count(last.V, -1); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(a.count(now, 1), a.live.Put(id, now)); err != nil || !forwards {
 		return err
 	}
 	return a.forward(out)
@@ -236,18 +254,25 @@ func (a *applier[K, V]) complete(c *change, previous columns, value *V) error {
 	return a.rows.fill(value, c.Row)
 }
 
-// truncate deletes the task's rows, except those whose later events have overtaken the truncate event.
+func (a *applier[K, V]) precedesTruncation(c *change) bool {
+	return c.Stamp.superseded(a.table.Stamp) && !c.Mark.Writer.IsForeignTo(a.table.Mark.Writer)
+}
+
+// truncate deletes the task's rows, except those of other sources, and those whose later events have overtaken the truncate event.
 func (a *applier[K, V]) truncate(c *change) error {
-	if c.Stamp.superseded(a.table.Stamp) || c.Stamp.Log.known() && c.Stamp.Log == a.table.Stamp.Log {
+	if a.precedesTruncation(c) || c.Stamp.Log.known() && c.Stamp.Log == a.table.Stamp.Log {
 		return nil
 	}
-	a.table = entry{Stamp: c.Stamp.following(a.table.Stamp), Epoch: a.table.Epoch}
+	a.table = entry{Stamp: c.Stamp.following(a.table.Stamp), Mark: c.Mark, Breaks: a.table.Breaks}
 	if err := a.deleted.Put(tableKey, a.table); err != nil {
 		return err
 	}
 	return each(a.live, func(id string, e entry) error {
 		var key K
-		if err := json.Unmarshal([]byte(id), &key); err != nil || c.Stamp.superseded(e.Stamp) {
+		if err := json.Unmarshal([]byte(id), &key); err != nil || c.Stamp.superseded(e.Stamp) || e.Mark.Writer.IsForeignTo(c.Mark.Writer) {
+			return err
+		}
+		if err := a.count(e, -1); err != nil {
 			return err
 		}
 		if c.Synthetic && a.inserts {

@@ -32,6 +32,8 @@ var ErrLostValue = errors.New("the change event lacks a value")
 // Table reads a captured topic as the current rows of its table. Its store is named after the topic, with the suffix -table.
 //
 // A join finds the rows of the first snapshot for records of any age, and finds a change for the inserts of the same transaction.
+//
+// After a change of the table that its topic lacks, queries of the store also return streams.ErrIncomplete, until a snapshot has ended.
 func Table[K, V any](b *streams.Builder, topic string, registry *serde.Registry) streams.Table[K, V] {
 	name := topic + "-table"
 	return read(b, topic, name, registry, reader[K, V]{}).ToTable(streams.Store(name))
@@ -57,7 +59,7 @@ func read[K, V any](b *streams.Builder, topic, name string, registry *serde.Regi
 		streams.With(keyCodec(decoders), eventCodec(decoders)), streams.EventTime(r.orderTime))
 	changes := streams.Process(events,
 		func(t *streams.Task, forward func(streams.Record[K, change]) error) (func(streams.Record[document, event]) error, error) {
-			breaks := newBreaks[K](topic, t, r.rows)
+			marks := newMarker[K](topic)
 			return func(e streams.Record[document, event]) error {
 				c, err := r.changeOf(e, t.Source())
 				if err != nil {
@@ -66,7 +68,7 @@ func read[K, V any](b *streams.Builder, topic, name string, registry *serde.Regi
 				if r.inserts { // a row that was removed has still been inserted
 					return forward(c)
 				}
-				return breaks.forward(c, e.Headers, forward)
+				return marks.forward(c, e, forward)
 			}, invalid
 		})
 	placed := changes.Repartition(streams.Topic(name), streams.With[K](nil, changeCodec[change]{codec.JSON[change]()}))
@@ -75,7 +77,7 @@ func read[K, V any](b *streams.Builder, topic, name string, registry *serde.Regi
 	deleted := streams.KeyValueStore[string, entry](b, name+"-deleted", entries)
 	return streams.ProcessValues(placed,
 		func(t *streams.Task, forward func(streams.Record[K, V]) error) (func(streams.Record[K, change]) error, error) {
-			a := &applier[K, V]{reader: r, live: rows.Open(t), deleted: deleted.Open(t), forward: forward}
+			a := &applier[K, V]{reader: r, topic: topic, task: t, live: rows.Open(t), deleted: deleted.Open(t), forward: forward}
 			return a.apply, errors.Join(invalid, a.open(t))
 		}, rows, deleted)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
 	"github.com/millrace-io/millrace/streams"
@@ -29,9 +30,9 @@ type change struct {
 	Stamp  stamp  `json:"stamp"`
 	Offset int64  `json:"offset"` // in the captured topic
 	Time   int64  `json:"time"`
-	// Epoch is that of package completeness, and is nil for an event without one. Floor is set only with opFloor.
-	Epoch *int64 `json:"epoch,omitempty"`
-	Floor int64  `json:"floor,omitempty"`
+
+	Mark   completeness.Mark `json:"mark,omitzero"`
+	Breaks breaks            `json:"breaks,omitzero"` // only with opBreaks
 
 	KeyColumns string  `json:"key,omitempty"`
 	Row        columns `json:"row,omitempty"`

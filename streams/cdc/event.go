@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/streams/codec"
 )
 
-// The values of an event's field op, one for the record that follows a delete event, and one for the end of a snapshot after a break.
+// The values of an event's field op, one for the record that follows a delete event, and one for news about the breaks of the table.
 const (
 	opRead      = "r"
 	opCreate    = "c"
@@ -24,7 +24,7 @@ const (
 	opDelete    = "d"
 	opTruncate  = "t"
 	opTombstone = "tombstone"
-	opFloor     = "floor"
+	opBreaks    = "breaks"
 )
 
 // columns has JSON values by the names of their columns.
@@ -44,6 +44,9 @@ type event struct {
 	Micros int64   `json:"ts_us"`
 	Source *struct {
 		Name     string `json:"name"`
+		DB       string `json:"db"`
+		Schema   string `json:"schema"`
+		Table    string `json:"table"`
 		Millis   int64  `json:"ts_ms"` // of a change, by the database's clock
 		Micros   int64  `json:"ts_us"`
 		TxID     int64  `json:"txId"`

@@ -29,6 +29,8 @@ type stamp struct {
 	Written   int64    `json:"written"`   // in µs, by the connector's clock
 }
 
+func (s stamp) millis() int64 { return s.Written / 1000 }
+
 // superseded reports whether an event is older than one that was applied before it. Either a connector has repeated it after a crash, or
 // the other event has overtaken it in another partition.
 func (s stamp) superseded(applied stamp) bool {

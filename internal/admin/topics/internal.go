@@ -6,11 +6,12 @@ import (
 )
 
 var (
-	brokerTopics = map[string]string{
+	internalTopics = map[string]string{
 		kafka.ConsumerOffsetsTopic:  "all consumer groups lose their committed offsets, and then reread or skip records",
 		kafka.TransactionStateTopic: "the state of all transactions is lost, and open ones can block read_committed consumers",
 		kafka.ShareGroupStateTopic:  "all share groups lose their positions and acknowledgements",
 		kafka.DeadLettersTopic:      "share groups without a dead-letter topic lose the list of their failed records",
+		copyrules.BreaksTopic:       "queries and views miss the changes that a captured topic lacks, until its source restarts or writes to it again",
 	}
 	serviceTopics = map[copyrules.Role]string{
 		copyrules.Schemas:     "the schema registry loses all schemas, and records that were written with them cannot be decoded",
@@ -22,7 +23,7 @@ var (
 
 // DeletionWarning says what breaks when an internal topic is deleted. It returns "" for other topics.
 func DeletionWarning(topic string) string {
-	if harm := brokerTopics[topic]; harm != "" {
+	if harm := internalTopics[topic]; harm != "" {
 		return topic + " is an internal topic. If it is deleted, " + harm + "."
 	}
 	harm := serviceTopics[copyrules.RoleOf(topic)]

@@ -14,6 +14,9 @@ const SchemasTopic = "_schemas"
 // field "topic".
 const ProvenanceTopic = "mm2-provenance.internal"
 
+// BreaksTopic is where CDC sources announce the changes of tables that their topics lack.
+const BreaksTopic = "_millrace-breaks"
+
 // Role is what a topic is used for.
 type Role string
 
@@ -89,13 +92,13 @@ func Purged(topic, group string, committed, gapEnd int64) bool {
 // MayBeChangelog also accepts the names of other libraries than Kafka Streams, such as Quix Streams.
 func MayBeChangelog(topic string) bool { return strings.Contains(topic, "changelog") }
 
-// IsServiceTopic reports whether a topic has one of the default names under which the schema registry, Connect or a mirror keeps its
+// IsServiceTopic reports whether a topic has one of the default names under which the schema registry, Connect, CDC or a mirror keeps its
 // state. Lists hide these topics, so it accepts fewer names of Connect than RoleOf does.
 func IsServiceTopic(topic string) bool {
 	if strings.HasPrefix(topic, "connect-") {
 		return RoleOf(topic) == Connect && slices.Contains([]string{"-configs", "-offsets", "-status"}, topic[strings.LastIndex(topic, "-"):])
 	}
-	return topic == SchemasTopic || strings.HasPrefix(topic, "mm2-") || strings.HasSuffix(topic, ".checkpoints.internal")
+	return topic == SchemasTopic || topic == BreaksTopic || strings.HasPrefix(topic, "mm2-") || strings.HasSuffix(topic, ".checkpoints.internal")
 }
 
 // HasDedicatedProducers reports whether a topic is named like a store of Connect or the schema registry. A producer that is known only

@@ -1,6 +1,7 @@
 package query_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -13,13 +14,14 @@ import (
 func TestCapturedIsIncompleteFromABreakToTheEndOfASnapshot(t *testing.T) {
 	m := start(t)
 	const lacks, ids = "lacks a change of the table eu.t", "select id from captured(eu.t) order by id"
-	m.write("eu.t", "1="+change("r", `{"id":1,"n":1}`), "2="+change("r", `{"id":2,"n":2}`))
+	m.CreateTopic("eu.t", 1)
+	m.produce(writtenBy("o.s.c 1", "1", change("r", `{"id":1,"n":1}`)), writtenBy("o.s.c 1", "2", change("r", `{"id":2,"n":2}`)))
 	m.CreateTopic(completeness.Topic, 1)
 	topic, err := scan.Describe(t.Context(), m.Config.Client, "eu.t")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := completeness.State{Topic: "eu.t", Table: "eu.t", Version: 1, Open: completeness.Changed, Columns: []string{"n"}}
+	s := completeness.State{Topic: "eu.t", Table: "eu.t", Writer: "o.s.c", Version: 1, Open: completeness.Changed, Columns: []string{"n"}}
 	announce := func(id string) { m.produce(completeness.Announcement{State: s, TopicID: id}.Record()) }
 	read := func(id string) *kgo.Record {
 		return event("eu.t", id, change("r", `{"id":`+id+`,"n":0}`), completeness.Header+"="+s.String())
@@ -45,4 +47,39 @@ func TestCapturedIsIncompleteFromABreakToTheEndOfASnapshot(t *testing.T) {
 	announce(topic.ID.String())
 	m.is(ids, "[]", "")
 	m.is("select count(*) from captured(eu.t) with (history = 'partial')", "[[4]]", "")
+}
+
+func writtenBy(writer, id, value string) *kgo.Record {
+	return event("eu.t", id, value, completeness.WriterHeader+"="+writer)
+}
+
+func TestASnapshotAndATruncationKeepTheRowsOfOtherSources(t *testing.T) {
+	m := start(t)
+	const ids = "select id from captured(eu.t) order by id"
+	row := func(id int, db string) string {
+		return fmt.Sprintf(`{"op":"c","before":null,"after":{"id":%d},"source":{"connector":"mysql","name":"eu","db":%q,"table":"t"}}`, id, db)
+	}
+	own := completeness.Origin("eu", "eu.t").Named("s", "c")
+	other := completeness.Origin("eu", "us.t").Named("s", "d")
+	m.CreateTopic("eu.t", 1)
+	m.CreateTopic(completeness.Topic, 1)
+	topic, err := scan.Describe(t.Context(), m.Config.Client, "eu.t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.produce(event("eu.t", "1", row(1, "eu")), event("eu.t", "2", row(2, "us")), writtenBy(own.Header(1), "3", row(3, "eu")),
+		writtenBy(other.Header(1), "4", row(4, "us")))
+
+	later := time.Now().Add(time.Hour).UnixMilli()
+	s := completeness.State{Topic: "eu.t", Table: "eu.t", Writer: own, Since: later, Version: later + 2, Epoch: later + 1, Floor: later + 1}
+	m.produce(completeness.Announcement{State: s, TopicID: topic.ID.String()}.Record())
+	m.is(ids, "[[1] [2] [4]]", "do not show whether they were removed")
+	s.Heir = true
+	m.produce(completeness.Announcement{State: s, TopicID: topic.ID.String()}.Record())
+	m.is(ids, "[[2] [4]]", "")
+
+	truncation := writtenBy(own.Header(later+3), "", `{"op":"t","source":{"connector":"mysql","name":"eu","db":"eu","table":"t"}}`)
+	truncation.Key = nil
+	m.produce(writtenBy(own.Header(later+3), "5", row(5, "eu")), truncation)
+	m.is(ids, "[[2] [4]]", "")
 }

@@ -48,7 +48,7 @@ type input struct {
 	ranges    []scan.Range        // that are read
 	truncated []int32             // the partitions whose log starts above 0, if what is deleted may lie within the bounds
 	starts    map[int32]int64     // the log start offsets of the partitions that are read
-	breaks    *completeness.Check // nil unless it is a table that must be complete
+	breaks    *completeness.Check // nil unless it is a table
 	layouts   *layouts            // nil unless the query is strict
 	masked    record.Record
 	decoded   plan.Record
@@ -259,7 +259,10 @@ func (q *Query) locate(ctx context.Context) error {
 }
 
 func (in *input) locate(ctx context.Context, follow bool) (err error) {
-	if in.Latest && !in.partial {
+	switch {
+	case in.Latest && in.partial:
+		in.breaks = completeness.NewCheck(in.topic.Detail.Topic)
+	case in.Latest:
 		if in.breaks, err = completeness.Open(ctx, in.topic.Client, in.topic.Detail); err != nil {
 			return err
 		}

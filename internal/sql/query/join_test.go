@@ -42,7 +42,7 @@ func TestATableKeepsItsRowsCompactly(t *testing.T) {
 		return nil
 	}
 	m.is("select count(key), count(n), count(rowoffset) from table(t)", "[[5000 5000 5000]]", "")
-	if perRow := reserved / rows; perRow < 100 || perRow > 170 {
+	if perRow := reserved / rows; perRow < 100 || perRow > 186 {
 		t.Errorf("a row takes %d bytes", perRow)
 	}
 }

@@ -8,7 +8,7 @@ const (
 	seenSize  = 80 // such an entry with a seenRow
 	listSize  = 56 // a slice in a slice
 	hashSize  = 40 // an entry of a map from one integer to another
-	keptSize  = 64 // a kept, and a pointer to it in a slice
+	keptSize  = 80 // a kept, and a pointer to it in a slice
 )
 
 func rowSize(row Row) int {

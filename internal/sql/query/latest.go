@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/system/amount"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 // latest keeps the last record of each key, for table() and captured(). Where a key is in several partitions, the time decides.
@@ -32,6 +33,7 @@ type latest struct {
 // kept is the last record of a key.
 type kept struct {
 	values    []byte // its packed columns; nil if the key is deleted
+	mark      *completeness.Mark
 	offset    int64
 	timestamp int64
 	partition int32
@@ -47,8 +49,7 @@ func (q *Query) newLatest(in *input, row Row) *latest {
 func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	l := q.newLatest(in, row)
 	err := q.scanTable(ctx, in, l.add)
-	l.dropGone()
-	l.report()
+	l.report(l.dropGone())
 	if err := q.stopped(ctx, err); err != nil {
 		return err
 	}
@@ -72,9 +73,9 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 }
 
 func (l *latest) add(r *scan.Record) error {
-	l.noteBreak(r)
+	mark := l.markOf(r)
 	if l.history.add(r); r.Key == nil {
-		l.addKeyless(r)
+		l.addKeyless(r, mark.Writer)
 		return nil
 	}
 	key := l.changes.identity(l.in, r)
@@ -93,7 +94,7 @@ func (l *latest) add(r *scan.Record) error {
 	case k.partition != r.Partition && k.timestamp > r.Timestamp && l.versions == nil:
 		return nil
 	}
-	k.partition, k.offset, k.timestamp = r.Partition, r.Offset, r.Timestamp
+	k.partition, k.offset, k.timestamp, k.mark = r.Partition, r.Offset, r.Timestamp, mark
 	k.tombstone = r.Value == nil
 	if r.Value == nil || !l.fill(l.in, r, l.row) {
 		l.remove(k)
@@ -113,18 +114,12 @@ func (l *latest) add(r *scan.Record) error {
 	return l.keepVersion(k)
 }
 
-func (l *latest) addKeyless(r *scan.Record) {
+func (l *latest) addKeyless(r *scan.Record, by completeness.Writer) {
 	switch {
 	case !l.changes.isTruncation(l.in, r):
 		l.keyless++
 	case l.changes.obstacle == "":
-		l.versions.truncate(r.Timestamp)
-		for _, k := range l.all {
-			l.remove(k)
-			l.release(keptSize)
-		}
-		l.release(l.indexSize)
-		l.all, l.index, l.indexSize, l.history.truncated = nil, make(map[string]*kept), 0, true
+		l.truncate(by, r.Timestamp)
 	}
 }
 
@@ -135,8 +130,8 @@ func (l *latest) remove(k *kept) {
 }
 
 // report says what the table lacks. captured() stands for a table of a database, so it is incomplete where table() only has a note.
-func (l *latest) report() {
-	in, caveats := l.in, slices.Concat(l.changes.caveats(l.in), l.breakProblems())
+func (l *latest) report(unknownRows bool) {
+	in, caveats := l.in, slices.Concat(l.changes.caveats(l.in), l.breakProblems(unknownRows))
 	if l.keyless > 0 {
 		caveats = append(caveats, fmt.Sprintf("%s leaves out the records without a key (%s).", in.tableName(), amount.Grouped(l.keyless)))
 	}

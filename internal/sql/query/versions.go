@@ -46,8 +46,7 @@ func (q *Query) readVersions(ctx context.Context, in *input, row Row) (*versions
 		l.versions.start.add(r)
 		return l.add(r)
 	})
-	l.dropGone()
-	l.report()
+	l.report(l.dropGone())
 	for _, k := range l.all {
 		if t := l.versions.byKey[k]; t != nil && k.values == nil { // a snapshot may have lacked the row
 			t.versions[len(t.versions)-1].values = nil
@@ -87,15 +86,17 @@ func (l *latest) keepVersion(k *kept) error {
 	return l.keepIn(&l.versions.bytes, size)
 }
 
-// truncate ends all rows at a time. It does nothing for nil.
-func (v *versions) truncate(timestamp int64) {
+// truncate ends all rows at a time, except those of other sources. It does nothing for nil.
+func (v *versions) truncate(timestamp int64, isForeign func(*kept) bool) {
 	if v == nil {
 		return
 	}
-	for _, t := range v.byKey {
-		t.end = timestamp
+	for k, t := range v.byKey {
+		if !isForeign(k) {
+			t.end = timestamp
+			delete(v.byKey, k)
+		}
 	}
-	clear(v.byKey)
 	v.start.truncated = timestamp
 }
 
@@ -160,7 +161,7 @@ func (h *historyStart) settle(ctx context.Context, l *latest) {
 	in, trimmed := l.in, len(l.history.trimmed) > 0
 	notBefore(true, h.oldest, "its first record")
 	notBefore(h.inFirstSnapshot, h.firstEnd, "the end of its snapshot")
-	notBefore(trimmed || in.breaks != nil && in.breaks.Floor() > 0, h.latestEnd, "the end of the snapshot that completed it")
+	notBefore(trimmed || !in.partial && in.breaks.HasFloor(), h.latestEnd, "the end of the snapshot that completed it")
 	notBefore(trimmed && h.latestEnd == 0, h.truncated, "its truncate event")
 	if in.compacted {
 		cleanup, _ := CleanupOf(ctx, l.cfg.Client, in.name) // without the permission, the lag is 0, which promises least

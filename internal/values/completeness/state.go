@@ -7,7 +7,8 @@
 //   - The compacted topic [Topic] has the last state of each table, because no record may follow a break or the snapshot of an empty table.
 //
 // A reader gives both to a [Check]. The table is incomplete from a break until the end of a whole snapshot that has begun after it.
-// If the break has removed rows, the keys without a record since the beginning of that snapshot are no longer in the table:
+// If the break has removed rows, the keys without a record since the beginning of that snapshot are no longer in the table. Several
+// sources may share a topic, so each record names its [Writer], and a snapshot concerns only the rows of its own:
 //
 //	records   ── epoch 0 ──┬── epoch 0, open ──┬── epoch 7, open ──┬── epoch 7, floor 7 ──▸
 //	                     break          a snapshot begins       it ends
@@ -91,9 +92,14 @@ func (k *Kinds) UnmarshalText(text []byte) error {
 // State describes the breaks of a table. Its text is a stored format, whose names and values are escaped as in a URL. Readers ignore
 // the fields that they do not know:
 //
-//	v1 topic=shop.public.orders table=public.orders version=1798797637779 epoch=0 floor=0 open=changed column=state
+//	v1 topic=shop.public.orders table=public.orders writer=5d41402a.7d793037a076.9e107d9d since=1798790000000 version=1798797637779 epoch=0 floor=0
+//	open=changed column=state
 type State struct {
 	Topic, Table string
+	Writer       Writer
+	// Since is when the connector began to name itself in its records. Heir says that it had an offset then, as after an upgrade.
+	Since int64
+	Heir  bool
 	// Version rises with each change of the state. Like Epoch and Floor, it is a time in milliseconds, by the connector's clock.
 	Version int64
 	// Epoch is the beginning of the last snapshot that has followed a break, or 0.
@@ -104,15 +110,18 @@ type State struct {
 	Open Kinds
 	// Columns has all columns that the open breaks affect, or is nil if these may affect any.
 	Columns []string
-	// Shared says that the topic also has the records of other tables, so that Floor does not apply to all its keys.
+	// Shared says that the topic also has the records of other tables of the writer, so that Floor does not apply to all its keys.
 	Shared bool
 }
 
 const formatVersion = "v1"
 
 func (s State) String() string {
-	text := fmt.Appendf(nil, "%s topic=%s table=%s version=%d epoch=%d floor=%d", formatVersion, url.QueryEscape(s.Topic), url.QueryEscape(s.Table),
-		s.Version, s.Epoch, s.Floor)
+	text := fmt.Appendf(nil, "%s topic=%s table=%s writer=%s since=%d version=%d epoch=%d floor=%d", formatVersion, url.QueryEscape(s.Topic),
+		url.QueryEscape(s.Table), url.QueryEscape(string(s.Writer)), s.Since, s.Version, s.Epoch, s.Floor)
+	if s.Heir {
+		text = append(text, " heir=true"...)
+	}
 	if s.Open != 0 {
 		text = fmt.Appendf(text, " open=%s", s.Open)
 	}
@@ -159,6 +168,12 @@ func (s *State) set(name, value string) (err error) {
 		s.Topic = value
 	case "table":
 		s.Table = value
+	case "writer":
+		s.Writer = Writer(value)
+	case "since":
+		s.Since, err = strconv.ParseInt(value, 10, 64)
+	case "heir":
+		s.Heir = value == "true"
 	case "version":
 		s.Version, err = strconv.ParseInt(value, 10, 64)
 	case "epoch":

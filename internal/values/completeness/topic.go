@@ -20,11 +20,11 @@ import (
 
 // Topic has the last state of each table that has had a break. A source creates it at the first break, with one compacted partition:
 //
-//	key     TOPIC TABLE
+//	key     TOPIC WRITER TABLE
 //	value   ID STATE, where ID is that of the table's topic
 //
 // A state arrives there only after the records of the snapshots that it counts as complete.
-const Topic = "_millrace-breaks"
+const Topic = copyrules.BreaksTopic
 
 // Announcement is a record of Topic.
 type Announcement struct {
@@ -34,7 +34,7 @@ type Announcement struct {
 
 // Record returns the record of an announcement.
 func (a Announcement) Record() *kgo.Record {
-	return &kgo.Record{Topic: Topic, Key: []byte(a.Topic + " " + a.Table), Value: []byte(a.TopicID + " " + a.State.String())}
+	return &kgo.Record{Topic: Topic, Key: []byte(a.Topic + " " + string(a.Writer) + " " + a.Table), Value: []byte(a.TopicID + " " + a.State.String())}
 }
 
 // Announced returns the announcements about some topics. A reader of a topic must call it before it asks for the end offsets.

@@ -152,6 +152,9 @@ type trackedTable struct {
 	urgent    bool  // it must be stored before the next batch, and before it is announced
 	announced int64 // the version in completeness.Topic
 
+	writer         connect.Header   // zero until the table is named
+	unnamed, named []connect.Header // the last argument and result of withWriter
+
 	// need is the time after which a snapshot must begin for the table's copies, and refused the last need for which Plan has had none.
 	need, refused int64
 	changesOnly   bool // snapshot.mode asks for no snapshots
@@ -183,6 +186,8 @@ type Breaks[ID comparable] struct {
 	ignored completeness.Kinds
 	// describe returns the name and the topic of a table, or "" for one that is not captured. Only the sessions use it.
 	describe func(ID) (name, topic string)
+	// hadOffset says that the task has begun with one.
+	hadOffset bool
 
 	extras  map[[2]string]*extraRows // by duty; only compareSinks uses it
 	anyNeed atomic.Bool              // a table needs a snapshot
@@ -195,6 +200,10 @@ type Breaks[ID comparable] struct {
 	clock   int64 // the last result of now
 	urgent  bool  // a table may be urgent
 	ended   int64 // the latest trackedTable.endedAt
+
+	identity identity                       // zero until Identify has stored it
+	upstream *Upstream                      // nil until the task has called Identify
+	writers  map[string]completeness.Writer // by the topic after the transforms
 }
 
 // LoadBreaks reads the facts of a task, and starts its watch. It returns nil outside a worker. system is that of connect.Facts.
@@ -213,7 +222,8 @@ func LoadBreaks[ID comparable](ctx context.Context, t *Task, system string) (_ *
 
 func newBreaks[ID comparable](ctx context.Context, t *Task, cluster Cluster, system string) (b *Breaks[ID], err error) {
 	b = &Breaks[ID]{task: t, cluster: cluster, facts: connect.Facts[tableFact]{Kind: "breaks", System: system},
-		byName: map[string]*trackedTable{}, byTopic: map[string]*trackedTable{}, extras: map[[2]string]*extraRows{}}
+		byName: map[string]*trackedTable{}, byTopic: map[string]*trackedTable{}, extras: map[[2]string]*extraRows{},
+		writers: map[string]completeness.Writer{}, hadOffset: t.Handed != nil}
 	switch {
 	case MigrationMode.Get(t.Config) == "ignore":
 		b.ignored = ^completeness.Kinds(0)
@@ -223,9 +233,13 @@ func newBreaks[ID comparable](ctx context.Context, t *Task, cluster Cluster, sys
 	if b.stored, err = b.facts.All(ctx); err != nil {
 		return nil, err
 	}
+	if b.identity, _, err = identityFacts.Load(ctx, identitySubject); err != nil {
+		return nil, err
+	}
 	b.clock = breakVersionOf(t.Handed)
 	for _, f := range b.stored {
 		b.clock = max(b.clock, f.State.Version, f.Began)
+		b.writers[f.State.Topic] = max(b.writers[f.State.Topic], f.State.Writer)
 	}
 	for name, f := range b.stored {
 		if t.Handed == nil && f.TopicID != "" { // after a reset of the offsets, the changes since the last one are lost
@@ -279,6 +293,9 @@ func (b *Breaks[ID]) table(id ID) *trackedTable {
 	}
 	if t == nil || t.fact.State.Topic == "" {
 		return nil
+	}
+	if t.writer.Key == "" && b.upstream != nil {
+		b.name(t)
 	}
 	return t
 }
@@ -356,15 +373,14 @@ func (b *Breaks[ID]) begin(j *Job[ID]) (epoch bool) {
 	return epoch
 }
 
-// shares reports whether another table or another connector writes to the topic of a table.
+// shares reports whether another table of the connector goes to the topic of a table.
 func (b *Breaks[ID]) shares(t *trackedTable) bool {
-	var others []string
 	for _, other := range b.byName {
-		if other != t {
-			others = append(others, other.topic)
+		if other != t && other.fact.State.Topic == t.fact.State.Topic {
+			return true
 		}
 	}
-	return b.cluster.HasOtherSource(t.fact.State.Topic) || b.cluster.SharesTopic(t.topic, others)
+	return false
 }
 
 // end follows the last row of a snapshot of all rows. One that is older than the table's epoch ends no break.
@@ -386,7 +402,7 @@ func (b *Breaks[ID]) end(j Job[ID]) {
 	b.ended = t.endedAt
 }
 
-// Stamp precedes each batch, whose position has c. It stores the new breaks, and gives the records of tables with breaks their header.
+// Stamp precedes each batch, whose position has c. It stores the new breaks, and gives the records of tables their headers.
 func (b *Breaks[ID]) Stamp(ctx context.Context, c *Snapshots[ID], records []connect.SourceRecord) error {
 	if b == nil {
 		return nil
@@ -426,7 +442,11 @@ func (b *Breaks[ID]) stamp(records []connect.SourceRecord, handed int64) {
 		if t == nil {
 			continue
 		}
-		if t.written = true; t.fact.State.Version == 0 {
+		t.written = true
+		if t.writer.Key != "" {
+			r.Headers = t.withWriter(r.Headers)
+		}
+		if t.fact.State.Version == 0 {
 			continue
 		}
 		header, found := earlier[t]

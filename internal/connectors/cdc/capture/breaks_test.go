@@ -20,23 +20,25 @@ type breakBench struct {
 	connect.SourceHost
 	Routing
 	*Breaks[string]
-	ctx    context.Context
-	config connect.Config
-	at     Snapshots[string]
-	job    Job[string]
-	stored connect.Fields
+	ctx      context.Context
+	config   connect.Config
+	at       Snapshots[string]
+	job      Job[string]
+	database Upstream
+	stored   connect.Fields
 
 	topicID   string
-	hasTwin   bool // another source has the same prefix and table
+	former    []completeness.Announcement // of other connectors
+	last      []connect.SourceRecord      // the last batch
 	announced completeness.State
 	sink      Copy
 	compared  Comparison
 }
 
 func newBreakBench(t *testing.T, settings ...string) *breakBench {
-	b := &breakBench{T: t, ctx: connect.WithFactStore(t.Context(), &connecttest.Facts{}), config: connect.Config{}.With(settings...), topicID: "1"}
+	b := &breakBench{T: t, ctx: connect.WithFactStore(t.Context(), &connecttest.Facts{}), config: connect.Config{}.With(settings...).With("topic.prefix", "shop"), topicID: "1"}
 	b.sink = Copy{Connector: "sink", Reads: func(string) bool { return true }, Gaps: map[string]Gap{}, Findings: map[FindingID]bool{}}
-	b.job.Table = "t"
+	b.job.Table, b.database = "t", Upstream{ID: "7", Address: "db:5432"}
 	b.restart()
 	b.snapshot()
 	return b
@@ -44,7 +46,6 @@ func newBreakBench(t *testing.T, settings ...string) *breakBench {
 
 func (b *breakBench) Event(string, ...any)              {}
 func (b *breakBench) SharesTopic(string, []string) bool { return false }
-func (b *breakBench) HasOtherSource(string) bool        { return b.hasTwin }
 func (b *breakBench) Destination(topic string) string   { return topic }
 func (b *breakBench) Copies() []Copy                    { return []Copy{b.sink} }
 
@@ -55,6 +56,10 @@ func (b *breakBench) TopicIDs(context.Context, []string) (map[string]string, err
 func (b *breakBench) Announce(_ context.Context, all []completeness.Announcement) error {
 	b.announced = all[0].State
 	return nil
+}
+
+func (b *breakBench) Announced(context.Context, []string) ([]completeness.Announcement, error) {
+	return b.former, nil
 }
 
 func (b *breakBench) Raise(_ context.Context, _ string, l connect.Loss) error {
@@ -86,6 +91,7 @@ func (b *breakBench) restart() {
 	b.must(err)
 	b.at = Snapshots[string]{BreakVersion: breakVersionOf(b.stored)}
 	b.Attach(&b.at, func(table string) (string, string) { return table, table })
+	b.must(b.Identify(b.ctx, b.database))
 	b.Track(slices.Values([]string{"t"}))
 }
 
@@ -93,9 +99,10 @@ func (b *breakBench) restart() {
 func (b *breakBench) hand() string {
 	records := []connect.SourceRecord{{Topic: "t"}, {Topic: "t"}}
 	b.must(b.Stamp(b.ctx, &b.at, records))
+	b.last = records
 	var open []string
 	for _, r := range records {
-		for _, h := range r.Headers {
+		for _, h := range r.Headers[1:] {
 			s, err := completeness.Parse(h.Value.Str())
 			b.must(err)
 			open = append(open, s.Open.String())
@@ -200,15 +207,47 @@ func TestASnapshotThatResumesInALaterEpochEndsNoBreak(t *testing.T) {
 	}
 }
 
-func TestASnapshotDropsNoRowOfASourceWithTheSamePrefix(t *testing.T) {
-	b := newBreakBench(t)
-	b.hasTwin = true
+// mark returns what a reader keeps of the last record.
+func (b *breakBench) mark(reader *completeness.Check) completeness.Mark {
+	return *reader.Record(b.last[0].Headers[0].Value.Str(), "")
+}
+
+func TestASnapshotDropsOnlyTheRowsOfItsOwnWriter(t *testing.T) {
+	b, twin, reader := newBreakBench(t), newBreakBench(t), completeness.NewCheck("t")
+	twin.ctx, twin.database.ID = connect.WithFactStore(t.Context(), &connecttest.Facts{}), "8"
+	twin.restart()
+	twin.hand()
+	own, foreign := b.mark(reader), twin.mark(reader)
+
+	b.database = Upstream{ID: "9", Address: "standby:5432"} // after a failover
+	b.restart()
 	b.Note("t", Break{Kinds: completeness.Truncated})
 	b.snapshot()
-	reader := completeness.NewCheck("t")
 	reader.Learn(b.announced)
-	if reader.Gone(0, 0, 0) || reader.Problems(nil) == nil {
-		t.Errorf("the floor is %d, and the problems are %q", reader.Floor(), reader.Problems(nil))
+	if reader.Fate(own, 0) != completeness.Gone || reader.Fate(foreign, 0) != completeness.Kept || reader.Problems(nil) != nil {
+		t.Errorf("the fates are %d and %d, and the problems %q", reader.Fate(own, 0), reader.Fate(foreign, 0), reader.Problems(nil))
+	}
+}
+
+func TestAConnectorTakesOverTheBreaksOfTheOneThatItReplaces(t *testing.T) {
+	b := newBreakBench(t)
+	b.Note("t", Break{Kinds: completeness.Truncated})
+	b.hand()
+	b.commit()
+	b.former = []completeness.Announcement{{State: b.announced, TopicID: b.topicID}}
+	for id, want := range map[string]string{"7": `["truncated" "truncated"]`, "8": "[]"} {
+		b.ctx, b.stored, b.database.ID = connect.WithFactStore(t.Context(), &connecttest.Facts{}), nil, id
+		b.restart()
+		b.commit()
+		b.is("with the server "+id, b.hand(), want)
+	}
+}
+
+func TestTheStoredIdentityOfAConnector(t *testing.T) {
+	var got identity
+	err := json.Unmarshal([]byte(`{"server":"7d793037a076","connector":"k3vq7xna","since":1798790000000,"heir":true}`), &got)
+	if want := (identity{"7d793037a076", "k3vq7xna", 1798790000000, true}); err != nil || got != want {
+		t.Errorf("it is read as %v (%v)", got, err)
 	}
 }
 

@@ -15,12 +15,11 @@ type Cluster interface {
 	Routing
 	// Destination returns the name of a topic after the connector's transforms, or "" if that depends on the content of records.
 	Destination(topic string) string
-	// HasOtherSource reports whether another source has written to a destination. Unlike SharesTopic, it counts one with the same topic.prefix.
-	HasOtherSource(destination string) bool
 	// TopicIDs returns the ids of those destinations that exist.
 	TopicIDs(ctx context.Context, topics []string) (map[string]string, error)
-	// Announce writes to completeness.Topic.
+	// Announce writes to completeness.Topic, and Announced reads it.
 	Announce(ctx context.Context, all []completeness.Announcement) error
+	Announced(ctx context.Context, topics []string) ([]completeness.Announcement, error)
 
 	// Copies returns the views and the upserting sinks of the Connect cluster.
 	Copies() []Copy
@@ -95,6 +94,9 @@ func (b *Breaks[ID]) followTopics(ctx context.Context) error {
 		return nil
 	}
 	ids, err := b.cluster.TopicIDs(ctx, topics)
+	if b.tablesWhere(func(t *trackedTable) bool { return t.fact.TopicID == "" && ids[t.fact.State.Topic] != "" }) != nil {
+		err = cmp.Or(err, b.inherit(ctx, topics, ids))
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, t := range tables {

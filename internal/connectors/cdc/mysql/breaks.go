@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,6 +18,12 @@ func (s *session) describeTable(r relation) (name, topic string) {
 		return "", ""
 	}
 	return r.String(), s.format.frame.TopicOf(r.Database, r.Name)
+}
+
+// identify tells capture.Breaks about the server. MariaDB has no UUID, and derives server_uid from its hardware address and its port.
+func (s *session) identify() error {
+	id := cmp.Or(s.stream.server.uuid, s.stream.server.variables["server_uid"])
+	return s.breaks.Identify(s.ctx, capture.Upstream{ID: id, Address: fmt.Sprint(hostname.Get(s.Config), " ", port.Get(s.Config))})
 }
 
 // unloggedKinds returns the break of a statement that changes rows without row events.

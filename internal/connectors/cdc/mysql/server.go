@@ -25,7 +25,7 @@ type server struct {
 }
 
 const variablesQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'binlog%' OR Variable_name IN ('version', 'server_id', 'server_uuid',
-	'gtid_mode', 'read_only', 'lower_case_table_names', 'log_bin', 'log_slave_updates', 'log_replica_updates', 'wsrep_on', 'expire_logs_days',
+	'server_uid', 'gtid_mode', 'read_only', 'lower_case_table_names', 'log_bin', 'log_slave_updates', 'log_replica_updates', 'wsrep_on', 'expire_logs_days',
 	'innodb_native_foreign_keys', 'innodb_read_only', 'aad_auth_only', 'aurora_version')`
 
 func describeServer(ctx context.Context, k *mywire.Conn) (server, error) {

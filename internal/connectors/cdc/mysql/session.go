@@ -69,6 +69,9 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 	s.link, s.stream.server = chosen.link, chosen.link.server
 	t.format.frame.LogsCascades = s.stream.server.logsCascades()
 	defer s.link.close()
+	if err := s.identify(); err != nil {
+		return 0, err
+	}
 	if err := s.start(chosen); err != nil {
 		return 0, err
 	}

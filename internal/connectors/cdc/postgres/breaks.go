@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"maps"
+	"net"
 	"slices"
+	"strconv"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -21,6 +23,13 @@ func (s *session) describeTable(oid uint32) (name, topic string) {
 		return "", ""
 	}
 	return r.String(), s.format.frame.TopicOf(r.schema, r.name)
+}
+
+// identify tells capture.Breaks about the server. A connector that only takes snapshots does not learn its system identifier.
+func (s *session) identify() error {
+	config := s.db.Config()
+	address := net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port)))
+	return s.breaks.Identify(s.ctx, capture.Upstream{ID: s.at.System, Address: address, Database: s.format.database})
 }
 
 // lossOfPartition returns how a table has lost the rows of a partition, or 0. anyLost says that some captured table has lost one.

@@ -100,6 +100,9 @@ func (s *session) start() (exported string, err error) {
 		}
 		startSnapshot = startSnapshot || gap && s.mode.OnGap
 	}
+	if err := s.identify(); err != nil {
+		return "", err
+	}
 	if s.Handed["millrace"] == nil {
 		s.at.restore(s.backup.Stored)
 	} else {
