@@ -23,7 +23,7 @@ var (
 
 	sql = connect.TransformClass{
 		Class: "io.millrace.connect.transforms.Sql", Aliases: []string{"Sql"}, Version: "1.0", New: newSQL,
-		Doc:    "Filters records, and selects or computes their columns, with SQL expressions. The value keeps its schema.",
+		Doc:    "Filters records, and selects or computes their columns, with SQL expressions. The value keeps its schema, or gets one if each column has a cast.",
 		Config: connect.ConfigDef{sqlWhere, sqlSelect, sqlUnmatched},
 	}
 )
@@ -38,7 +38,8 @@ type sqlTransform struct {
 	tombstones bool
 	layouts    memo[*layout]
 
-	mu sync.Mutex // guards the buffers of the expressions
+	mu    sync.Mutex      // guards casts, and the buffers of the expressions
+	casts *connect.Schema // see castSchema
 }
 
 func newSQL(c connect.Config) (connect.Transform, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
+	"github.com/millrace-io/millrace/internal/values/castrow"
 )
 
 // valueKind classifies the record values of one schema for the Sql transform.
@@ -28,7 +29,7 @@ type layout struct {
 	where     *formula        // nil for none
 	whereFrom []int           // the indexes of the inputs of where
 	outputs   []output
-	schema    *connect.Schema // of the result; nil for a value without one
+	schema    *connect.Schema // of the result; nil for a value without one, unless each column has a cast
 }
 
 // output is a column of the result.
@@ -48,9 +49,30 @@ func (t *sqlTransform) layoutOf(d connect.Datum) (*layout, error) {
 		for i, e := range d.Entries() {
 			columns[i].Name = e.Key.Str()
 		}
-		return t.newLayout(columns)
+		l, err := t.newLayout(columns)
+		if err == nil && t.castsAll() {
+			l.schema, err = t.castSchema(l.outputs)
+		}
+		return l, err
 	}
 	return nil, refusal(fmt.Sprintf("its value is of type %s, and has no columns; check value.converter", d.Type()))
+}
+
+// castSchema returns the schema of a result whose columns all have a cast. It is made again only if a record spells a name differently.
+func (t *sqlTransform) castSchema(outputs []output) (*connect.Schema, error) {
+	sameName := func(f connect.Field, out output) bool { return f.Name == out.name }
+	if t.casts != nil && slices.EqualFunc(t.casts.Fields(), outputs, sameName) {
+		return t.casts, nil
+	}
+	fields := make([]connect.Field, len(outputs))
+	for i, out := range outputs {
+		fields[i] = connect.Field{Name: out.name, Schema: out.computed.result.schema.Optional()}
+	}
+	s, err := structOf(fields)
+	if err == nil {
+		t.casts = s.Named(castrow.Name)
+	}
+	return t.casts, err
 }
 
 func (s *statement) layoutOfStruct(schema *connect.Schema) (*layout, error) {

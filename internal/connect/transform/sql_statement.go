@@ -43,6 +43,10 @@ type item struct {
 
 func (s *statement) selectsAll() bool { return len(s.items) == 1 && s.items[0].star }
 
+func (s *statement) castsAll() bool {
+	return !slices.ContainsFunc(s.items, func(it item) bool { return it.computed == nil })
+}
+
 func (s *statement) compileWhere(text string) error {
 	e, err := syntax.ParseCondition(text)
 	if err != nil {

@@ -27,6 +27,9 @@ func Plain(d connect.Datum) connect.Datum {
 func plain(d connect.Datum) connect.Value {
 	t, text := logical.Of(d.Schema), ""
 	if at, is := d.Time(); is && t.Carrier != logical.String {
+		if t.Kind == logical.Timestamp { // SQL's timestamps are in UTC
+			t = logical.ZonedTimestamp
+		}
 		return connect.StringValue(string(t.AppendISO(nil, at)))
 	} else if unscaled, scale, is := d.Decimal(); is {
 		text = connect.DecimalText(unscaled, scale)
