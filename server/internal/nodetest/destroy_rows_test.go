@@ -185,10 +185,7 @@ var destructions = map[string]destruction{
 	"replica.Manager.restoreFallback":           {noRecords, "a new log without committed records gives way to the old one; any other is set aside"},
 	"replica.logDir.cleanUpStrays":              {anotherCopy, "the replica is in sync, or elsewhere; what a follower has cut goes after a day, or for space"},
 	"replica.logDir.changeStrayList":            {newerVersion, "the list of logs that are set aside"},
-	"replica.AppendRequest.expire":              {onlyInMemory, "a list of waiting requests"},
-	"replica.Partition.collectReady":            {onlyInMemory, "a list of waiting requests"},
-	"replica.Partition.failWaiters":             {onlyInMemory, "a list of waiting requests"},
-	"replica.parkedFetch.end":                   {onlyInMemory, "a list of waiting requests"},
+	"replica.ackQueue.leave":                    {onlyInMemory, "a queue of waiting requests"},
 
 	"quorum.Store.resetLog":              {itsCallers, "empties the metadata log"},
 	"quorum.Store.truncate":              {raftQuorum, "the leader's entries conflict; it refuses to cut what it knows as committed"},

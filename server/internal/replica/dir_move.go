@@ -379,7 +379,7 @@ func (p *Partition) drainAcks(r *role) bool {
 	p.dir.StartSync()
 	for begun := time.Now(); r.leading; time.Sleep(time.Millisecond) {
 		p.waitMu.Lock()
-		waits := p.waiting != nil && p.waiting.acks.head != nil
+		waits := p.waiting != nil && p.waiting.hasAppends()
 		p.waitMu.Unlock()
 		if !waits && (p.highWatermark.Load() >= p.log.EndOffset() || r.underMinISR(p.topic.settings.Load())) {
 			return true

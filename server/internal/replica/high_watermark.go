@@ -17,6 +17,7 @@ const (
 	visibleToHighWatermark visibility = iota // up to the high watermark
 	visibleToLastStable                      // up to the last stable offset, for read_committed
 	visibleToLogEnd                          // up to the log end offset, for followers and debugging consumers
+	visibilities
 )
 
 // visibleEnd returns the offset after the last record that a reader with this visibility may read. With an error, that offset is only
@@ -119,48 +120,60 @@ func (p *Partition) collectReady(w *wakeList) {
 	if p.waiting == nil {
 		return
 	}
-	high, flushed := p.highWatermark.Load(), p.log.Flushed()
-	early := p.mayAckBeforeHighWatermark()
-	for e := p.waiting.acks.head; e != nil; {
-		next := e.waiter.next
-		// e.waiter.committed is true for acks=all, which always waits for the high watermark.
-		if high >= e.waiter.position || !e.waiter.committed && early && p.meetsDurability(e.waiter.position, flushed) {
-			p.waiting.acks.remove(e)
-			if high < e.waiter.position {
-				p.noteAckedWithoutISR(e.waiter.position)
-			}
-			if e.waiter.committed && underMinISR {
-				e.Err = kafka.NotEnoughReplicasAfterAppend
-				p.topic.failedProduce.Add(1)
-			}
-			if e.waiter.owner.release() {
-				w.appends = append(w.appends, e.waiter.owner)
-			}
-		}
-		e = next
-	}
-	stable, stableErr := int64(-1), error(nil)
-	for x := p.waiting.fetches.head; x != nil; x = x.next {
-		limit := high
-		switch x.view {
-		case visibleToLastStable:
-			if stable < 0 && !p.log.Hot() {
-				break // the log's files are closed; if the high watermark has passed the fetch, it opens them outside waitMu
-			}
-			if stable < 0 {
-				stable, stableErr = p.log.LastStableNow(high)
-			}
-			if limit = stable; stableErr != nil {
-				limit = math.MaxInt64 // the fetch finds the last stable offset itself, and reports the error or waits for a file descriptor
-			}
-		case visibleToLogEnd:
-			limit = p.log.EndOffset()
-		}
-		if (limit > x.offset || x.offset < p.log.StartOffset()) && !x.awaitsRemote.Load() {
-			w.add(x.fetch)
-		}
-	}
+	high := p.highWatermark.Load()
+	p.collectAppends(w, high, underMinISR)
+	p.collectFetches(w, high)
 	p.dropEmptyLists()
+}
+
+// collectAppends is the part of collectReady for produce requests. The caller holds waitMu.
+func (p *Partition) collectAppends(w *wakeList, high int64, underMinISR bool) {
+	flushed, early := p.log.Flushed(), p.mayAckBeforeHighWatermark()
+	for e := range p.waiting.allAcks.takeWhile(func(position int64) bool { return high >= position }) {
+		if underMinISR {
+			e.Err = kafka.NotEnoughReplicasAfterAppend
+			p.topic.failedProduce.Add(1)
+		}
+		w.release(e)
+	}
+	durable := func(position int64) bool { return high >= position || early && p.meetsDurability(position, flushed) }
+	for e := range p.waiting.leaderAcks.takeWhile(durable) {
+		if high < e.waiter.position {
+			p.noteAckedWithoutISR(e.waiter.position)
+		}
+		w.release(e)
+	}
+}
+
+// collectFetches is the part of collectReady for fetches. The caller holds waitMu.
+func (p *Partition) collectFetches(w *wakeList, high int64) {
+	for view := range visibilities {
+		queue := &p.waiting.fetches[view]
+		if queue.head == nil {
+			continue
+		}
+		for x := range queue.below(max(p.wakeLimit(view, high), p.log.StartOffset())) {
+			if !x.awaitsRemote.Load() {
+				w.add(x.fetch)
+			}
+		}
+	}
+}
+
+// wakeLimit returns the offset below which a fetch may have something to read. Unlike visibleEnd, it opens no file, because the caller
+// holds waitMu.
+func (p *Partition) wakeLimit(view visibility, high int64) int64 {
+	switch {
+	case view == visibleToLogEnd:
+		return p.log.EndOffset()
+	case view == visibleToHighWatermark, !p.log.Hot(): // a fetch that the high watermark has passed opens the log's files itself
+		return high
+	}
+	stable, err := p.log.LastStableNow(high)
+	if err != nil {
+		return math.MaxInt64 // the fetch finds the last stable offset itself, and reports the error or waits for a file descriptor
+	}
+	return stable
 }
 
 // wakeFetches adds every fetch that waits on this partition to w, so that each checks again whether it can complete.
@@ -171,7 +184,7 @@ func (p *Partition) wakeFetches(w *wakeList) {
 	if p.waiting == nil {
 		return
 	}
-	for x := p.waiting.fetches.head; x != nil; x = x.next {
+	for x := range p.waiting.watchers {
 		w.add(x.fetch)
 	}
 }
@@ -190,8 +203,8 @@ func (p *Partition) wakeFetchesBelow(start int64) {
 	wake := newWakeList()
 	p.waitMu.Lock()
 	if p.waiting != nil {
-		for x := p.waiting.fetches.head; x != nil; x = x.next {
-			if x.offset < start {
+		for view := range visibilities {
+			for x := range p.waiting.fetches[view].below(start) {
 				wake.add(x.fetch)
 			}
 		}
@@ -209,15 +222,12 @@ func (p *Partition) failWaiters(err error, w *wakeList) {
 	if p.waiting == nil {
 		return
 	}
-	for e := p.waiting.acks.head; e != nil; {
-		next := e.waiter.next
-		p.waiting.acks.remove(e)
-		e.Err = err
-		p.topic.failedProduce.Add(1)
-		if e.waiter.owner.release() {
-			w.appends = append(w.appends, e.waiter.owner)
+	for _, queue := range []*ackQueue{&p.waiting.allAcks, &p.waiting.leaderAcks} {
+		for e := range queue.takeWhile(func(int64) bool { return true }) {
+			e.Err = err
+			p.topic.failedProduce.Add(1)
+			w.release(e)
 		}
-		e = next
 	}
 	p.dropEmptyLists()
 }
@@ -237,14 +247,18 @@ func (p *Partition) park(e *AppendEntry) error {
 	case !r.leading || r.leaderSince > e.waiter.epoch:
 		return kafka.NotLeaderOrFollower
 	}
-	p.ensureWaitLists().acks.push(e)
+	if lists := p.ensureWaitLists(); e.waiter.committed {
+		lists.allAcks.push(e)
+	} else {
+		lists.leaderAcks.push(e)
+	}
 	return nil
 }
 
 // watch adds a fetch to the partition's list of those that wait for records.
 func (p *Partition) watch(x *watcher) {
 	p.waitMu.Lock()
-	p.ensureWaitLists().fetches.push(x)
+	p.ensureWaitLists().fetches[x.view].push(x)
 	p.waitMu.Unlock()
 }
 

@@ -53,7 +53,7 @@ func (p tieredReplica) Loaded() {
 	wake := newWakeList()
 	p.waitMu.Lock()
 	if p.waiting != nil {
-		for x := p.waiting.fetches.head; x != nil; x = x.next {
+		for x := range p.waiting.watchers {
 			if x.awaitsRemote.Swap(false) {
 				wake.add(x.fetch)
 			}

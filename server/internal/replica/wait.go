@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +19,9 @@ import (
 // No wake-up is lost, because of this order: a waiter joins the list and then checks the offset again, while a writer stores the
 // offset and then checks the list.
 type waitLists struct {
-	acks    ackQueue
-	fetches watchQueue
+	// allAcks wait for the high watermark, and leaderAcks (acks=1) only for this replica's durability.
+	allAcks, leaderAcks ackQueue
+	fetches             [visibilities]watchQueue
 	// idle has a watch for each fetch session in which the partition is idle (idle_partitions.go).
 	idle []*idleWatch
 }
@@ -27,7 +29,20 @@ type waitLists struct {
 var waitingPool = sync.Pool{New: func() any { return new(waitLists) }}
 
 func (w *waitLists) empty() bool {
-	return w.acks.head == nil && w.fetches.head == nil && len(w.idle) == 0
+	return !w.hasAppends() && len(w.idle) == 0 && !slices.ContainsFunc(w.fetches[:], func(q watchQueue) bool { return q.head != nil })
+}
+
+func (w *waitLists) hasAppends() bool { return len(w.allAcks)+len(w.leaderAcks) > 0 }
+
+// watchers yields the waiting fetches of any visibility.
+func (w *waitLists) watchers(yield func(*watcher) bool) {
+	for i := range w.fetches {
+		for x := w.fetches[i].head; x != nil; x = x.next {
+			if !yield(x) {
+				return
+			}
+		}
+	}
 }
 
 // wakeList collects unblocked requests while locks are held, so that they are completed after every lock is released. Completing a
@@ -48,6 +63,13 @@ func (w *wakeList) add(f *parkedFetch) {
 	if f.queuedIn.Load() != w {
 		f.queuedIn.Store(w)
 		w.fetches = append(w.fetches, f)
+	}
+}
+
+// release adds the request of an entry that no longer waits, if that was its last one.
+func (w *wakeList) release(e *AppendEntry) {
+	if e.waiter.owner.release() {
+		w.appends = append(w.appends, e.waiter.owner)
 	}
 }
 
@@ -80,40 +102,11 @@ type ackWaiter struct {
 	// epoch is the leader epoch that the records were appended in.
 	epoch int32
 	// position is the offset after the entry's last record. The entry waits until the log is flushed or committed up to there.
-	position   int64
-	committed  bool // true for acks=all, which always waits for the high watermark
-	queued     bool
-	next, prev *AppendEntry
-}
-
-// ackQueue is a linked list of waiting entries, in order of arrival. Their positions usually rise, but a duplicate batch waits for
-// the end of the original batch, so a scan must visit every entry.
-type ackQueue struct{ head, tail *AppendEntry }
-
-func (q *ackQueue) push(e *AppendEntry) {
-	w := &e.waiter
-	w.queued, w.next, w.prev = true, nil, q.tail
-	if q.tail == nil {
-		q.head = e
-	} else {
-		q.tail.waiter.next = e
-	}
-	q.tail = e
-}
-
-func (q *ackQueue) remove(e *AppendEntry) {
-	w := &e.waiter
-	if w.prev == nil {
-		q.head = w.next
-	} else {
-		w.prev.waiter.next = w.next
-	}
-	if w.next == nil {
-		q.tail = w.prev
-	} else {
-		w.next.waiter.prev = w.prev
-	}
-	w.queued, w.next, w.prev = false, nil, nil
+	position  int64
+	committed bool // true for acks=all, which always waits for the high watermark
+	// queue has the entry at index. It is nil while the entry does not wait.
+	queue *ackQueue
+	index int
 }
 
 // AppendRequest.pending is a reference count of what the request waits for: one for each waiting entry, one for the running call of
@@ -164,8 +157,8 @@ func (req *AppendRequest) expire() {
 			continue
 		}
 		p.waitMu.Lock()
-		if e.waiter.queued {
-			p.waiting.acks.remove(e)
+		if e.waiter.queue != nil {
+			e.waiter.queue.leave(e)
 			p.dropEmptyLists()
 			e.Err = kafka.RequestTimedOut
 			p.topic.failedProduce.Add(1)
@@ -210,32 +203,6 @@ type watcher struct {
 	availableBytes, checkedEnd int64
 	queued                     bool
 	next, prev                 *watcher
-}
-
-type watchQueue struct{ head, tail *watcher }
-
-func (q *watchQueue) push(w *watcher) {
-	w.queued, w.next, w.prev = true, nil, q.tail
-	if q.tail == nil {
-		q.head = w
-	} else {
-		q.tail.next = w
-	}
-	q.tail = w
-}
-
-func (q *watchQueue) remove(w *watcher) {
-	if w.prev == nil {
-		q.head = w.next
-	} else {
-		w.prev.next = w.next
-	}
-	if w.next == nil {
-		q.tail = w.prev
-	} else {
-		w.next.prev = w.prev
-	}
-	w.queued, w.next, w.prev = false, nil, nil
 }
 
 // parkedFetch is a fetch that waits for records, like Kafka's DelayedFetch. Each wait gets a new value that is never reused, so that
@@ -322,7 +289,7 @@ func (f *parkedFetch) end() {
 		p := w.partition
 		p.waitMu.Lock()
 		if w.queued {
-			p.waiting.fetches.remove(w)
+			p.waiting.fetches[w.view].leave(w)
 			p.dropEmptyLists()
 		}
 		p.waitMu.Unlock()
