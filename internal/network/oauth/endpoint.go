@@ -122,12 +122,13 @@ func (e *endpoint) once(ctx context.Context, body, authorization string) (string
 
 // tokens is the answer of an endpoint.
 type tokens struct {
-	Access      string `json:"access_token"`
-	ID          string `json:"id_token"`
-	Refresh     string `json:"refresh_token"`
-	Error       string `json:"error"`
-	Description string `json:"error_description"`
-	from        string // the address, without a password
+	Access      string          `json:"access_token"`
+	ID          string          `json:"id_token"`
+	Refresh     string          `json:"refresh_token"`
+	ExpiresIn   json.RawMessage `json:"expires_in"` // seconds, which some providers quote
+	Error       string          `json:"error"`
+	Description string          `json:"error_description"`
+	from        string          // the address, without a password
 }
 
 // post sends a form once.

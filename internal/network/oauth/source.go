@@ -46,8 +46,9 @@ const (
 // Source gets OAuth tokens, and caches each while it is valid.
 type Source struct {
 	fetch      func(context.Context) (string, error)
-	fromFile   bool   // fetch has its own copy of the token, and notices a new one
-	extensions string // encoded for the client's message
+	expiry     func(token string) (time.Time, error) // of the token that fetch has just returned
+	fromFile   bool                                  // fetch has its own copy of the token, and notices a new one
+	extensions string                                // encoded for the client's message
 
 	mu      sync.Mutex
 	token   string
@@ -68,7 +69,7 @@ type tokenRequest struct {
 // sasl.login.callback.handler.class the client writes tokens itself, without a signature (KIP-255).
 func New(get Get, options map[string]string) (*Source, error) {
 	class, endpoint := get.text(HandlerKey), get.text(EndpointKey)
-	s := &Source{}
+	s := &Source{expiry: expiry}
 	prefix := "extension_"
 	var err error
 	switch {
@@ -178,7 +179,7 @@ func (s *Source) refresh(ctx context.Context, a *tokenRequest) {
 	token, err := s.fetch(ctx)
 	var until time.Time
 	if err == nil {
-		until, err = expiry(token)
+		until, err = s.expiry(token)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

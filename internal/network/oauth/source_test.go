@@ -137,7 +137,7 @@ func TestASlowProvider(t *testing.T) {
 	good := token(t, time.Hour)
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
-		s := &Source{fetch: func(ctx context.Context) (string, error) {
+		s := &Source{expiry: expiry, fetch: func(ctx context.Context) (string, error) {
 			asked++
 			select {
 			case <-time.After(5 * time.Second):
@@ -164,7 +164,7 @@ func TestASlowProvider(t *testing.T) {
 func TestAProviderThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		good, asked := token(t, time.Hour), 0
-		s := &Source{fetch: func(context.Context) (string, error) {
+		s := &Source{expiry: expiry, fetch: func(context.Context) (string, error) {
 			if asked++; asked > 1 {
 				time.Sleep(10 * time.Second)
 				return "", errors.New("away")
