@@ -125,7 +125,7 @@ func NewCSV(to io.Writer, show func(*scan.Record) record.Record) *File {
 		if r.Timestamp >= 0 {
 			b = time.UnixMilli(r.Timestamp).UTC().AppendFormat(b, "2006-01-02T15:04:05.000Z")
 		}
-		b = append(appendText(append(appendText(append(b, ','), shown.Key), ','), shown.Value), ',')
+		b = append(AppendText(append(AppendText(append(b, ','), shown.Key), ','), shown.Value), ',')
 		if len(shown.Headers) > 0 {
 			headers.Reset()
 			if err := e.Encode(headersOf(shown.Headers)); err != nil {
@@ -153,8 +153,8 @@ var (
 	smallInteger = regexp.MustCompile(`^(0|-?[1-9]\d{0,10})$`)
 )
 
-// appendText appends a key or a value. Bytes that are no text are written as \x and hex, as SQL writes them.
-func appendText(b, text []byte) []byte {
+// AppendText appends a key or a value. Bytes that are no text are written as \x and hex, as SQL writes them.
+func AppendText(b, text []byte) []byte {
 	switch {
 	case text == nil:
 		return b

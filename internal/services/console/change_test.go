@@ -85,7 +85,7 @@ func (s *site) refuses(status int, text, request string, headers ...string) {
 // unconditional has the routes that may change something and have no preview, each with the reason.
 var unconditional = map[string][]string{
 	"It changes nothing.": {"POST sql", "POST topics/{topic}/export", "POST subjects/{subject}/check", "POST links/{link}/check",
-		"POST connect/{cluster}/validate"},
+		"POST connect/{cluster}/validate", "POST connect/{cluster}/connectors/{connector}/view/export"},
 	"It only adds, and the cluster refuses a name that exists.": {"POST topics", "POST links", "POST acls", "POST topics/{topic}/records"},
 	"The request names all that it affects.": {"DELETE acls", "POST findings/mute", "POST findings/unmute", "POST links/{link}/back",
 		"POST connect/{cluster}/connectors/{connector}/skip", "POST transfers/{id}/stop", "POST session/end"},

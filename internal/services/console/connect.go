@@ -22,6 +22,8 @@ func (c *Console) connectRoutes() []route {
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}", viewConnector, c.withWorker(showConnector)),
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/explain", viewConnector, c.withWorker(explainConnector)),
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/view", viewConnector, c.withWorker(c.showView)),
+		jsonRoute("POST /api/connect/{cluster}/connectors/{connector}/view/export", viewConnector, c.withWorker(c.exportView)),
+		jsonRoute("GET /api/topics/{topic}/views", viewTopic, c.listTopicViews),
 		jsonRoute("DELETE /api/connect/{cluster}/connectors/{connector}", manageConnector, c.withWorker(deleteConnector)).on(c.connectorBasis),
 		jsonRoute("GET /api/connect/{cluster}/connectors/{connector}/config", viewConnector, c.withWorker(connectorConfig)),
 		jsonRoute("PUT /api/connect/{cluster}/connectors/{connector}/config", manageConnector, c.withWorker(configureConnector)).

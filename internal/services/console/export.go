@@ -132,7 +132,7 @@ func (c *Console) exportRecords(r *call) (any, error) {
 // asText returns a record as the list shows it, but whole.
 func (s selection) asText(read *scan.Record) record.Record {
 	visible := *s.masked(read)
-	hideConnectConfig(&visible)
+	hideInternals(&visible)
 	key, value := s.open(s.decoder, &visible)
 	return record.Record{Key: key.textOrRaw(), Value: value.textOrRaw(), Headers: visible.Headers}
 }

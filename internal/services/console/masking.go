@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/services/console/rights"
 	"github.com/millrace-io/millrace/internal/sql/plan"
@@ -20,7 +21,9 @@ import (
 // matched are logged.
 func (c *Console) masker(ctx context.Context, r *call, topic string) func(*record.Record) {
 	fields, secrets := permitOf(r.Request).access.Masker(topic), !r.may(manageConnector, "")
-	if fields == nil && !secrets {
+	// The state of a view may have values of any topic.
+	states := !r.may(readTopic, "") || permitOf(r.Request).access.HasMasks()
+	if fields == nil && !secrets && !states {
 		return nil
 	}
 	d := decoderOf(ctx, c.decoder(), topic)
@@ -43,6 +46,9 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 	return func(r *record.Record) {
 		if secrets && hasConnectSecrets(r) {
 			r.Value = hidden
+		}
+		if states {
+			hideViewState(r)
 		}
 		if fields == nil {
 			return
@@ -110,9 +116,17 @@ func configuresConnect(r *record.Record) bool {
 		func(name string) bool { return bytes.Contains(r.Value, []byte(name)) })
 }
 
-// hideConnectConfig replaces the value of such a record.
-func hideConnectConfig(r *record.Record) {
+// hideViewState replaces the key and the value of a record of a view's state, which have values of the view's sources.
+func hideViewState(r *record.Record) {
+	if view.IsStateKey(r.Key) {
+		r.Key, r.Value = []byte(rights.Hidden), []byte(rights.Hidden)
+	}
+}
+
+// hideInternals replaces what no user sees without asking for the record's bytes.
+func hideInternals(r *record.Record) {
 	if configuresConnect(r) {
 		r.Value = []byte(rights.Hidden)
 	}
+	hideViewState(r)
 }

@@ -113,7 +113,7 @@ func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {
 			if mask != nil {
 				mask(read)
 			}
-			hideConnectConfig(read)
+			hideInternals(read)
 		}, nil
 	}
 	return cfg

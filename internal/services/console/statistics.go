@@ -98,7 +98,8 @@ func (c *Console) showStatistics(r *call) (any, error) {
 		return nil, scanProblem(err)
 	}
 	v.Problems = append(v.Problems, s.Problems...)
-	if w.mask != nil { // figures of the stored records would reveal the lengths of hidden fields, and which hidden keys are equal
+	// Figures of the stored records would reveal the lengths of hidden fields, and which hidden keys are equal.
+	if w.mask != nil && (permitOf(r.Request).access.Masker(w.topic) != nil || !r.may(manageConnector, "")) {
 		v.Problems = append(v.Problems, "A mask applies to this topic. Sizes are those of the masked records, "+
 			"and keys that differ only in hidden parts count as one key.")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/services/console/rights"
 	"github.com/millrace-io/millrace/internal/sql/plan"
@@ -175,6 +176,11 @@ func (w *searchQuery) show(d *decoder, read *scan.Record, r *record.Record, key,
 	if configuresConnect(r) {
 		line.Value = &datum{Text: rights.Hidden, Format: asText, Bytes: len(r.Value),
 			Problem: "This value is hidden, because it may contain secrets of Connect. Download has its bytes."}
+	}
+	if view.IsStateKey(read.Key) {
+		line.Key = &datum{Text: rights.Hidden, Format: asText, Bytes: len(read.Key)}
+		line.Value = &datum{Text: rights.Hidden, Format: asText, Bytes: len(read.Value),
+			Problem: "This record is hidden, because the state of a view has values of other topics."}
 	}
 	if read.Appended {
 		line.TimestampType = "LogAppendTime"

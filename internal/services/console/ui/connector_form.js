@@ -24,6 +24,12 @@ export function rebased(before, edited, stored) {
 export const titleOf = kind => kind.split('.').at(-1).replace(/(?<=.)Connector$/, '').replace(/(?<=[a-z\d])(?=[A-Z])/g, ' ')
   .replace(/^My Sql\b/, 'MySQL').replace(/^Maria Db\b/, 'MariaDB')
 
+export const isViewClass = kind => /^(Materialized|Stored)View(Connector)?$/.test(kind.split('.').at(-1))
+
+// presetsOf returns the settings with which the form of a class begins. A view names its converters itself, because they decide the bytes of its keys.
+const presetsOf = kind => kind && isViewClass(kind)
+  ? Object.fromEntries(['key', 'value'].map(side => [`${side}.converter`, 'org.apache.kafka.connect.json.JsonConverter'])) : {}
+
 function classes(plugins) {
   const kinds = [...new Set(plugins.filter(p => p.type === 'source' || p.type === 'sink').map(p => p.class))]
   const maker = kind => ({ debezium: 'Debezium', confluent: 'Confluent' })[kind.split('.')[1]] ?? kind
@@ -91,17 +97,20 @@ function form({ title, label, workers, name }) {
   }
 
   // leaveClass keeps typed text. The form drops the passwords of the former class, which the next one would show as plain text.
-  const leaveClass = (former, now) => {
+  const leaveClass = (former, now, next) => {
     try {
       if (asText) settings = read(now.config ?? write(settings))
     } catch (e) {
       unreadable = e
     }
     const passwords = asText ? [] : former?.configs.filter(c => c.definition?.type === 'PASSWORD').map(c => c.definition.name) ?? []
-    for (const key of ['connector.class', ...passwords]) {
+    const presets = Object.entries(presetsOf(settings['connector.class'] ?? now.class)).filter(([key, value]) => settings[key] === value)
+    for (const key of ['connector.class', ...passwords, ...presets.map(([key]) => key)]) {
       delete settings[key]
       pinned.delete(key)
     }
+    settings = { ...presetsOf(next), ...settings }
+    Object.keys(presetsOf(next)).forEach(key => pinned.add(key))
   }
 
   const fields = (now, redraw) => {
@@ -113,7 +122,7 @@ function form({ title, label, workers, name }) {
       !editing && row(
         field('Name', nameInput('name', { required: true })),
         field('Class', choice('class', kind ?? '', [['', '–'], ...classes(plugins.answer?.plugins ?? [])],
-          { required: !asText && !kind, oninput: () => leaveClass(known.answer, now) })),
+          { required: !asText && !kind, oninput: ({ target }) => leaveClass(known.answer, now, target.value) })),
         workers.length > 1 && field('Connect cluster', choice('worker', workers[0], workers))),
       overtaken.length > 0 && notice('warn', `Changed meanwhile: ${overtaken.join(', ')}. Below is the new configuration with your edits.`),
       switcher(now, redraw),

@@ -50,6 +50,9 @@ export function time(ms, precision = 'ms') {
   return text ? `${text.slice(0, text.length - omitted[precision])} ${offset}` : unknown
 }
 
+// localTimes rewrites the instants in a sentence of a server for the chosen zone.
+export const localTimes = text => text.replace(/(?<![`\w"'])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?![`"'])/g, at => time(Date.parse(at), 'second'))
+
 // clock writes the time of day with its zone: 14:05 UTC, or 14:05:06 +01:00.
 export const clock = (ms, seconds) => time(ms, seconds ? 'second' : 'minute').replace(/^\S+ /, '')
 

@@ -68,7 +68,11 @@ function start(page, operation, records, body, isolation) {
 
 async function startExport(page, format, records) {
   const isolation = format === 'json' ? '' : wanted(page).isolation // JSON lines can be imported, which would commit aborted records
-  const t = await start(page, 'export', records, { format }, isolation)
+  return fetchFile(await start(page, 'export', records, { format }, isolation))
+}
+
+// fetchFile has the browser download the file of an export, which starts it.
+function fetchFile(t) {
   Object.assign(document.createElement('a'), { href: url(path('transfers', t.id, 'file')), download: '' }).click()
   return t
 }
@@ -79,6 +83,12 @@ const exported = t => t.state === 'done' ? `Exported ${plural(t.written, 'record
 export async function save(page, records) {
   const t = await startExport(page, 'json', records).then(follow, error => ({ state: 'failed', error }))
   report('Download', t, exported)
+}
+
+// exportView downloads all rows of a view as CSV.
+export async function exportView(name, address) {
+  const t = await post(address).then(fetchFile).then(follow, error => ({ state: 'failed', error }))
+  report(['Download ', named(name)], t, last => last.state === 'done' ? `Exported ${plural(last.written, 'row')}.` : 'The file is not complete.')
 }
 
 // which offers the records of the list, and all that the search finds.

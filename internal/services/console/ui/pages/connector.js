@@ -7,7 +7,7 @@ import { editConnector } from '../connector_form.js'
 import { offsetsSection, replay } from '../connector_offsets.js'
 import { failedOnRecord, failedRecordLinks, skipRecord } from '../connector_skip.js'
 import { h } from '../dom.js'
-import { count, plural, visible } from '../format.js'
+import { count, localTimes, plural, visible } from '../format.js'
 import { button, changer, copier, facts, heading, link, menu, more, named, nothing, notice, problem, say, section, worded } from '../parts.js'
 import { write } from '../properties.js'
 import { may } from '../session.js'
@@ -42,7 +42,7 @@ export default {
     h('div', { role: 'status', class: 'outcome' }, outcome(page)),
     page.part('connector', c => [
       page.failed.explanation && !page.failed.connector && notice('warn', `The findings are unknown. ${page.failed.explanation.message}`),
-      findingsOf(page).map(sentence => notice(['failed', 'retrying'].includes(c.worst) ? 'bad' : 'warn', worded(sentence))),
+      findingsOf(page).map(sentence => notice(['failed', 'retrying', 'blocked'].includes(c.worst) ? 'bad' : 'warn', worded(localTimes(sentence)))),
       findingsOf(page).some(sentence => sentence.includes('`millrace connect dismiss ')) &&
         h('p', changer('connectors', 'manage', c.name, { worker: page.params.worker })('Dismiss findings', () => dismiss(page))),
       failedRecordLinks(c).map(one => h('p', one)),
@@ -167,7 +167,7 @@ async function restart(page, what) {
   page.memory.outcomeFor = String([worst, cause])
   page.memory.outcome = page.failed.connector ? undefined
     : worst === 'running' ? notice('good', `After the restart the connector runs, with ${tasks.length} of ${tasks.length} tasks.`)
-    : ['failed', 'retrying'].includes(worst) ? notice('bad', h('strong', 'The restart did not help. '), cause)
+    : ['failed', 'retrying', 'blocked'].includes(worst) ? notice('bad', h('strong', 'The restart did not help. '), cause)
     : notice('warn', `After the restart the connector is ${worst || 'starting'}.`)
   page.load()
 }

@@ -2,7 +2,7 @@
 
 import { get, path, post, preview } from '../api.js'
 import { known } from '../cluster.js'
-import { createConnector } from '../connector_form.js'
+import { createConnector, isViewClass } from '../connector_form.js'
 import { h } from '../dom.js'
 import { plural, shortened } from '../format.js'
 import { changer, heading, link, named, nothing, notice, problem, state, worded } from '../parts.js'
@@ -72,10 +72,10 @@ function list(page, workers) {
       name: 'Connectors', rows, key: c => `${c.cluster}/${c.name}`, text: c => `${c.name} ${c.class} ${c.worst} ${c.cluster}`, noun: 'connector', empty: 'There are no connectors.',
       select,
       columns: [
-        { title: 'Connector', by: c => c.name, cell: c => link(path('connectors', c.cluster, c.name), named(c.name)) },
+        { title: 'Connector', by: c => c.name, cell: c => link(path('connectors', c.cluster, c.name, ...isView(c) ? ['view'] : []), named(c.name)) },
         { title: 'State', whole: true, by: c => c.worst, cell: c => connectorState(c.worst) },
         { title: 'Tasks', by: c => failedTasks(c).length, cell: tasks },
-        { title: 'Type', minor: true, by: c => c.type, cell: c => isView(c) ? link(path('connectors', c.cluster, c.name, 'view'), 'materialized view') : c.group ? ['sink, group ', link(path('groups', c.group), named(c.group))] : c.type },
+        { title: 'Type', minor: true, by: c => c.type, cell: c => isView(c) ? 'materialized view' : c.group ? ['sink, group ', link(path('groups', c.group), named(c.group))] : c.type },
         { title: 'Class', minor: true, whole: true, by: c => short(c.class), cell: c => named(short(c.class) || '–') },
         workers.length > 1 && { title: 'Cluster', minor: true, by: c => c.cluster, cell: c => named(c.cluster) },
       ].filter(Boolean),
@@ -95,8 +95,8 @@ export const expiry = () =>
 // short removes the package from the name of a class.
 const short = name => name.split('.').at(-1)
 
-export const isView = c => /^MaterializedView(Connector)?$/.test(short(c.class))
+export const isView = c => isViewClass(c.class)
 
-const grades = { running: 'good', retrying: 'bad', failed: 'bad', paused: 'idle', stopped: 'idle' }
+const grades = { running: 'good', blocked: 'bad', retrying: 'bad', failed: 'bad', paused: 'idle', stopped: 'idle' }
 
 export const connectorState = word => state(word || 'starting', grades[word] ?? 'busy')

@@ -73,13 +73,13 @@ function examples(page, topics) {
 }
 
 // result shows an answer of /sql.
-export function result({ columns, rows, complete, incomplete, notes, summary }) {
+export function result({ columns, rows, complete, incomplete, notes, summary }, { offersDownload = true } = {}) {
   const warning = !complete && notice('warn', h('strong', 'This answer is incomplete. '), incomplete.join(' '))
   const kind = c => c.type === 'number' ? 'number' : c.name === 'plan' ? 'plan' : 'cell'
   return [
     warning,
     h('div', { class: 'tools' }, h('span', { class: complete ? 'muted' : 'warn', role: 'status' }, `${plural(rows.length, 'row')}${complete ? '' : ', incomplete'}. ${summary}`),
-      rows.length > 0 && button('Download', // spreadsheets read UTF-8 only after a byte-order mark
+      offersDownload && rows.length > 0 && button('Download', // spreadsheets read UTF-8 only after a byte-order mark
         () => download(complete ? 'result.csv' : 'result-incomplete.csv', 'text/csv', '\ufeff', csv(columns, rows)), { class: 'quiet' })),
     notes?.map(note => h('p', { class: 'small' }, note)),
     rows.length === 0 ? nothing(complete ? 'No row matches.' : 'No row was found so far.') : h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Result' },

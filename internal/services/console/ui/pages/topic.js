@@ -8,7 +8,7 @@ import { bytes, count, plural, rate } from '../format.js'
 import { changer, facts, heading, link, menu, named, say, state, tabs } from '../parts.js'
 import { may } from '../session.js'
 import { afterDeletion } from './backup.js'
-import { held, previewDeletion, previewPurge, retention } from './topics.js'
+import { affectedViews, held, previewDeletion, previewPurge, retention } from './topics.js'
 
 export const loadTopic = ({ params }) => signal => get(`${path('topics', params.topic)}?count=true`, signal)
 
@@ -60,6 +60,7 @@ async function empty(page, name) {
     load: () => previewPurge(name),
     fields: t => [
       h('p', 'This deletes ', held(t), ' and cannot be undone.'),
+      affectedViews(t),
       h('p', { class: 'muted' }, 'Records that arrive after this dialog has opened stay. So do the topic, its settings and committed offsets.'),
     ],
     button: 'Delete all records', danger: true, type: name,
@@ -85,7 +86,7 @@ async function drop(page, name) {
       asking ??= afterDeletion(name, page.signal).then(answer => { backup = answer }).then(redraw)
       return [h('p', 'This deletes ', held(t), ', the settings of the topic and its committed offsets.'),
         t.growing && h('p', { class: 'warn' }, 'Records have arrived since this dialog opened. Those that still arrive are deleted too.'),
-        t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), h('div', { class: 'fields', key: 'backup' }, backup)]
+        affectedViews(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), h('div', { class: 'fields', key: 'backup' }, backup)]
     },
     button: 'Delete topic', danger: true, type: name,
   })

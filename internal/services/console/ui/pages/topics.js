@@ -59,9 +59,18 @@ export const held = t => [h('strong', recordsOf(t)), ` in ${plural(t.partitions,
 const recordsOf = ({ records, counted, growing }) => records === null ? 'all records'
   : `${growing ? 'about ' : counted === null ? 'up to ' : ''}${plural(counted ?? records, 'record')}`
 
+// withViews adds to a preview the sentences about the views that use the topic.
+async function withViews(name, previewing, field) {
+  const unknown = failure => [`It is unknown whether views use ${name}. ${failure.message}`]
+  const [now, views] = await Promise.all([previewing, get(path('topics', name, 'views')).then(answer => answer[field], unknown)])
+  return { ...now, state: { ...now.state, views } }
+}
+
+export const affectedViews = t => t.views.map(sentence => h('p', { class: 'warn' }, sentence))
+
 // previewPurge applies to the records that the topic has now.
 export async function previewPurge(name) {
-  const now = await preview('POST', `${path('topics', name, 'purge')}?count=true`)
+  const now = await withViews(name, preview('POST', `${path('topics', name, 'purge')}?count=true`), 'onPurge')
   const partitions = now.state.partitionList.map(p => ({ partition: p.partition, before: p.end }))
   return { ...now, apply: () => now.apply({ partitions }, path('topics', name, 'purge')) }
 }
@@ -69,7 +78,7 @@ export async function previewPurge(name) {
 // previewDeletion holds for the records that the topic has now. Once the topic is seen to grow, it holds for later records too.
 export async function previewDeletion(name, before, growing = false) {
   growing ||= before?.state?.growing
-  const now = await preview('DELETE', path('topics', name) + query({ count: true, growing }))
+  const now = await withViews(name, preview('DELETE', path('topics', name) + query({ count: true, growing })), 'onDeletion')
   const ends = ({ state }) => state.partitionList.reduce((sum, p) => sum + p.end, 0)
   const same = !before?.state || before.state.id === now.state.id
   if (growing && !same) return previewDeletion(name)
@@ -97,12 +106,12 @@ const actions = (page, { tools, action, chosen }) => tools(
   }),
   mayAll(chosen, 'delete') && action('Empty', {
     fields: h('p', 'This deletes their records and cannot be undone. The topics, their settings and committed offsets stay.'),
-    danger: true, load: t => previewPurge(t.name), about: (_, t) => held(t),
+    danger: true, load: t => previewPurge(t.name), about: (_, t) => [held(t), affectedViews(t)],
   }),
   mayAll(chosen, 'delete') && action('Delete', {
     fields: h('p', 'This deletes their records, settings and committed offsets.'),
     load: (t, before) => previewDeletion(t.name, before, t.rate > 0),
-    about: async (_, t) => [held(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), await afterDeletion(t.name, page.signal)],
+    about: async (_, t) => [held(t), affectedViews(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), await afterDeletion(t.name, page.signal)],
     danger: true,
   }))
 
