@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/effects"
 	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/system/parallel"
 )
@@ -43,6 +44,7 @@ Either all of the topics exist and are deleted, or none is. A topic with deletio
 	c.Flags(cmd)
 	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
+	viewsFlag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that does not exist is not an error")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		var existing []string
@@ -73,6 +75,7 @@ Either all of the topics exist and are deleted, or none is. A topic with deletio
 				cmd.PrintErrln("millrace: warning:", warning)
 			}
 		}
+		warnOfViews(cmd, cl, view.Dependent.OnDeletion, existing...)
 		if err := yes.Confirm(cmd, "Only a backup can undo this. Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
 			return err
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/unpack"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/verifyproto"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
@@ -50,7 +51,8 @@ A key with a schema is given as JSON, as "consume --payload" prints it.
 
 It exits with 0 once no file of the topic on any broker has the values, and with 1 if it finds none of the keys. If values may remain,
 as on an offline broker, it says where and exits with 3. It also exits with 3 if it finds keys that are equal as JSON, or apart from quotes
-and spaces; it names those, and does not erase them. It does not reach other topics or clusters, or consumers.
+and spaces; it names those, and does not erase them. It does not reach other topics or clusters, or consumers, but it names
+the views that keep values of the topic.
 A backup keeps the bytes until they expire, but once it has read the tombstones, its restores leave the values out.
 It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace topic erase customers ada
@@ -63,6 +65,7 @@ It asks for confirmation on a terminal, but not in a script.`,
 	o.Flags(cmd)
 	o.yes.Flag(cmd)
 	o.schemas.Flags(cmd)
+	viewsFlag(cmd)
 	command.DryRunFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.keysFile, "keys-file", "", "a `FILE` with one key in each line, or - for stdin")
@@ -104,6 +107,7 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 		return err
 	}
 	defer e.cluster.Close()
+	warnOfViews(cmd, e.cluster, view.Dependent.OnErasure, topic)
 	brokers, err := e.check(topic)
 	if err != nil {
 		return err

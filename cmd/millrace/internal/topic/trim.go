@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 func trimCommand() *cobra.Command {
@@ -29,6 +30,7 @@ func trimCommand() *cobra.Command {
 		Long: `Trim deletes the records before a position. The topic, its settings and the offsets of groups stay.
 Brokers delete only whole segments, so files still hold the trimmed records; the command says until when.
 --before -N keeps the last N committed records of each partition. A time in the future is refused.
+It names the views that use the topic, because they keep values of its records.
 It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace topic trim orders --before @-24h --dry-run
   millrace topic trim orders --partition 3 --before 4711
@@ -38,6 +40,7 @@ It asks for confirmation on a terminal, but not in a script.`,
 	}
 	c.Flags(cmd)
 	yes.Flag(cmd)
+	viewsFlag(cmd)
 	command.DryRunFlag(cmd)
 	cmd.Flags().StringVar(&before, "before", "", "the `POSITION` of the first record that stays: "+command.PositionHelp)
 	cmd.Flags().StringVarP(&list, "partition", "p", "", "the partitions to trim, such as 0,2-4 (default all)")
@@ -64,6 +67,9 @@ It asks for confirmation on a terminal, but not in a script.`,
 		what := fmt.Sprintf("up to %s of %s", command.Plural(plan.count, "record"), args[0])
 		if plan.count == 0 {
 			what = fmt.Sprintf("no records of %s, because none are before %s", args[0], before)
+		}
+		if plan.count > 0 {
+			warnOfViews(cmd, cl, view.Dependent.OnTrim, args[0])
 		}
 		if command.DryRun(cmd) {
 			if err := command.Permitted(cmd, access.OnTopic(cmd.Context(), cl.Client, args[0], kmsg.ACLOperationDelete)); err != nil {
