@@ -196,7 +196,7 @@ func (r *run) harmless(ctx context.Context, class string, config map[string]stri
 	for key, value := range connectors.WithoutSecrets(config, declared) {
 		harmless[key] = value == strings.TrimSpace(config[key])
 	}
-	if class == materialized.Class { // these are its definition, which an export has too
+	if materialized.Is(map[string]string{"connector.class": class}) { // these are its definition, which an export has too
 		harmless["query"], harmless["columns"] = true, true
 	}
 	return harmless

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/admin/connectors"
+	materialized "github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 // exporters read what exists of each kind, in the order in which it is applied. A UserGroup exists only in files.
@@ -114,8 +115,13 @@ func Undeclared(existing []Document, set *manifest.Set) (results []Result) {
 		if ofWorker(j.Kind) { // either kind can declare the connector of a view
 			declared[[2]string{manifest.KindConnector, j.Name}], declared[[2]string{manifest.KindView, j.Name}] = true, true
 		}
-		if j.Kind == manifest.KindView { // a view creates its topic
-			declared[[2]string{manifest.KindTopic, j.Name}] = true
+	}
+	for _, c := range set.Connectors {
+		if c.Kind != manifest.KindView {
+			continue
+		}
+		for _, topic := range cmp.Or(c.View, &materialized.Spec{Name: c.Name, Stored: true}).Written() { // a view creates its topics
+			declared[[2]string{manifest.KindTopic, topic}] = true
 		}
 	}
 	for _, d := range set.RegistryDefaults {
@@ -180,13 +186,17 @@ func Export(ctx context.Context, to Targets, kinds []string) (manifests []byte, 
 // withoutTopicsOfViews leaves out the topics that the exported views create. In another cluster, a view would refuse a topic that exists.
 // The warnings name the settings that a user has given these topics since.
 func withoutTopicsOfViews(all []Document) (_ []Document, warnings []string) {
-	createdByView := make(map[string]bool)
+	createdByView, ofStoredView := make(map[string]bool), make(map[string]bool)
 	for _, d := range all {
 		if d.Kind == manifest.KindView {
 			adopts := d.Spec.Config["topic.adopt"]
 			createdByView[d.Metadata.Name] = adopts == nil || !strings.EqualFold(adopts.Value, "true")
 		}
+		if d.Kind == manifest.KindView && d.Spec.Stored {
+			ofStoredView[materialized.Spec{Name: d.Metadata.Name}.StateTopic()] = true
+		}
 	}
+	all = slices.DeleteFunc(all, func(d Document) bool { return d.Kind == manifest.KindTopic && ofStoredView[d.Metadata.Name] })
 	ofView := func(d Document) bool { return d.Kind == manifest.KindTopic && createdByView[d.Metadata.Name] }
 	for _, d := range all {
 		if !ofView(d) {

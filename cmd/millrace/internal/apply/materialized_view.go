@@ -95,7 +95,7 @@ func (r *run) exportViews(ctx context.Context) (all []Document, _ error) {
 		if !is {
 			continue
 		}
-		harmless := r.harmless(ctx, materialized.Class, c.Info.Config)
+		harmless := r.harmless(ctx, c.Info.Config["connector.class"], c.Info.Config)
 		for key := range v.Config {
 			if !harmless[key] {
 				v.Config[key] = redact.Hidden

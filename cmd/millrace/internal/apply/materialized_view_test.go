@@ -2,12 +2,14 @@ package apply_test
 
 import (
 	"bytes"
+	"maps"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 func TestViews(t *testing.T) {
@@ -89,6 +91,29 @@ spec:
 	}
 }
 
+func TestAWrittenViewIsReadAsTheSameView(t *testing.T) {
+	base := view.Spec{Name: "v", Query: "select id from stream(t)", Columns: []view.Column{{Name: "id", Type: "bigint"}}, Every: view.IncrementalEvery}
+	resident, sharded, appended := base, base, base
+	resident.Key = []string{"id"}
+	sharded.Key, sharded.Stored, sharded.Shards, sharded.Partitioner = resident.Key, true, 4, "consistent_random"
+	appended.Append, appended.Rejects = true, "bad"
+	for _, spec := range []view.Spec{resident, sharded, appended} {
+		var text bytes.Buffer
+		if err := manifest.WriteView(&text, spec); err != nil {
+			t.Fatal(err)
+		}
+		set, _, err := manifest.Source{Paths: []string{manifest.Stdin}, Input: bytes.NewReader(text.Bytes())}.Read()
+		if err != nil || !maps.Equal(set.Connectors[0].Config, spec.Props()) {
+			t.Fatalf("%s is read as %v: %v", &text, set, err)
+		}
+		existing := []apply.Document{{Kind: manifest.KindTopic}}
+		existing[0].Metadata.Name = "v-state"
+		if isDeclared := apply.Undeclared(existing, set) == nil; isDeclared != view.IsStored(spec.Props()) {
+			t.Errorf("the state topic is declared by %s: %t", &text, isDeclared)
+		}
+	}
+}
+
 func TestAnInvalidViewIsRefusedWithItsField(t *testing.T) {
 	const valid = `{apiVersion: millrace.io/v1, kind: MaterializedView, metadata: {name: v},
 		spec: {every: 1m, key: [id], columns: {id: int}, query: select id from table(t)}}`
@@ -102,6 +127,12 @@ func TestAnInvalidViewIsRefusedWithItsField(t *testing.T) {
 		{"every: 1m", "config: {query: select 1}", "differs from what the view's other fields say"},
 		{"every: 1m", "config: {errors.tolerance: all}", "spec.config is refused"},
 		{"key: [id],", "", "spec.key"},
+		{"every: 1m", "rejects: bad", "spec.rejects is refused: only a stored view takes"},
+		{"every: 1m", "stored: true, rejects: t", "spec.rejects is refused: the view already reads or writes t"},
+		{"every: 1m", "stored: true, shards: 0", "spec.shards is \"0\""},
+		{"every: 1m", "stored: true, shards: 2, partitioner: random", "spec.partitioner is refused"},
+		{"every: 1m", "stored: false, output: append", "always stored"},
+		{"every: 1m", "output: upsert", "spec.output"},
 	} {
 		_, _, err := manifest.Source{Paths: []string{manifest.Stdin}, Input: strings.NewReader(strings.Replace(valid, c[0], c[1], 1))}.Read()
 		if err == nil || !strings.Contains(err.Error(), c[2]) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ import (
 
 // view reads a MaterializedView, which is a connector.
 func (r *reader) view(one resource) {
-	spec, before := one.spec.only("query", "key", "columns", "every", "format", "config", "state"), len(r.problems)
+	spec, before := one.spec.only("query", "key", "columns", "every", "format", "stored", "output", "rejects", "shards", "partitioner", "config", "state"), len(r.problems)
 	c := Connector{Header: one.Header, State: cmp.Or(spec.get("state").oneOf(Running, Paused, Stopped, "absent"), Running)}
 	if c.Absent = c.State == "absent"; !c.Absent {
 		c.View = viewSpec(spec, c.Name)
@@ -34,7 +35,19 @@ func (r *reader) view(one resource) {
 func viewSpec(spec mapping, name string) *view.Spec {
 	s := &view.Spec{Name: name, Format: spec.get("format").oneOf(view.JSON, view.Avro), Config: make(map[string]string)}
 	s.Query, _ = spec.get("query").required().scalar()
-	for _, column := range spec.get("key").required().items() {
+	s.Append = spec.get("output").oneOf("table", "append") == "append"
+	if s.Stored = spec.get("stored").flag(s.Append); s.Append && !s.Stored {
+		spec.get("stored").refuse("is false, but a view with appended output is always stored")
+	}
+	s.Rejects, s.Partitioner = spec.get("rejects").name(), spec.get("partitioner").name()
+	if shards, _ := spec.get("shards").integer(1, math.MaxInt32); shards > 1 {
+		s.Shards = int(shards)
+	}
+	key := spec.get("key")
+	if !s.Append {
+		key = key.required()
+	}
+	for _, column := range key.items() {
 		s.Key = append(s.Key, column.required().name())
 	}
 	columns := spec.get("columns").required().mapping()
@@ -71,7 +84,8 @@ func checkView(spec mapping, c Connector) {
 		return
 	}
 	ofKey, _ := errors.AsType[connect.KeyError](err)
-	fields := map[string]string{"query": "query", "columns": "columns", "pk.fields": "key", "refresh.interval.ms": "every"}
+	fields := map[string]string{"query": "query", "columns": "columns", "pk.fields": "key", "refresh.interval.ms": "every",
+		"rejects.topic": "rejects", "shards": "shards", "shards.partitioner": "partitioner"}
 	if location := spec.get(cmp.Or(fields[ofKey.Key], "config")); location.given() && ofKey.Key != "name" {
 		location.refuse("is refused: %v", err)
 	} else {
@@ -81,11 +95,16 @@ func checkView(spec mapping, c Connector) {
 
 // ViewSpec is the spec of a MaterializedView as it is written, without its state and its config.
 type ViewSpec struct {
-	Every   string     `yaml:",omitempty"`
-	Key     []string   `yaml:",omitempty,flow"`
-	Columns *yaml.Node `yaml:",omitempty"` // a map would lose their order
-	Format  string     `yaml:",omitempty"`
-	Query   string     `yaml:",omitempty"`
+	Stored      bool       `yaml:",omitempty"`
+	Output      string     `yaml:",omitempty"`
+	Rejects     string     `yaml:",omitempty"`
+	Shards      int        `yaml:",omitempty"`
+	Partitioner string     `yaml:",omitempty"`
+	Every       string     `yaml:",omitempty"`
+	Key         []string   `yaml:",omitempty,flow"`
+	Columns     *yaml.Node `yaml:",omitempty"` // a map would lose their order
+	Format      string     `yaml:",omitempty"`
+	Query       string     `yaml:",omitempty"`
 }
 
 // SpecOfView returns the fields that stand for a view.
@@ -100,7 +119,15 @@ func SpecOfView(s view.Spec) ViewSpec {
 	for _, zero := range [][2]string{{"m0s", "m"}, {"h0m", "h"}} {
 		every = strings.Replace(every, zero[0], zero[1], 1)
 	}
-	return ViewSpec{Every: every, Key: s.Key, Columns: columns, Format: cmp.Or(s.Format, view.JSON), Query: strings.TrimSpace(s.Query) + "\n"}
+	written := ViewSpec{Stored: s.Stored || s.Append, Rejects: s.Rejects, Partitioner: s.Partitioner, Every: every, Key: s.Key, Columns: columns,
+		Format: cmp.Or(s.Format, view.JSON), Query: strings.TrimSpace(s.Query) + "\n"}
+	if s.Append {
+		written.Output = "append"
+	}
+	if s.Shards > 1 {
+		written.Shards = s.Shards
+	}
+	return written
 }
 
 // WriteView writes the MaterializedView that [Source.Read] reads as this view.

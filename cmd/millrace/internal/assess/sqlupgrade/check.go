@@ -37,6 +37,9 @@ type Result struct {
 // Check takes the stored configuration of any connector, and returns nothing unless it is a view or has a Sql transform that the upgrade
 // affects. It runs the query of a view once, with the client and the schemas of cfg, and writes nothing. get asks the view's worker.
 func Check(ctx context.Context, cfg query.Config, get view.Get, props map[string]string) (results []Result) {
+	if view.IsStored(props) { // release 0.10.0 has none
+		return nil
+	}
 	if view.Is(props) {
 		return checkView(ctx, cfg, get, props)
 	}
