@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/client/kafkaerr"
+	"github.com/millrace-io/millrace/internal/connectors/view/state"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/rules/copyrules"
 )
@@ -25,6 +26,7 @@ func (r *Restore) noteLeftOut() {
 	if len(excluded) > 0 && !r.o.offsetsAlone() {
 		r.Plan.note("--exclude leaves out %s", kafka.SomeOf(excluded))
 	}
+	r.noteViews()
 	if !r.o.Whole() {
 		return
 	}
@@ -43,6 +45,23 @@ func (r *Restore) noteLeftOut() {
 	for _, part := range Parts {
 		if !r.o.has(part) && counts[part] > 0 {
 			r.Plan.note("--without leaves out the %s, of which the point has %d", part, counts[part])
+		}
+	}
+}
+
+// noteViews names the topics that are restored without their partner, if they are named like those of a stored view.
+func (r *Restore) noteViews() {
+	isChosen := make(map[string]bool) // has all topics of the point
+	for _, t := range r.point.Topics {
+		isChosen[t.Name] = false
+	}
+	for _, t := range r.reading.chosen {
+		isChosen[t.Name] = true
+	}
+	for _, t := range r.point.Topics {
+		if hasState, exists := isChosen[state.TopicOf(t.Name)]; exists && hasState != isChosen[t.Name] {
+			r.Plan.note("only one of %s and %s is restored. If they belong to a stored view, it continues only if they and its sources agree",
+				t.Name, state.TopicOf(t.Name))
 		}
 	}
 }
