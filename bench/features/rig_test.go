@@ -88,6 +88,8 @@ func discard(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sum.Sum(nil)))
 	if (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(strings.Trim(r.URL.Path, "/"), "/") {
 		w.WriteHeader(http.StatusNotFound)
+	} else if r.URL.Query().Has("list-type") {
+		fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
 	}
 }
 

@@ -61,6 +61,8 @@ func (s *stores) serveS3(w http.ResponseWriter, r *http.Request, body []byte) {
 	case r.Method == http.MethodPut && len(path) == 5:
 		s.put(tableName(path[1], path[2]), path[4], body)
 		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
+	case r.URL.Query().Has("list-type"): // each data set is new
+		fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
 	case len(path) > 1:
 		w.WriteHeader(http.StatusNotFound)
 	}
