@@ -134,6 +134,35 @@ func (t *SinkContext) PartitionCount(ctx context.Context, topic string) (int, er
 	return 0, nil
 }
 
+// PartitionLog says what a partition has. An offset that its leader has not told is -1, and an unknown id is "".
+type PartitionLog struct {
+	TopicID    string // as [Mark.TopicID] has it
+	Start, End int64
+}
+
+// Logs asks the cluster about partitions. A sink that stores offsets with its data compares them with the result.
+func (t *SinkContext) Logs(ctx context.Context, partitions []TopicPartition) (map[TopicPartition]PartitionLog, error) {
+	if h, ok := t.host.(interface {
+		Logs(context.Context, []TopicPartition) (map[TopicPartition]PartitionLog, error)
+	}); ok {
+		return h.Logs(ctx, partitions)
+	}
+	logs := map[TopicPartition]PartitionLog{}
+	for _, tp := range partitions {
+		logs[tp] = PartitionLog{Start: -1, End: -1}
+	}
+	return logs, nil
+}
+
+// AwaitRejections returns when the dead-letter queue has all records that were rejected so far, and all losses are stored. A sink that
+// stores offsets with its data calls it first, as the worker does before its own commits. Otherwise a crash could lose such a record.
+func (t *SinkContext) AwaitRejections(ctx context.Context) error {
+	if h, ok := t.host.(interface{ AwaitRejections(context.Context) error }); ok {
+		return h.AwaitRejections(ctx)
+	}
+	return nil
+}
+
 // Confirm returns nil if the task still has its partitions, and otherwise an error of [Retry]. A task calls it before a write that
 // could replace newer data: after a pause of its process, or without a connection to the brokers, Revoked comes too late.
 // Each call asks the group's coordinator. After the error, Put must return, so that Revoked can come. A task that queues records

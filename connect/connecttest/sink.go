@@ -37,6 +37,8 @@ type Sink struct {
 	Memory Memory
 	// Facts holds what the task stores with [connect.Facts].
 	Facts *Facts
+	// TopicID is the id of the topics of the records that are appended. It is unknown at first.
+	TopicID [16]byte
 
 	*incarnation
 	task connect.SinkTask
@@ -78,18 +80,22 @@ func (s *Sink) Append(records ...connect.SinkRecord) {
 		l := s.logs[tp]
 		if l == nil {
 			l = &log{from: tp, done: map[int64]bool{}, rejected: map[int64]error{}}
+			s.logsMu.Lock()
 			s.logs[tp] = l
+			s.logsMu.Unlock()
 			s.order = append(s.order, tp)
 			if s.task != nil {
 				s.assign([]connect.TopicPartition{tp})
 			}
 		}
 		r.Partition = &l.from.Partition
-		r.Mark = connect.NewMark(&l.from, int64(len(l.records)))
+		r.Mark = connect.NewMark(&l.from, int64(len(l.records))).WithTopic(&connect.MarkTopic{ID: s.TopicID})
 		if r.Time.IsZero() {
 			r.Time = time.UnixMilli(1_700_000_000_000 + int64(len(l.records)))
 		}
+		s.logsMu.Lock()
 		l.records = append(l.records, r)
+		s.logsMu.Unlock()
 	}
 }
 
@@ -350,6 +356,18 @@ func (h sinkHost) PartitionCount(_ context.Context, topic string) (count int, _ 
 		}
 	}
 	return count, nil
+}
+
+func (h sinkHost) Logs(_ context.Context, partitions []connect.TopicPartition) (map[connect.TopicPartition]connect.PartitionLog, error) {
+	h.s.logsMu.Lock()
+	defer h.s.logsMu.Unlock()
+	logs, id := map[connect.TopicPartition]connect.PartitionLog{}, connect.Mark{}.WithTopic(&connect.MarkTopic{ID: h.s.TopicID}).TopicID()
+	for _, tp := range partitions {
+		if l := h.s.logs[tp]; l != nil {
+			logs[tp] = connect.PartitionLog{TopicID: id, End: int64(len(l.records))}
+		}
+	}
+	return logs, nil
 }
 
 func (h sinkHost) Rewind(tp connect.TopicPartition, offset int64) {

@@ -211,3 +211,6 @@ func (e *entry) addParts(n *node, repeated byte, values ...connect.Value) error 
 	}
 	return nil
 }
+
+// Columns returns the number of columns in a file.
+func (l *Layout) Columns() int { return len(l.leaves) }

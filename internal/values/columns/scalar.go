@@ -198,15 +198,22 @@ func decimalText(d connect.Datum) string {
 	return d.Text()
 }
 
-// decimal returns a column of decimals, or of exact text if readers have no such decimals.
-func decimal(s *connect.Schema) scalar {
+// Precision returns the number of digits in the column of a decimal, and false if readers have no such decimals.
+func Precision(s *connect.Schema) (precision int, fits bool) {
 	const unknown = 64 // what AvroConverter declares for a schema without a precision
-	scale := s.Scale()
-	precision, _ := strconv.Atoi(s.Param("connect.decimal.precision"))
+	precision, _ = strconv.Atoi(s.Param("connect.decimal.precision"))
 	if precision <= 0 || precision == unknown {
 		precision = MaxDigits
 	}
-	if precision = max(precision, scale); precision > MaxDigits || scale < 0 {
+	precision = max(precision, s.Scale())
+	return precision, precision <= MaxDigits && s.Scale() >= 0
+}
+
+// decimal returns a column of decimals, or of exact text if readers have no such decimals.
+func decimal(s *connect.Schema) scalar {
+	scale := s.Scale()
+	precision, fits := Precision(s)
+	if !fits {
 		return text(func(v connect.Value) string { return connect.DecimalText(v.Unscaled(), scale) })
 	}
 	limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(precision)), nil)

@@ -64,6 +64,15 @@ func (w *Writer) Write(entry []byte) (int, error) {
 // SetCapacity replaces the buffer of the open row group, which the writer otherwise keeps, with one of n bytes.
 func (w *Writer) SetCapacity(n int) { w.pending = append(make([]byte, 0, n), w.pending...) }
 
+// Buffered returns the memory of the open row group.
+func (w *Writer) Buffered() int { return cap(w.pending) }
+
+// Flush ends the open row group, and frees its buffer.
+func (w *Writer) Flush() error {
+	defer w.SetCapacity(0)
+	return w.writeGroup()
+}
+
 // Close writes the last row group and the footer.
 func (w *Writer) Close() error {
 	if err := w.writeGroup(); err != nil {
