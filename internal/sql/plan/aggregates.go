@@ -30,6 +30,7 @@ type Aggregate struct {
 	Distinct         bool
 
 	*aggregate
+	call      *syntax.Expr // nil in a set operation
 	result    Type
 	parameter Value
 	comparer  *comparer
@@ -115,7 +116,7 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 
 // aggregate compiles a call whose arguments have the scope s.
 func (s scope) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
-	a := &Aggregate{aggregate: kind, Distinct: e.Distinct, placed: func(err error) error { return s.placed(e, err) }}
+	a := &Aggregate{aggregate: kind, call: e, Distinct: e.Distinct, placed: func(err error) error { return s.placed(e, err) }}
 	if kind.parameter != nil || kind.pairs {
 		s.count(e, 2, 2)
 	} else {
@@ -282,8 +283,8 @@ func (a *Aggregate) combine(so, next *Value) (err error) {
 	return a.placed(err)
 }
 
-// merge returns the state of the rows of two states. Only the second may have a list.
-func (a *Aggregate) merge(first, second State) (_ State, err error) {
+// Merge returns the state of the rows of two states. Only the second may have a list.
+func (a *Aggregate) Merge(first, second State) (_ State, err error) {
 	switch {
 	case first.count == 0:
 		return second, nil
@@ -299,7 +300,8 @@ func (a *Aggregate) collected(list []Value) (Value, error) {
 	if a.order == nil {
 		return a.collect(list, a.parameter)
 	}
-	sorter, width := Sorter{Order: a.order, Account: a.comparer.account}, 1+len(a.others)
+	width := a.Width()
+	sorter := Sorter{Order: a.order, Ties: indexesBelow(width), Account: a.comparer.account}
 	scratch := len(list) / width * (ValueSize + sliceSize)
 	if !sorter.Account.Take(scratch) {
 		return Value{}, sorter.Account.Err()
@@ -373,7 +375,8 @@ func spread(exponent float64, correction int) func([]Value, Value) (Value, error
 		if len(all) <= correction {
 			return Value{}, nil
 		}
-		var mean, squares float64 // Welford's method
+		slices.SortFunc(all, compareNumbers) // so that the rounding does not depend on the order in which the partitions are read
+		var mean, squares float64            // Welford's method
 		for i, v := range all {
 			distance := v.float() - mean
 			mean += distance / float64(i+1)
@@ -400,9 +403,14 @@ func mode(all []Value, _ Value) (best Value, _ error) {
 
 // correlation returns Pearson's coefficient of pairs of numbers. It is null if one side does not vary.
 func correlation(pairs []Value, _ Value) (Value, error) {
+	sorted := make([][2]float64, len(pairs)/2) // as in spread
+	for i := range sorted {
+		sorted[i] = [2]float64{pairs[2*i].float(), pairs[2*i+1].float()}
+	}
+	slices.SortFunc(sorted, func(a, b [2]float64) int { return slices.Compare(a[:], b[:]) })
 	var meanX, meanY, xx, yy, xy float64 // Welford's method
-	for i := range len(pairs) / 2 {
-		x, y := pairs[2*i].float(), pairs[2*i+1].float()
+	for i, pair := range sorted {
+		x, y := pair[0], pair[1]
 		dx, dy := x-meanX, y-meanY
 		meanX, meanY = meanX+dx/float64(i+1), meanY+dy/float64(i+1)
 		xx, yy, xy = xx+dx*(x-meanX), yy+dy*(y-meanY), xy+dx*(y-meanY)

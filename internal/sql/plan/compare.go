@@ -65,7 +65,7 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 }
 
 // AppendKey appends bytes that are equal for the values of one group: 1 and 1.0 have the same, "1" has others.
-// The value must come from an expression that the plan has made a key; see resolver.grouped.
+// The value must come from an expression that the plan has made a key; see resolver.grouped. The state of a view has these bytes.
 func (v Value) AppendKey(b []byte) []byte {
 	if v.Kind.exact() && v.scale == 0 && v.big == nil { // the usual key needs no conversion
 		return binary.AppendVarint(append(b, byte(Decimal), 0), v.n)
@@ -86,7 +86,7 @@ func (v Value) AppendKey(b []byte) []byte {
 			v.scale = 0
 		}
 		if v.Kind = max(v.Kind, Decimal); v.big != nil {
-			return append(v.big.Append(binary.AppendVarint(append(b, 0xff), int64(v.scale)), 10), 0)
+			return append(v.big.Append(binary.AppendVarint(append(b, bigKeyTag), int64(v.scale)), 10), 0)
 		}
 	case Time, Date:
 		return append(append(binary.AppendVarint(append(b, byte(Time)), v.n), v.finerDigits()...), 0)

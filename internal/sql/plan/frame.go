@@ -129,7 +129,7 @@ func (c *cursor) aggregated() (Value, error) {
 	}
 	state, err := s.back, error(nil)
 	if f.from < s.middle {
-		state, err = a.merge(s.front[len(s.front)-(s.middle-f.from)], state)
+		state, err = a.Merge(s.front[len(s.front)-(s.middle-f.from)], state)
 	}
 	const listSteps = 64 // for each value that collect looks at
 	if err != nil || state.list != nil && !c.sorter.Account.Step(listSteps*len(*state.list)) {

@@ -65,7 +65,7 @@ func (r *resolver) addKey(e *syntax.Expr, items []syntax.Item) string {
 		return ""
 	}
 	r.groupSlots[text] = slot(len(r.Keys), usesRecords, n.typ)
-	r.Keys = append(r.Keys, r.grouped(e, n))
+	r.Keys, r.keyExprs = append(r.Keys, r.grouped(e, n)), append(r.keyExprs, e)
 	return text
 }
 

@@ -38,6 +38,7 @@ type joining struct {
 	tree       syntax.Joining
 	sides      [2]uses
 	conditions []node
+	equations  [][2]*syntax.Expr // of the keys
 	// open is set for an inner join whose ON has no key, such as a comma join. It takes over the conditions of WHERE.
 	open bool
 }
@@ -145,7 +146,7 @@ func (r *resolver) filters(s *syntax.Select) {
 		switch j := r.openJoin(n); {
 		case n.uses&usesOuter != 0 && len(r.Sources) > 0:
 			in.toJoin(lookup, e, n)
-		case in.toSource(e, n):
+		case in.takeClockBounds(e, n), in.toSource(e, n):
 		case j != nil:
 			in.toJoin(j, e, n)
 		default:
@@ -166,14 +167,22 @@ func (r *resolver) filters(s *syntax.Select) {
 
 // toSource gives a condition on one source to that source, unless a join adds rows of nulls for it. It reports whether it has.
 func (s scope) toSource(e *syntax.Expr, n node) bool {
-	for side, source := range s.Sources {
-		if n.uses&^usesRecords&^source.uses == 0 && (side == 0 || !s.joins[side-1].Outer[0]) && !s.paddedLater(side) {
-			s.bound(source, e, n)
-			source.filters = append(source.filters, n)
-			return true
+	source := s.sourceOf(n)
+	if source != nil {
+		s.bound(source, e, n)
+		source.filters = append(source.filters, n)
+	}
+	return source != nil
+}
+
+// sourceOf returns the source that can take a condition, nil for none.
+func (r *resolver) sourceOf(n node) *Source {
+	for side, source := range r.Sources {
+		if n.uses&^usesRecords&^source.uses == 0 && (side == 0 || !r.joins[side-1].Outer[0]) && !r.paddedLater(side) {
+			return source
 		}
 	}
-	return false
+	return nil
 }
 
 // paddedLater reports whether a right or full join adds rows of nulls for all sources up to one.
@@ -200,11 +209,12 @@ func (s scope) toJoin(j *joining, e *syntax.Expr, n node) {
 		read := n.uses &^ usesRecords
 		return read != 0 && read&^j.sides[side] == 0
 	}
-	a, b := s.compile(e.Args[0]), s.compile(e.Args[1])
+	a, b, sides := s.compile(e.Args[0]), s.compile(e.Args[1]), [2]*syntax.Expr(e.Args)
 	if of(a, 1) {
-		a, b = b, a
+		a, b, sides = b, a, [2]*syntax.Expr{sides[1], sides[0]}
 	}
 	if of(a, 0) && of(b, 1) {
+		j.equations = append(j.equations, sides)
 		a, b, t := s.operands(e, a, b)
 		j.comparers = append(j.comparers, s.comparer(e, forEquality, t))
 		j.Keys[0], j.Keys[1] = append(j.Keys[0], a.eval), append(j.Keys[1], b.eval)

@@ -54,6 +54,12 @@ type Plan struct {
 
 	Bindings Bindings // of the whole statement
 
+	// These are set in a plan that Continuous has made.
+	Lineage     *Lineage
+	ClockBounds []*ClockBound // the conditions of WHERE on now() that the sources do not have
+
+	fresh *resolver // of the outermost select, before its work
+
 	outermostAccount *work.Account
 
 	headings []string // Columns before duplicate names were numbered
@@ -96,6 +102,10 @@ type resolver struct {
 
 	isStrict bool // an ambiguity is an error, not a note
 	isAnswer bool // its rows are shown to the user
+
+	isContinuous          bool           // see Plan.Continuous
+	keyExprs, outputExprs []*syntax.Expr // of Keys, without the level of a rollup, and of Outputs
+	clockConditions       []*syntax.Expr // of which ClockBounds were made
 
 	lostTypes *LostTypes // of the whole statement
 }
@@ -145,7 +155,7 @@ func newPlan(r *resolver) (p *Plan, err error) {
 			panic(f)
 		}
 	}()
-	p = &Plan{Bindings: make(Bindings)}
+	p = &Plan{Bindings: make(Bindings), fresh: new(*r)}
 	p.Account.Bytes, p.Account.Steps = maxCompiled, compiledSteps
 	r.Plan, r.Account, r.lostTypes = p, &p.Account, new(LostTypes)
 	r.build()
@@ -161,7 +171,7 @@ func (r *resolver) resolve(s *syntax.Select) *Plan {
 
 func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Subquery) *Plan {
 	inner := &resolver{Plan: &Plan{Bindings: r.Bindings}, Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery,
-		isStrict: r.isStrict, lostTypes: r.lostTypes}
+		isStrict: r.isStrict, isContinuous: r.isContinuous, lostTypes: r.lostTypes}
 	inner.build()
 	return inner.Plan
 }
@@ -181,6 +191,9 @@ func (r *resolver) build() {
 	r.declareLateness()
 	r.assignWindowColumns()
 	r.offerTimeFunctions(items)
+	if r.isContinuous && r.outer == nil {
+		r.trace(items)
+	}
 }
 
 // aliased returns the expression of the item whose alias is a name, nil for none.
@@ -243,7 +256,7 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 	for i, item := range items {
 		n := in.compile(item.Expr)
 		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
-		if r.addOutput(n); s.Distinct {
+		if r.addOutput(item.Expr, n); s.Distinct {
 			r.Outputs[i] = r.grouped(item.Expr, n)
 		} else if r.isAnswer || n.typ.sampled && r.subquery == nil { // an outer select checks the type where it needs it
 			r.Outputs[i] = n.asStored().eval
@@ -257,7 +270,7 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 			if s.Distinct {
 				r.fail(o.Expr, "with distinct, order by takes only columns of the answer")
 			}
-			at = r.addOutput(in.compile(o.Expr))
+			at = r.addOutput(o.Expr, in.compile(o.Expr))
 		}
 		if r.Order = append(r.Order, r.order(o, r.results[at], at)); !s.Distinct {
 			r.Outputs[at] = r.results[at].eval
@@ -266,15 +279,15 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 	for _, e := range s.DistinctOn {
 		at := r.output(e, items, names)
 		if at < 0 {
-			at = r.addOutput(in.compile(e))
+			at = r.addOutput(e, in.compile(e))
 		}
 		r.Outputs[at], r.DistinctOn = r.grouped(e, r.results[at]), append(r.DistinctOn, at)
 	}
 }
 
 // addOutput returns the index of the new output.
-func (r *resolver) addOutput(n node) int {
-	r.Outputs, r.results = append(r.Outputs, n.eval), append(r.results, n)
+func (r *resolver) addOutput(e *syntax.Expr, n node) int {
+	r.Outputs, r.results, r.outputExprs = append(r.Outputs, n.eval), append(r.results, n), append(r.outputExprs, e)
 	return len(r.Outputs) - 1
 }
 

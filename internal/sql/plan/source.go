@@ -97,6 +97,8 @@ type Source struct {
 	// Versioned is set, with Latest, for the table of an as-of join. A version that fails Filter is like a tombstone.
 	Versioned bool
 	Lateness  *Lateness // nil unless the stream declares one
+	// ClockBounds are the conditions on now() that a continuous plan leaves out of Filter.
+	ClockBounds []*ClockBound
 	// Key and Value say what Fill needs decoded.
 	Key, Value bool
 	// NeedsWhole says that the statement reads the value itself, so that its fields are not enough.

@@ -15,6 +15,8 @@ type Window struct {
 	keys   []Eval // the partition as bytes, then the keys of the order
 	sorter Sorter // by these
 	calls  []*windowCall
+
+	over *syntax.Window
 }
 
 // WindowCall describes a call over a window.
@@ -45,6 +47,7 @@ func (w *Window) Partition() int { return w.sorter.Order[0].Output }
 // windowCall is a window function or an aggregate over a window.
 type windowCall struct {
 	WindowCall
+	text      string // canonical
 	frame     frame
 	args      []node
 	compute   func(*cursor) (Value, error)
@@ -79,7 +82,7 @@ func (s scope) windowCall(e *syntax.Expr) node {
 	}
 	s.takesWindows, s.clause = false, "a window"
 	w := s.window(e)
-	c := &windowCall{frame: s.frame(e), compute: f.compute, placed: func(err error) error { return s.placed(e, err) }}
+	c := &windowCall{text: text, frame: s.frame(e), compute: f.compute, placed: func(err error) error { return s.placed(e, err) }}
 	n := node{eval: func(row []Value) (Value, error) { return row[c.Slot], nil }, uses: usesRecords}
 	c.Function, c.seesTies = e.Text, !slices.Contains(functionsOfPeers, e.Text)
 	switch {
@@ -114,7 +117,7 @@ func (s scope) window(call *syntax.Expr) *Window {
 	if w := s.windows[text]; w != nil {
 		return w
 	}
-	w := &Window{keys: []Eval{s.key(call, call.Over.PartitionBy).eval}}
+	w := &Window{keys: []Eval{s.key(call, call.Over.PartitionBy).eval}, over: call.Over}
 	w.sorter = Sorter{Order: []Order{{comparer: &comparer{typ: Type{ID: TypeBytea}}}}, Account: s.Account}
 	for _, o := range call.Over.OrderBy {
 		key := s.compile(o.Expr)

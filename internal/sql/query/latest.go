@@ -28,6 +28,8 @@ type latest struct {
 	history  *history
 	absences absences
 	versions *versions // nil unless the table is that of an as-of join
+
+	removing func(*kept) // unless nil, it is called before a row is removed
 }
 
 // kept is the last record of a key.
@@ -124,6 +126,9 @@ func (l *latest) addKeyless(r *scan.Record, by completeness.Writer) {
 }
 
 func (l *latest) remove(k *kept) {
+	if l.removing != nil && k.values != nil {
+		l.removing(k)
+	}
 	l.release(plan.Allocated(len(k.values)))
 	l.absences.forget(l.Query, k)
 	k.values = nil

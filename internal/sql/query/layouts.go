@@ -103,6 +103,12 @@ func (l *layouts) add(in *input, raw *record.Record, r *plan.Record) error {
 
 // keep takes the rows of a table after its last record.
 func (l *layouts) keep(all []*kept) {
+	if len(l.all) < 2 { // only a row with another layout than the newest can matter
+		return
+	}
+	for _, one := range l.all {
+		one.kept = false
+	}
 	for _, k := range all {
 		if k.values != nil && k.layout > 0 {
 			l.all[k.layout-1].kept = true

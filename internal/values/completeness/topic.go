@@ -65,12 +65,17 @@ func Announced(ctx context.Context, client *kgo.Client, topics ...string) ([]Ann
 // Open returns the check of a topic, with the states that are announced for it.
 func Open(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) (*Check, error) {
 	c := NewCheck(topic.Topic)
+	return c, c.Refresh(ctx, client, topic)
+}
+
+// Refresh learns the states that are announced for the topic by now.
+func (c *Check) Refresh(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) error {
 	announced, err := Announced(ctx, client, topic.Topic)
 	for _, a := range announced {
 		c.learnAnnounced(a, topic.ID)
 	}
-	c.unannounced = len(c.states) == 0
-	return c, err
+	c.unannounced = len(c.states) == 0 || c.unannounced && len(announced) == 0
+	return err
 }
 
 // learnAnnounced takes an announcement if it is about the topic with an id, or about its original. A restored topic may lack the snapshot

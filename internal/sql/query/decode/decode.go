@@ -161,6 +161,14 @@ func (d *Decoder) Notes() []string {
 		"If they have a schema, the result is wrong.")
 }
 
+// Outage returns the error of a registry that could not be asked, or nil. Records that were read since may have been misread.
+func (d *Decoder) Outage() error {
+	if d.away != nil && errors.Is(d.away, errAway) {
+		return d.away
+	}
+	return nil
+}
+
 // ForgetGuesses drops what the records so far have shown of bytes that only look like the id of a schema. Those records then cause no
 // note, and do not keep the decoder from asking for the schemas of others.
 func (d *Decoder) ForgetGuesses() {

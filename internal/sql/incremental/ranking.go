@@ -1,0 +1,396 @@
+package incremental
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/sql/plan"
+)
+
+// ranking keeps the rows of each partition in order, and emits the first of them. Over inserts it keeps only those.
+//
+// The owner of a row's entry is the key of its partition, and the part is a number. The values are its count, and then the row.
+type ranking struct {
+	*core
+	ledger
+	plan   *plan.Plan
+	sorter *plan.Sorter // finds two rows equal only if they are the same
+	next   *sink
+	window *windowChoice
+
+	offset, limit int64 // the rows at the indexes from offset and below limit are emitted
+	hasPeers      bool  // and so are the rows with the keys of the last
+	onlyInserts   bool
+
+	keyIndexes  []int        // of distinct on
+	functions   *plan.Window // that are computed for the emitted rows, or nil
+	partitionBy []plan.Derivation
+
+	byKey            map[string]*partition
+	changed, unsaved []*partition
+	examples         Row // for each key of the order, a value that is not null
+
+	key, bytes []byte // reused
+	values     Row    // reused
+}
+
+type partition struct {
+	key    string
+	rows   sortedRows
+	window int64
+	// last is the row at the limit, or nil if the limit is not known to be reached. A row after it changes nothing that is emitted.
+	last    *rankedRow
+	trimmed int // the length after the last trim
+
+	shown   []string // the packed rows that are emitted
+	failure string   // or why they could not be computed
+
+	numbered uint64       // the greatest number of a row
+	dropped  []*rankedRow // whose entries are still there
+
+	isChanged, isUnsaved, isRemoved bool
+}
+
+const partitionSize = 192
+
+func (o *ranking) take(row Row, weight int) error {
+	o.keyOf(row)
+	p := o.byKey[string(o.key)]
+	window := int64(math.MaxInt64)
+	if p == nil {
+		if window = o.windowOf(row); o.window.isStored && o.window.isClosed(window) {
+			return o.late()
+		}
+	}
+	if err := o.checkInsertion(p, row); err != nil || o.isTrial || o.limit == 0 {
+		return err
+	}
+	if p == nil {
+		p = o.create(window)
+	}
+	isBeyond := p.last != nil && o.isAfter(row, p.last)
+	if isBeyond && o.onlyInserts {
+		return nil
+	}
+	r := o.count(p, row, weight)
+	if !isBeyond || p.rows.length == 0 || o.keyIndexes != nil && o.spellingOf(row) != 0 {
+		o.touch(p)
+	}
+	if r.isUnsaved = true; weight < 0 && !isBeyond {
+		p.last = nil
+	}
+	if o.onlyInserts && p.rows.length > 2*p.trimmed {
+		o.trim(p)
+	}
+	if !p.isUnsaved && o.isKept() {
+		p.isUnsaved, o.unsaved = true, append(o.unsaved, p)
+	}
+	return nil
+}
+
+func (o *ranking) isAfter(row Row, last *rankedRow) bool {
+	if o.hasPeers {
+		return o.sorter.CompareKeys(row, last.values) > 0
+	}
+	return o.sorter.Compare(row, last.values) > 0
+}
+
+// checkInsertion refuses a row that cannot be compared with the others, if it can never be retracted.
+func (o *ranking) checkInsertion(p *partition, row Row) error {
+	if !o.onlyInserts {
+		return nil
+	}
+	for i, key := range o.sorter.Order {
+		if v, example := &row[key.Output], o.examples[i].Kind; v.Kind != example && v.Kind != plan.Null && example != plan.Null {
+			if err := key.Check(*v, o.examples[i]); err != nil {
+				return fmt.Errorf("order by: %w", err)
+			}
+		}
+	}
+	if spelling := o.spellingOf(row); spelling != 0 && p != nil {
+		return o.plan.Merged(o.spellingOf(p.rows.blocks[0][0].values), spelling)
+	}
+	return nil
+}
+
+func (o *ranking) spellingOf(row Row) (spelling uint64) {
+	for _, at := range o.keyIndexes {
+		spelling = 31*spelling + plan.Spelling(row[at:at+1]...)
+	}
+	return spelling
+}
+
+// create makes the partition with the key in o.key.
+func (o *ranking) create(window int64) *partition {
+	p := &partition{key: string(o.key), window: window}
+	o.byKey[p.key] = p
+	o.keep(entrySize + partitionSize + plan.Allocated(len(p.key)) + o.window.watch(window, p.key))
+	return p
+}
+
+// count adds a weight to a row of a partition.
+func (o *ranking) count(p *partition, row Row, weight int) *rankedRow {
+	at, r := p.rows.find(row, o.sorter)
+	if r == nil {
+		o.bytes = plan.AppendValues(o.bytes[:0], row...)
+		r = &rankedRow{packed: string(o.bytes)}
+		r.values = plan.UnpackString(make(Row, 0, len(row)), r.packed)
+		p.rows.insert(at, r)
+		o.keep(r.size())
+		for i, key := range o.sorter.Order {
+			if o.examples[i].Kind == plan.Null {
+				o.examples[i] = r.values[key.Output]
+			}
+		}
+	}
+	if r.count += weight; r.count == 0 {
+		p.rows.remove(at)
+		o.keep(-r.size())
+	}
+	if err := o.sorter.Err(); err != nil { // the list is no longer in order
+		o.end(err)
+	}
+	return r
+}
+
+func (o *ranking) touch(p *partition) {
+	if !p.isChanged {
+		p.isChanged, o.changed = true, append(o.changed, p)
+	}
+}
+
+// visit calls a function with each row before the limit and the number of its copies there. It sets p.last, and returns the number of calls.
+func (o *ranking) visit(p *partition, each func(r *rankedRow, copies int)) (rows int) {
+	left := o.limit
+	p.last = nil
+	for r := range p.rows.all() {
+		if left <= 0 && !(o.hasPeers && o.sorter.CompareKeys(r.values, p.last.values) == 0) {
+			break
+		}
+		copies := int64(r.count)
+		if !o.hasPeers {
+			copies = min(copies, left)
+		}
+		each(r, int(copies))
+		if left, rows = left-copies, rows+1; left <= 0 {
+			p.last = r
+		}
+	}
+	return rows
+}
+
+// trim drops the rows after the limit, which can never return if no row is retracted.
+func (o *ranking) trim(p *partition) {
+	for p.trimmed = o.visit(p, func(*rankedRow, int) {}); p.rows.length > p.trimmed; {
+		o.dropLast(p)
+	}
+}
+
+func (o *ranking) dropLast(p *partition) {
+	r := p.rows.removeLast()
+	if o.keep(-r.size()); r.number > 0 {
+		p.dropped = append(p.dropped, r)
+	}
+}
+
+// compute returns the packed rows that a partition emits.
+func (o *ranking) compute(p *partition) (packed []string, err error) {
+	if o.onlyInserts {
+		o.trim(p)
+	} else if err := o.checkSpellings(p); err != nil {
+		return nil, err
+	}
+	var rows []Row
+	o.visit(p, func(r *rankedRow, copies int) {
+		for range copies {
+			if packed = append(packed, r.packed); o.functions != nil {
+				rows = append(rows, slices.Clone(r.values))
+			}
+		}
+	})
+	if o.functions == nil {
+		return packed[min(o.offset, int64(len(packed))):], nil
+	}
+	tick := func() error {
+		o.account.Reset()
+		return nil
+	}
+	if err := o.functions.Compute(rows, plan.Budget{Keep: func(int) error { return nil }, Tick: tick}); err != nil {
+		return nil, err
+	}
+	for i, row := range rows {
+		o.bytes = plan.AppendValues(o.bytes[:0], row...)
+		packed[i] = string(o.bytes)
+	}
+	return packed, nil
+}
+
+func (o *ranking) checkSpellings(p *partition) error {
+	if p.rows.length == 0 {
+		return nil
+	}
+	first := o.spellingOf(p.rows.blocks[0][0].values)
+	for r := range p.rows.all() {
+		if first == 0 {
+			break
+		}
+		if err := o.plan.Merged(first, o.spellingOf(r.values)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *ranking) flush() {
+	for _, p := range o.changed {
+		if p.isChanged = false; p.isRemoved {
+			continue
+		}
+		rows, err := o.compute(p)
+		o.account.Reset()
+		if o.show(p, rows, err); p.rows.length == 0 {
+			o.drop(p)
+		}
+	}
+	o.changed = emptied(o.changed)
+}
+
+// show emits the difference between some packed rows and those that a partition has emitted.
+func (o *ranking) show(p *partition, rows []string, err error) {
+	if p.failure != "" {
+		o.failures.add(p.failure, -1, position{})
+	}
+	if p.failure = ""; err != nil {
+		p.failure = err.Error()
+		o.failures.add(p.failure, 1, position{})
+	}
+	before := p.shown
+	o.keep(o.shownSize(rows) - o.shownSize(before))
+	p.shown = rows
+	for len(rows) > 0 && len(before) > 0 && rows[0] == before[0] {
+		rows, before = rows[1:], before[1:]
+	}
+	var unchanged map[string]int
+	if len(rows)+len(before) > 2 {
+		unchanged = make(map[string]int, len(before))
+		for _, packed := range before {
+			unchanged[packed]++
+		}
+	}
+	for _, packed := range rows {
+		if unchanged[packed] > 0 {
+			unchanged[packed]--
+		} else {
+			o.emitPacked(packed, 1)
+		}
+	}
+	for _, packed := range before {
+		if unchanged == nil {
+			o.emitPacked(packed, -1)
+		} else if copies := unchanged[packed]; copies > 0 {
+			delete(unchanged, packed)
+			o.emitPacked(packed, -copies)
+		}
+	}
+}
+
+func (o *ranking) emitPacked(packed string, weight int) {
+	o.values = plan.UnpackString(o.values[:0], packed)
+	o.emit(*o.next, o.values, weight)
+}
+
+func (o *ranking) shownSize(rows []string) int {
+	size := len(rows) * sliceSize
+	for i := 0; o.functions != nil && i < len(rows); i++ { // otherwise they are the bytes of the kept rows
+		size += plan.Allocated(len(rows[i]))
+	}
+	return size
+}
+
+func (o *ranking) closeWindows() {
+	for _, e := range o.window.closed() {
+		o.hasClosed = true
+		o.drop(o.byKey[e.key])
+	}
+}
+
+// drop frees a partition without retracting its rows.
+func (o *ranking) drop(p *partition) {
+	for p.rows.length > 0 {
+		o.dropLast(p)
+	}
+	o.removeDropped(p)
+	delete(o.byKey, p.key)
+	o.keep(o.window.unwatch(p.window, p.key) - entrySize - partitionSize - plan.Allocated(len(p.key)) - o.shownSize(p.shown))
+	p.isRemoved = true
+}
+
+func (r *rankedRow) part() string { return string(binary.AppendUvarint(nil, r.number)) }
+
+func (o *ranking) removeDropped(p *partition) {
+	for _, r := range p.dropped {
+		o.remove(p.key, r.part(), r.saved)
+	}
+	p.dropped = nil
+}
+
+func (o *ranking) save() {
+	for _, p := range o.unsaved {
+		p.isUnsaved = false
+		for r := range p.rows.all() {
+			if r.isUnsaved {
+				o.saveRow(p, r)
+			}
+		}
+		o.removeDropped(p)
+	}
+	o.unsaved = emptied(o.unsaved)
+}
+
+// saveRow gives a new row the entry of a dropped one, which then needs no tombstone.
+func (o *ranking) saveRow(p *partition, r *rankedRow) {
+	if last := len(p.dropped) - 1; r.number == 0 && last >= 0 {
+		r.number, r.saved, p.dropped = p.dropped[last].number, p.dropped[last].saved, p.dropped[:last]
+	} else if r.number == 0 {
+		p.numbered++
+		r.number = p.numbered
+	}
+	o.bytes = append(plan.AppendValues(o.bytes[:0], plan.IntegerOf(int64(r.count))), r.packed...)
+	r.saved, r.isUnsaved = o.put(p.key, r.part(), o.bytes, r.saved), false
+}
+
+func (o *ranking) load(owner, part string, values Row, sum digest) error {
+	width := len(o.plan.Outputs)
+	if o.functions != nil {
+		width = o.plan.WindowWidth
+	}
+	number, size := binary.Uvarint([]byte(part))
+	if size != len(part) || number == 0 || len(values) != 1+width || !isInteger(values[0]) || values[0].Int64() <= 0 || values[0].Int64() > math.MaxInt32 {
+		return errDamaged
+	}
+	row := values[1:]
+	if o.keyOf(row); string(o.key) != owner {
+		return errDamaged
+	}
+	p := o.byKey[owner]
+	if p == nil {
+		p = o.create(o.windowOf(row))
+	}
+	r := o.count(p, row, int(values[0].Int64()))
+	r.number, r.saved, p.numbered = number, sum, max(p.numbered, number)
+	o.touch(p)
+	return nil
+}
+
+func (o *ranking) forget(matches func(string) bool) (removed int) {
+	for key, p := range o.byKey {
+		if matches(key) {
+			o.show(p, nil, nil)
+			o.drop(p)
+			removed++
+		}
+	}
+	return removed
+}
