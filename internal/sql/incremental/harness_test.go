@@ -46,7 +46,7 @@ func newWorld(t testing.TB) *world {
 }
 
 func (w *world) topic(name string, partitions int) {
-	w.cluster.CreateTopic(name, int32(partitions), "retention.ms=-1")
+	w.cluster.CreateTopic(name, int32(partitions), "retention.ms", "-1")
 	w.ends[name] = make([]int64, partitions)
 }
 
