@@ -27,6 +27,7 @@ const (
 type client struct {
 	http    *http.Client
 	headers http.Header
+	secrets []string // the values of the user's headers, which may be keys
 	auth    *authentication
 }
 
@@ -44,6 +45,7 @@ func newClient(properties map[string]string) (*client, error) {
 	for key, value := range properties {
 		if name, is := strings.CutPrefix(key, headerPrefix); is {
 			c.headers.Set(name, value)
+			c.secrets = append(c.secrets, value[strings.LastIndexByte(value, ' ')+1:]) // without a scheme such as "Bearer"
 		}
 	}
 	return c, nil
@@ -136,8 +138,8 @@ func (c *client) errorOf(r *http.Request, status int, content []byte, secrets ..
 	}
 	_ = json.Unmarshal(content, &body) // a proxy sends HTML, and then the status is all that is known
 	var known []redact.Secret
-	for _, secret := range secrets {
-		if secret != "" {
+	for _, secret := range append(secrets, c.secrets...) {
+		if len(secret) >= 8 { // a shorter one may be a word of the message
 			for _, form := range redact.Forms(secret) {
 				known = append(known, redact.Secret{Value: form, Shown: redact.Hidden})
 			}

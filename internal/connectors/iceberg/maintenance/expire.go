@@ -46,13 +46,13 @@ func expirable(m *metadata.Table, now time.Time) ([]*metadata.Snapshot, error) {
 		}
 		remaining, keeping := *cmp.Or(ref.MinSnapshots, &minSnapshots), true
 		for s := range m.Ancestors(m.Head(name)) {
-			keeping = keeping && (remaining > 0 || now.UnixMilli()-s.TimestampMs <= *cmp.Or(ref.MaxSnapshotAgeMs, &maxAgeMs))
+			keeping = keeping && (remaining > 0 || now.UnixMilli()-s.TimestampMs < *cmp.Or(ref.MaxSnapshotAgeMs, &maxAgeMs))
 			kept[s.ID], onBranch[s.ID] = kept[s.ID] || keeping, true
 			remaining--
 		}
 	}
 	expired := slices.DeleteFunc(slices.Clone(m.Snapshots), func(s *metadata.Snapshot) bool {
-		return kept[s.ID] || !onBranch[s.ID] && now.UnixMilli()-s.TimestampMs <= maxAgeMs
+		return kept[s.ID] || !onBranch[s.ID] && now.UnixMilli()-s.TimestampMs < maxAgeMs
 	})
 	slices.SortStableFunc(expired, func(a, b *metadata.Snapshot) int { return cmp.Compare(a.SequenceNumber, b.SequenceNumber) })
 	return expired[:min(len(expired), maxExpired)], nil

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/manifest"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/metadata"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/schema"
+	"github.com/millrace-io/millrace/internal/connectors/iceberg/table"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/table/tabletest"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
@@ -309,6 +310,16 @@ func TestNothingIsDeletedWhileARemainingSnapshotCannotBeRead(t *testing.T) {
 	})
 }
 
+func TestMaintenanceDoesNotHideARollback(t *testing.T) {
+	tbl := tabletest.Create(t, tabletest.Directory(t), map[string]string{maxAgeKey: "0"})
+	fill(tbl, "eu", 6)
+	tbl.Edit(func(m *metadata.Table) { m.Refs["main"] = metadata.Ref{SnapshotID: m.Snapshots[4].ID, Type: "branch"} })
+	maintain(t, tbl)
+	if _, err := tbl.Offsets(t.Context(), tabletest.Stream); !errors.Is(err, table.ErrRolledBack) || len(tbl.Metadata().Snapshots) != 1 {
+		t.Errorf("%v, with %d snapshots", err, len(tbl.Metadata().Snapshots))
+	}
+}
+
 func TestATableCanForbidExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tbl := tabletest.Create(t, tabletest.Directory(t), map[string]string{"gc.enabled": "false"})
@@ -340,7 +351,7 @@ func TestRetention(t *testing.T) {
 		{properties: `"history.expire.max-snapshot-age-ms":"30d"`, want: "error"},
 	} {
 		m := must(metadata.Parse(fmt.Appendf(nil, template, c.properties, c.main, c.side, strings.Join(snapshots, ","))))
-		expired, err := expirable(m, time.UnixMilli(10*day.Milliseconds()))
+		expired, err := expirable(m, time.UnixMilli(10*day.Milliseconds()-1))
 		var ids []int64
 		for _, s := range expired {
 			ids = append(ids, s.ID)

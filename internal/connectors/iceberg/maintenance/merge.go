@@ -190,7 +190,8 @@ func (m *Maintainer) commit(ctx context.Context, p *plan, merges []fileMerge) er
 		if err != nil {
 			return err
 		}
-		return d.Write(ctx, append(entries, table.AddedEntries(d.Base, outputs)...))
+		d.RepeatOffsets()
+		return d.Write(ctx, append(entries, table.AddedEntries(outputs)...))
 	})
 	if err == nil {
 		m.log.Info("merged the table's small files and manifests", "files.before", len(inputs), "files.after", len(outputs))

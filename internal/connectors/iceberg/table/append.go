@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/manifest"
-	"github.com/millrace-io/millrace/internal/connectors/iceberg/metadata"
 )
 
 // NoOffset is the next offset of a partition of which the table has nothing.
@@ -60,7 +58,7 @@ func (t *Table) Append(ctx context.Context, b *Batch) error {
 		if err != nil {
 			return err
 		}
-		return d.Write(ctx, AddedEntries(d.Base, b.Files))
+		return d.Write(ctx, AddedEntries(b.Files))
 	})
 	if errors.Is(err, errWritten) || errors.Is(err, ErrMoved) {
 		t.Discard(ctx, b)
@@ -114,29 +112,9 @@ func advance(offsets Offsets, ranges []Range) error {
 	return nil
 }
 
-// AddedEntries returns the entries of new files. A table's properties can keep the values of columns out of its manifests.
-func AddedEntries(m *metadata.Table, files []manifest.DataFile) (entries []manifest.Entry) {
-	const prefix = "write.metadata.metrics."
-	modes := map[int]string{}
-	for key, mode := range m.Properties {
-		if name, is := strings.CutPrefix(key, prefix+"column."); is {
-			if f, found := m.Schema().Find(name); found {
-				modes[f.ID] = mode
-			}
-		}
-	}
+// AddedEntries returns the entries of new files.
+func AddedEntries(files []manifest.DataFile) (entries []manifest.Entry) {
 	for _, f := range files {
-		all := f.Columns
-		f.Columns = nil
-		for _, c := range all {
-			switch strings.ToLower(cmp.Or(modes[c.ID], m.Properties[prefix+"default"])) {
-			case "none":
-				continue
-			case "counts":
-				c.Lower, c.Upper = nil, nil
-			}
-			f.Columns = append(f.Columns, c)
-		}
 		entries = append(entries, manifest.Entry{Status: manifest.Added, File: f})
 	}
 	return entries

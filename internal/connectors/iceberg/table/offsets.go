@@ -43,8 +43,45 @@ type Offsets map[string]TopicOffsets
 
 // TopicOffsets has the next offset of each partition of a topic.
 type TopicOffsets struct {
-	ID   string          `json:"id,omitzero"` // "" if the cluster has no topic ids
-	Next map[int32]int64 `json:"next"`
+	ID   string // "" if the cluster has no topic ids
+	Next map[int32]int64
+}
+
+// storedTopic is compact, because the metadata repeats it in every snapshot.
+type storedTopic struct {
+	ID   string  `json:"id,omitzero"`
+	Next []int64 `json:"next"` // by partition, with NoOffset in the gaps
+}
+
+// maxPartitions is far more than a topic has.
+const maxPartitions = 1 << 20
+
+// MarshalJSON returns the stored form.
+func (o TopicOffsets) MarshalJSON() ([]byte, error) {
+	stored := storedTopic{ID: o.ID}
+	for partition, next := range o.Next {
+		if partition < 0 || partition >= maxPartitions {
+			return nil, fmt.Errorf("a topic has no partition %d", partition)
+		}
+		for len(stored.Next) <= int(partition) {
+			stored.Next = append(stored.Next, NoOffset)
+		}
+		stored.Next[partition] = next
+	}
+	return json.Marshal(stored)
+}
+
+// UnmarshalJSON reads the stored form.
+func (o *TopicOffsets) UnmarshalJSON(text []byte) error {
+	var stored storedTopic
+	err := json.Unmarshal(text, &stored)
+	*o = TopicOffsets{ID: stored.ID, Next: map[int32]int64{}}
+	for partition, next := range stored.Next {
+		if next != NoOffset {
+			o.Next[int32(partition)] = next
+		}
+	}
+	return err
 }
 
 // position is the value of the property and of the summary's key.
@@ -76,6 +113,18 @@ func (d *Draft) record(s Stream, o Offsets) error {
 	d.snapshot.Summary[s.summaryKey()] = string(text)
 	d.properties = map[string]string{s.property(): string(text)}
 	return err
+}
+
+// RepeatOffsets copies the offsets of all writers from the branch's history into the summary of a draft that adds no rows. Without that:
+// 1. the table is rolled back, 2. files are merged, 3. the last append expires, 4. nothing contradicts the property any more.
+func (d *Draft) RepeatOffsets() {
+	for s := range d.Base.Ancestors(d.parent) {
+		for key, text := range s.Summary {
+			if strings.HasPrefix(key, offsetsPrefix) && d.snapshot.Summary[key] == "" {
+				d.snapshot.Summary[key] = text
+			}
+		}
+	}
 }
 
 // Offsets loads the table, and returns which records of a stream it has. The caller may change the result.

@@ -250,7 +250,7 @@ func TestTheOffsetsAreComparedWithTheHistory(t *testing.T) {
 func TestStoredOffsets(t *testing.T) {
 	tbl := tabletest.Create(t, tabletest.Directory(t), nil)
 	tbl.Add("eu", "a", "b")
-	want := fmt.Sprintf(`{"version":1,"writer":"sink","snapshot-id":%d,"sequence-number":1,"topics":{"orders":{"id":"id-1","next":{"0":2}}}}`, tbl.Head().ID)
+	want := fmt.Sprintf(`{"version":1,"writer":"sink","snapshot-id":%d,"sequence-number":1,"topics":{"orders":{"id":"id-1","next":[2]}}}`, tbl.Head().ID)
 	if property, summary := tbl.Metadata().Properties["millrace.offsets.sink"], tbl.Head().Summary["millrace.offsets.sink"]; property != want || summary != want {
 		t.Errorf("the property is %s, and the summary has %s; want %s", property, summary, want)
 	}
@@ -344,20 +344,6 @@ func TestRowsOfFormatVersion3GetIDs(t *testing.T) {
 	}
 	if !slices.Equal(first, []int64{2, 5, 0}) || *tbl.Metadata().NextRowID != 6 {
 		t.Errorf("the files begin at the ids %v, and the next is %d", first, *tbl.Metadata().NextRowID)
-	}
-}
-
-func TestPropertiesKeepValuesOutOfManifests(t *testing.T) {
-	for mode, want := range map[string]string{"truncate(16)": "[{1 0 1 0 <nil> [97] [97]}]", "counts": "[{1 0 1 0 <nil> [] []}]", "none": "[]"} {
-		for _, key := range []string{"write.metadata.metrics.default", "write.metadata.metrics.column.region"} {
-			tbl := tabletest.Create(t, tabletest.Directory(t), map[string]string{key: mode})
-			f := tbl.File("eu", "a")
-			f.Columns = []manifest.Column{{ID: 1, Values: 1, Lower: []byte("a"), Upper: []byte("a")}}
-			tabletest.Check(tbl.Append(t.Context(), tbl.Batch(f)))
-			if got := fmt.Sprint(tbl.Live(tbl.Head())[0].File.Columns); got != want {
-				t.Errorf("with %s=%s the manifest has %s, want %s", key, mode, got, want)
-			}
-		}
 	}
 }
 

@@ -58,7 +58,12 @@ func Directory(t testing.TB) catalog.Catalog {
 func Create(t testing.TB, c catalog.Catalog, properties map[string]string) *Table {
 	fields := []schema.Field{{Name: "region", Type: schema.Type{Kind: schema.String}}}
 	d := table.Definition{Fields: fields, PartitionBy: []string{"region"}, Properties: properties}
-	return &Table{Must(table.Create(t.Context(), c, Name, d)), c, t.Context()}
+	return Wrap(t, c, Must(table.Create(t.Context(), c, Name, d)))
+}
+
+// Wrap gives any table the methods that do not depend on its columns.
+func Wrap(t testing.TB, c catalog.Catalog, opened *table.Table) *Table {
+	return &Table{opened, c, t.Context()}
 }
 
 // File writes a data file of ours.
@@ -188,7 +193,7 @@ func (t *Table) ForeignCommit(keep func(manifest.DataFile) bool, files ...manife
 		}
 		spec, columns, _ := table.BindSpec(m, m.DefaultSpecID)
 		header := manifest.Header{FormatVersion: 2, Schema: columns, Spec: spec, SnapshotID: id, SequenceNumber: s.SequenceNumber}
-		content, described, err := manifest.Write(header, append(entries, table.AddedEntries(m, files)...))
+		content, described, err := manifest.Write(header, append(entries, table.AddedEntries(files)...))
 		Check(err)
 		if described.Path = t.foreignLocation("metadata"); len(files) > 0 && files[0].Content != manifest.Data {
 			described.Content = 1
