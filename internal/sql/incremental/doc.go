@@ -9,6 +9,7 @@
 //	lanes.go            records of a stream → rows → filters and projections, in several goroutines
 //	select.go           the operators of one select, in the order of package query
 //	join.go             inner and left joins on an equality
+//	asof.go             the as-of join of events with the versions of a table
 //	clock.go            bounds on now()
 //	groups.go           groups over inserts, with one state for each aggregate
 //	changing_groups.go  groups over changes, with a tree of states

@@ -14,6 +14,7 @@ type tableSource struct {
 	// open makes the reader, which only the graph of the first lane gets.
 	open func(*query.Feed)
 	add  func(*scan.Record) error
+	asOf *asOfJoin // nil for a plain table
 }
 
 // table returns the flow of the changes of table() or captured().

@@ -35,7 +35,7 @@ func (r *resolver) canonicalTexts(items []syntax.Item) (c Canonical) {
 	slots := make([]string, r.Width)
 	for _, source := range r.Sources {
 		for _, column := range source.columns {
-			slots[column.slot] = fmt.Sprintf("$%d.%d%q::%s", source.side, column.part, column.name.text, column.typ.family())
+			slots[column.slot] = column.canonical()
 		}
 	}
 	c.Windows = c.Rows + " with " + strings.Join(slots, ", ")
@@ -70,11 +70,15 @@ func (r *resolver) canonicalTexts(items []syntax.Item) (c Canonical) {
 	return c
 }
 
+func (c *column) canonical() string {
+	return fmt.Sprintf("$%d.%d%q::%s", c.source.side, c.part, c.name.text, c.typ.family())
+}
+
 func (r *resolver) canonicalSource(s *Source) string {
 	if s.Inner == nil {
 		t := s.table
 		return fmt.Sprintf("%q(latest=%t captured=%t key=%q/%q value=%q as of %s)", t.Topic, t.Latest, t.Captured, t.KeyFormat, t.KeySchema,
-			t.ValueSchema, r.canonicalClause(t.AsOf))
+			t.ValueSchema, r.canonicalAsOf(s))
 	}
 	var selects []string
 	for _, p := range s.Selects() {

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -57,6 +58,55 @@ func (s scope) instant(e *syntax.Expr, clause string, n node) node {
 		t, err := asTime(v[0])
 		return instant(t.n), err
 	}).asID(TypeTimestampTZ)
+}
+
+// AsOfLineage describes an as-of join.
+type AsOfLineage struct {
+	Time Derivation
+	// Canonical describes the versions that the join keeps, as the texts of [Canonical] do. It lacks the conditions, which apply to each event.
+	Canonical string
+}
+
+// before makes the names of an expression mean what they did before a table became a source. The caller must call the result.
+func (r *resolver) before(table *Source) (restore func()) {
+	all := r.Sources
+	r.Sources = all[:table.side:table.side]
+	return func() { r.Sources = all }
+}
+
+func (r *resolver) canonicalAsOf(table *Source) string {
+	defer r.before(table)()
+	return r.canonicalClause(table.table.AsOf)
+}
+
+func (t tracer) traceAsOf(j *joining, table *Source) (l AsOfLineage) {
+	if !table.Versioned {
+		return l
+	}
+	l.Canonical = "versions of " + t.canonicalSource(table) + " by"
+	for _, sides := range j.equations {
+		l.Canonical += fmt.Sprintf(" %s=%s", t.canonical(sides[0]), t.canonical(sides[1]))
+	}
+	l.Canonical += " with"
+	for _, c := range table.columns {
+		l.Canonical += " " + c.canonical()
+	}
+	defer t.before(table)()
+	l.Time = t.derive(table.table.AsOf)
+	return l
+}
+
+// Meets writes a version of the table of an as-of join into a row, and reports whether it is a partner of that row. The version is packed
+// with the table's slots, and nil if it deletes its key.
+func (j *Join) Meets(table *Source, version []byte, slots []int, row []Value) (bool, error) {
+	if version == nil {
+		return false, nil
+	}
+	Unpack(version, row, slots)
+	if holds, err := table.Filter.Holds(row); !holds {
+		return false, err
+	}
+	return j.Condition.Holds(row)
 }
 
 const sessionStart = "session_start"

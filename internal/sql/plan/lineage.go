@@ -20,8 +20,9 @@ type Lineage struct {
 	Partitions [][]Derivation
 	// SessionTime is the time by which the last session_start orders its rows.
 	SessionTime Derivation
-	Elements    []Element  // by Plan.Unnests
-	Equal       [][][2]int // by join, the pairs of slots that it requires to be equal; the first is of the first side
+	Elements    []Element     // by Plan.Unnests
+	Equal       [][][2]int    // by join, the pairs of slots that it requires to be equal; the first is of the first side
+	AsOf        []AsOfLineage // by join; zero for a plain one
 	// Ceilings has the greatest value that WHERE admits in a slot, if it compares the slot with an integer.
 	Ceilings map[int]int64
 	// Computed has the slots of the sources that WHERE, an unnest or an aggregate reads, or a key that is no copy.
@@ -136,7 +137,7 @@ func (r *resolver) trace(items []syntax.Item) {
 		rows.findCeiling(e, l.Ceilings)
 	}
 	for _, j := range r.joins {
-		l.Equal = append(l.Equal, rows.equalSlots(j))
+		l.Equal, l.AsOf = append(l.Equal, rows.equalSlots(j)), append(l.AsOf, rows.traceAsOf(j, r.Sources[len(l.AsOf)+1]))
 	}
 	l.Obstacle, l.Canonical = r.obstacle(), r.canonicalTexts(items)
 	r.Lineage = l

@@ -70,6 +70,9 @@ func cutSized(b []byte) (s string, rest []byte) {
 // BytesOf returns packed values that are kept as a string. The bytes must not be changed.
 func BytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
 
+// StringOf is the inverse of BytesOf. The bytes must never change.
+func StringOf(b []byte) string { return view(b) }
+
 // Unpack is the inverse of AppendPacked. The values point into the bytes.
 func Unpack(b []byte, row []Value, slots []int) {
 	for _, slot := range slots {

@@ -3,132 +3,164 @@ package query
 import (
 	"cmp"
 	"context"
-	"math"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/system/amount"
 )
 
 // asOfJoiner pairs each row with the versions of a table that were valid at its time.
 type asOfJoiner struct {
 	*joiner
 	table *input
-	start *historyStart
-	// runs has, by the key of the join, a run for each timeline that has had this key.
-	runs  map[string][]run
-	bytes int
+	start HistoryStart
+	early tally // the rows from before it
 
-	early       tally // the rows from before the history
-	oldestAsked int64 // the earliest time of the other rows, in milliseconds
+	byIdentity map[string]*Timeline[version]
+	timelines  []*Timeline[version]            // in the order of their first records
+	byKey      map[string][]*Timeline[version] // those of which a version has this key of the join
+	bytes      int
 }
 
-// run is those versions of a timeline that pass the filter and have one key of the join, as their indexes in ascending order.
-type run struct {
-	*timeline
-	indexes []int32
+type version struct {
+	Stamp
+	row []byte // see VersionSink
 }
+
+// What a timeline takes with its entries, and a version in a slice that has grown.
+const timelineSize, versionSize = 2*entrySize + listSize, 96
 
 // joinAsOf hands out the joined rows of some inputs, of which the last is the table of an as-of join.
 func (q *Query) joinAsOf(ctx context.Context, inputs []*input, row Row, next func(Row) error) error {
 	last := len(inputs) - 1
 	table := inputs[last]
-	all, err := q.readVersions(ctx, table, row)
-	j := &asOfJoiner{joiner: q.newJoiner(ctx, q.plan.Joins()[last-1], 1, table.Slots()), table: table, start: &all.start, runs: make(map[string][]run)}
-	j.next, j.oldestAsked = next, math.MaxInt64
-	defer func() { q.release(all.bytes + j.bytes) }()
-	if err != nil {
+	j := &asOfJoiner{joiner: q.newJoiner(ctx, q.plan.Joins()[last-1], 1, table.Slots()), table: table,
+		byIdentity: make(map[string]*Timeline[version]), byKey: make(map[string][]*Timeline[version])}
+	j.next = next
+	defer func() { q.release(j.bytes) }()
+	if err := j.readVersions(row); err != nil {
 		return err
 	}
-	for _, t := range all.all {
-		for i := range t.versions {
-			if err := cmp.Or(j.index(t, i, row), q.tick(ctx)); err != nil {
+	for _, t := range j.timelines {
+		for _, v := range *t {
+			if err := cmp.Or(j.index(t, v, row), q.tick(ctx)); err != nil {
 				return err
 			}
 		}
 	}
-	err = q.readAll(ctx, inputs[:last], row, j.probe)
+	err := q.readAll(ctx, inputs[:last], row, j.probe)
 	if j.early.count > 0 {
-		table.lost = append(table.lost, j.start.problem(table, j.early.count, j.early.at))
+		table.lost = append(table.lost, j.problem())
 	}
-	table.lost = append(table.lost, all.lackingSince(table, j.oldestAsked).problems(table)...)
 	return err
 }
 
-// index makes a version known by its key. The versions of one timeline come one after the other.
-func (j *asOfJoiner) index(t *timeline, i int, row Row) error {
-	v := &t.versions[i]
-	if v.values == nil || t.validUntil(i) <= v.timestamp {
+func (j *asOfJoiner) readVersions(row Row) error {
+	l := j.newLatest(j.table, row)
+	reader := newVersionReader(l, j)
+	err := j.scanTable(j.ctx, j.table, func(r *scan.Record) error { return reader.add(r, true, l.add) })
+	if reader.isCompacted = j.table.compacted; err == nil {
+		err = reader.findStart()
+	}
+	l.report(l.dropGone())
+	for _, k := range l.all {
+		l.remove(k)
+	}
+	j.release(l.indexSize + keptSize*len(l.all))
+	if j.start = reader.start; j.table.compacted {
+		cleanup, _ := CleanupOf(j.ctx, j.cfg.Client, j.table.name) // without the permission, the lag is 0, which promises least
+		j.start.NotBefore(min(reader.newest, time.Now().UnixMilli()-cleanup.MinCompactionLagMs), Compacted)
+	}
+	return err
+}
+
+// AddVersion implements VersionSink.
+func (j *asOfJoiner) AddVersion(key, row []byte, stamp Stamp) error {
+	t, size := j.byIdentity[string(key)], versionSize+plan.Allocated(len(row))
+	if t == nil {
+		t = new(Timeline[version])
+		j.byIdentity[string(key)], j.timelines, size = t, append(j.timelines, t), size+timelineSize+plan.Allocated(len(key))
+	}
+	t.Add(version{stamp, row}, func(v version) { size -= versionSize + plan.Allocated(len(v.row)) })
+	return j.keepIn(&j.bytes, size)
+}
+
+// EndRows implements VersionSink.
+func (j *asOfJoiner) EndRows(timestamp int64, has func(key string) bool) error {
+	for key, t := range j.byIdentity {
+		if last := (*t)[len(*t)-1]; last.row != nil && !has(key) {
+			last.Timestamp = timestamp
+			if err := j.AddVersion([]byte(key), nil, last.Stamp); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// index makes a timeline known by the key of a version. The versions of one timeline come one after the other.
+func (j *asOfJoiner) index(t *Timeline[version], v version, row Row) error {
+	if v.row == nil {
 		return nil
 	}
-	plan.Unpack(v.values, row, j.slots)
-	j.at = recordPosition{j.table, v.partition, v.offset}
-	if holds, err := j.table.Filter.Holds(row); !holds {
-		return j.fail(err)
-	}
+	plan.Unpack(v.row, row, j.slots)
+	j.at = recordPosition{j.table, v.Partition, v.Offset}
 	if has, err := j.keyOf(1, row); !has {
 		return err
 	}
 	if j.example == nil {
 		j.example = Clone(j.values)
 	}
-	runs, size := j.runs[string(j.key)], 8
-	if len(runs) == 0 || runs[len(runs)-1].timeline != t {
-		runs, size = append(runs, run{timeline: t}), size+entrySize+listSize+plan.Allocated(len(j.key))
-		j.runs[string(j.key)] = runs
-	}
-	current := &runs[len(runs)-1]
-	current.indexes = append(current.indexes, int32(i))
-	return j.keepIn(&j.bytes, size)
-}
-
-// validAt returns the version that was valid at a time in microseconds, nil for none.
-func (r run) validAt(us int64) *version {
-	after, _ := slices.BinarySearchFunc(r.indexes, us, func(i int32, us int64) int {
-		if r.versions[i].timestamp > us/1000 {
-			return 1
-		}
-		return -1
-	})
-	if after == 0 || r.validUntil(int(r.indexes[after-1])) <= us/1000 {
+	timelines := j.byKey[string(j.key)]
+	if slices.Contains(timelines[max(0, len(timelines)-1):], t) {
 		return nil
 	}
-	return &r.versions[r.indexes[after-1]]
+	j.byKey[string(j.key)] = append(timelines, t)
+	return j.keepIn(&j.bytes, entrySize+listSize+plan.Allocated(len(j.key)))
 }
 
-// candidates returns the time of a row and the runs with its key. It reports false for a row from before the history.
-func (j *asOfJoiner) candidates(row Row) (us int64, _ []run, known bool, _ error) {
+var errEarly = errors.New("the row is earlier than the history")
+
+// candidates returns the time of a row, and the timelines that have had its key.
+func (j *asOfJoiner) candidates(row Row) (timestamp int64, _ []*Timeline[version], _ error) {
 	at, err := j.AsOf(row)
 	if err != nil || at.Kind == plan.Null {
-		return 0, nil, true, j.fail(err)
+		return 0, nil, j.fail(err)
 	}
-	if j.start.records > 0 && at.Micros()/1000 < j.start.begins {
-		return 0, nil, false, nil
+	if timestamp = at.Micros() / 1000; timestamp < j.start.Begins {
+		return 0, nil, errEarly
 	}
-	j.oldestAsked = min(j.oldestAsked, at.Micros()/1000)
 	if has, err := j.keyOf(0, row); !has {
-		return 0, nil, true, err
+		return 0, nil, err
 	}
-	runs := j.runs[string(j.key)]
-	if runs == nil {
+	timelines := j.byKey[string(j.key)]
+	if timelines == nil {
 		err = j.checkTypes()
 	}
-	return at.Micros(), runs, true, err
+	return timestamp, timelines, err
 }
 
 func (j *asOfJoiner) probe(row Row) error {
-	us, runs, known, err := j.candidates(row)
+	timestamp, timelines, err := j.candidates(row)
+	if err == errEarly {
+		j.early.add(j.at, err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	if !known {
-		j.early.add(j.at, nil)
-		return nil
-	}
 	matched := false
-	for _, r := range runs {
-		if v := r.validAt(us); v != nil {
-			holds, err := j.pair(row, v)
-			if matched = matched || holds; err != nil {
+	for _, t := range timelines {
+		if at := t.IndexAt(timestamp); at >= 0 {
+			holds, err := j.Meets(j.table.Source, (*t)[at].row, j.slots, row)
+			if err = j.fail(err); holds {
+				matched, err = true, j.next(row)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -145,11 +177,12 @@ func (j *asOfJoiner) probe(row Row) error {
 	return j.next(row)
 }
 
-// pair hands out a row with a version, and reports whether the condition of the join holds of them.
-func (j *asOfJoiner) pair(row Row, v *version) (bool, error) {
-	plan.Unpack(v.values, row, j.slots)
-	if holds, err := j.Condition.Holds(row); !holds {
-		return false, j.fail(err)
+// problem returns the sentence about the rows from before the history.
+func (j *asOfJoiner) problem() string {
+	example := ""
+	if first := j.early.at; first.in != nil && first.in.inner == nil {
+		example = ", such as " + first.String()
 	}
-	return true, j.next(row)
+	fact, remedy := j.start.Describe(j.table.tableName())
+	return sentence(fmt.Errorf("%s. The join leaves out the rows that are earlier (%s)%s; %s", fact, amount.Grouped(j.early.count), example, remedy))
 }

@@ -54,9 +54,8 @@ func (l *latest) dropGone() (unknown bool) {
 }
 
 // truncate applies a truncate event. It keeps the rows of other sources.
-func (l *latest) truncate(by completeness.Writer, timestamp int64) {
+func (l *latest) truncate(by completeness.Writer) {
 	isForeign := func(k *kept) bool { return k.values != nil && k.mark.Writer.IsForeignTo(by) }
-	l.versions.truncate(timestamp, isForeign)
 	isShared := slices.ContainsFunc(l.all, isForeign)
 	for _, k := range l.all {
 		if !isForeign(k) {

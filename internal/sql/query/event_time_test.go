@@ -168,7 +168,7 @@ func TestAnAsOfJoinKnowsWhereTheHistoryBegins(t *testing.T) {
 	}
 	m.produce(versions("r")...)
 	m.is("select r.max from p left"+asOf, "[[10] [20]]", "The history of table(r) begins at 2026-01-01T00:00:10Z (its first record). "+
-		"The join leaves out the rows that are earlier (1), such as offset 0 of partition 0 of p.")
+		"The join leaves out the rows that are earlier (1), such as offset 0 of partition 0 of p; add the condition that the time is >= '2026-01-01T00:00:10Z'.")
 	m.is("select r.max from p left"+asOf+" where p.rowtime >= '2026-01-01T00:00:10Z'", "[[10] [20]]", "")
 	m.gives("explain select 1 from p"+asOf, "Keep all versions of the rows of r")
 	m.gives("select 1 from p join table(r) for system_time as of p.uid = 1 r on true", "for system_time as of does not take boolean")
@@ -176,8 +176,11 @@ func TestAnAsOfJoinKnowsWhereTheHistoryBegins(t *testing.T) {
 	snapshot := versions("copied")
 	snapshot[0].Headers = []kgo.RecordHeader{{Key: envelope.SnapshotBeginHeader, Value: []byte("copied")}}
 	snapshot[1].Headers = []kgo.RecordHeader{{Key: envelope.SnapshotEndHeader, Value: []byte("copied")}}
-	m.produce(snapshot...)
-	m.is("select r.max from p"+strings.Replace(asOf, "(r)", "(copied)", 1), "[[20]]", "00:00:20Z (the end of its snapshot)")
+	copied := "select r.max from p" + strings.Replace(asOf, "(r)", "(copied)", 1)
+	m.produce(snapshot[0])
+	m.is(copied, "[]", "the end of its snapshot, which is still running")
+	m.produce(snapshot[1])
+	m.is(copied, "[[20]]", "00:00:20Z (the end of its snapshot)")
 
 	m.CreateTopic("compacted", 1, "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
 	for _, r := range versions("compacted") {
@@ -211,5 +214,5 @@ func TestAnAsOfJoinFollowsChangeEvents(t *testing.T) {
 	}
 	statement := "select r.max, r.note from p left" + strings.Replace(asOf, "table(r)", "captured(db.public.r)", 1)
 	m.is(statement+" where p.rowoffset > 0", "[[10 long] [20 long] [ ] [40 new]]", "")
-	m.is(statement, "*", "lack a value")
+	m.is(statement, "*", "00:00:10Z (an older version lacks a value")
 }

@@ -27,7 +27,8 @@ type latest struct {
 	changes  tableChanges
 	history  *history
 	absences absences
-	versions *versions // nil unless the table is that of an as-of join
+	// hasVersions is set for the table of an as-of join, which needs the row of each record, also of one that is not the newest of its key.
+	hasVersions bool
 
 	removing func(*kept) // unless nil, it is called before a row is removed
 }
@@ -93,14 +94,14 @@ func (l *latest) add(r *scan.Record) error {
 		}
 		k = new(kept)
 		l.index[string(key)], l.all, l.indexSize = k, append(l.all, k), l.indexSize+size
-	case k.partition != r.Partition && k.timestamp > r.Timestamp && l.versions == nil:
+	case k.partition != r.Partition && k.timestamp > r.Timestamp && !l.hasVersions:
 		return nil
 	}
 	k.partition, k.offset, k.timestamp, k.mark = r.Partition, r.Offset, r.Timestamp, mark
 	k.tombstone = r.Value == nil
 	if r.Value == nil || !l.fill(l.in, r, l.row) {
 		l.remove(k)
-		return l.keepVersion(k)
+		return nil
 	}
 	if l.in.layouts != nil {
 		k.layout = l.in.layouts.last
@@ -113,7 +114,7 @@ func (l *latest) add(r *scan.Record) error {
 		return err
 	}
 	k.values = append([]byte{}, l.packed...)
-	return l.keepVersion(k)
+	return nil
 }
 
 func (l *latest) addKeyless(r *scan.Record, by completeness.Writer) {
@@ -121,7 +122,7 @@ func (l *latest) addKeyless(r *scan.Record, by completeness.Writer) {
 	case !l.changes.isTruncation(l.in, r):
 		l.keyless++
 	case l.changes.obstacle == "":
-		l.truncate(by, r.Timestamp)
+		l.truncate(by)
 	}
 }
 
@@ -150,8 +151,5 @@ func (l *latest) report(unknownRows bool) {
 		in.notes = append(in.notes, caveats...)
 	}
 	owns := func(table string) bool { return l.changes.owns(in, table) }
-	in.lost = append(in.lost, l.history.problems(in, owns)...)
-	if l.versions == nil { // an as-of join reports the versions that its rows can meet
-		in.lost = append(in.lost, l.absences.problems(in, l.all)...)
-	}
+	in.lost = slices.Concat(in.lost, l.history.problems(in, owns), l.absences.problems(in, l.all))
 }

@@ -1,181 +1,204 @@
 package query
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/sql/plan"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 )
 
-// versions keeps the past rows of a table, for an as-of join.
-type versions struct {
-	byKey map[*kept]*timeline
-	all   []*timeline // in the order of their first records
-	bytes int
-	start historyStart
+// This file turns the records of a table into the versions of its rows, for the as-of join of a query and for that of a view. All its times
+// are in milliseconds.
+
+// Stamp is the record of a version.
+type Stamp struct {
+	Timestamp, Offset int64
+	Partition         int32
 }
 
-// timeline has the versions of one key in ascending order of time. Each is valid until the next begins.
-type timeline struct {
-	versions []version
-	end      int64 // the time of the truncate event that removed the key, or math.MaxInt64
+// Stamped returns the stamp of a version that embeds it.
+func (s Stamp) Stamped() Stamp { return s }
+
+// Compare orders the versions of one key.
+func (s Stamp) Compare(other Stamp) int {
+	return cmp.Or(cmp.Compare(s.Timestamp, other.Timestamp), cmp.Compare(s.Partition, other.Partition), cmp.Compare(s.Offset, other.Offset))
 }
 
-// version is a record of a table.
-type version struct {
-	values    []byte // as in kept
-	lacking   string // a field whose value the record lacks, or ""
-	timestamp int64
-	offset    int64
-	partition int32
-}
+// Timeline has the versions of one key in the order of their stamps. Each is valid until the next begins.
+type Timeline[V interface{ Stamped() Stamp }] []V
 
-// What a timeline with its entries in versions takes, and a version in a slice that has grown.
-const timelineSize, versionSize = 96, 128
-
-// readVersions reads a table with its past.
-func (q *Query) readVersions(ctx context.Context, in *input, row Row) (*versions, error) {
-	l := q.newLatest(in, row)
-	l.versions = &versions{byKey: make(map[*kept]*timeline)}
-	err := q.scanTable(ctx, in, func(r *scan.Record) error {
-		l.versions.start.add(r)
-		return l.add(r)
+// Add inserts the version of the key's next record. It removes the versions of the same partition that are not stamped earlier, because no
+// time can see them any more, and hands each to removed.
+func (t *Timeline[V]) Add(v V, removed func(V)) {
+	stamp := v.Stamped()
+	from := t.IndexAt(stamp.Timestamp-1) + 1
+	rest := slices.DeleteFunc((*t)[from:], func(other V) bool {
+		isReplaced := other.Stamped().Partition == stamp.Partition
+		if isReplaced {
+			removed(other)
+		}
+		return isReplaced
 	})
-	l.report(l.dropGone())
-	for _, k := range l.all {
-		if t := l.versions.byKey[k]; t != nil && k.values == nil { // a snapshot may have lacked the row
-			t.versions[len(t.versions)-1].values = nil
+	*t = (*t)[:from+len(rest)]
+	t.Insert(v)
+}
+
+// Insert puts a version in its place, and removes none.
+func (t *Timeline[V]) Insert(v V) {
+	at, _ := slices.BinarySearchFunc(*t, v.Stamped(), func(other V, s Stamp) int { return other.Stamped().Compare(s) })
+	*t = slices.Insert(*t, at, v)
+}
+
+// IndexAt returns the index of the version that was valid at a time, or -1.
+func (t Timeline[V]) IndexAt(timestamp int64) int {
+	after, _ := slices.BinarySearchFunc(t, timestamp, func(v V, timestamp int64) int {
+		if v.Stamped().Timestamp > timestamp {
+			return 1
 		}
-		l.remove(k)
-		q.release(keptSize)
-	}
-	q.release(l.indexSize)
-	l.versions.byKey = nil
-	if err == nil {
-		l.versions.start.settle(ctx, l)
-	}
-	return l.versions, err
+		return -1
+	})
+	return after - 1
 }
 
-// keepVersion keeps what a record has made of its key. It replaces the earlier records of its partition that are not stamped earlier,
-// because no time can see them any more.
-func (l *latest) keepVersion(k *kept) error {
-	if l.versions == nil {
-		return nil
-	}
-	v := version{values: k.values, timestamp: k.timestamp, offset: k.offset, partition: k.partition}
-	if lacking := l.absences.rows[k]; lacking != nil {
-		v.lacking = slices.Max(lacking)
-	}
-	size, t := versionSize+plan.Allocated(len(v.values)), l.versions.byKey[k]
-	if t == nil {
-		t = &timeline{end: math.MaxInt64}
-		l.versions.byKey[k], l.versions.all, size = t, append(l.versions.all, t), size+timelineSize
-	}
-	at := len(t.versions)
-	for at > 0 && t.versions[at-1].timestamp > v.timestamp {
-		at--
-	}
-	later := slices.DeleteFunc(t.versions[at:], func(other version) bool { return other.partition == v.partition })
-	t.versions = slices.Insert(t.versions[:at+len(later)], at, v)
-	return l.keepIn(&l.versions.bytes, size)
+// VersionSink keeps the versions of a table.
+type VersionSink interface {
+	// AddVersion takes a record. The key identifies its row, and is valid during the call. The row is packed with the Slots of the source,
+	// never changes, and is nil if the record deletes the key.
+	AddVersion(key, row []byte, stamp Stamp) error
+	// EndRows ends, at a time, each current row whose key the table no longer has, although no record of that key has deleted it.
+	EndRows(timestamp int64, has func(key string) bool) error
 }
 
-// truncate ends all rows at a time, except those of other sources. It does nothing for nil.
-func (v *versions) truncate(timestamp int64, isForeign func(*kept) bool) {
-	if v == nil {
-		return
-	}
-	for k, t := range v.byKey {
-		if !isForeign(k) {
-			t.end = timestamp
-			delete(v.byKey, k)
-		}
-	}
-	v.start.truncated = timestamp
+// HistoryStart is the time from which the records of a table show all versions of its rows. A view stores it.
+type HistoryStart struct {
+	Begins int64 // 0 for a table without records
+	Reason string
+	// IsKnown says that the table was whole once. Begins then rises only for a later break, and not for the deletion of records that were read.
+	IsKnown bool
+	Floor   int64 // the greatest floor of the breaks that Begins accounts for
 }
 
-// lackingSince counts the versions that lack a value, and were still valid after a time.
-func (v *versions) lackingSince(table *input, timestamp int64) *substitutes {
-	s := new(substitutes)
-	for _, t := range v.all {
-		for i, version := range t.versions {
-			if version.lacking == "" || t.validUntil(i) <= timestamp {
-				continue
-			}
-			if s.count++; s.count == 1 {
-				s.first, s.field = recordPosition{table, version.partition, version.offset}, version.lacking
-			}
-		}
+// NotBefore moves the beginning to a later time.
+func (h *HistoryStart) NotBefore(timestamp int64, reason string) {
+	if timestamp > h.Begins {
+		h.Begins, h.Reason = timestamp, reason
 	}
-	return s
 }
 
-// validUntil returns the time at which the version at an index ends.
-func (t *timeline) validUntil(index int) int64 {
-	if index+1 < len(t.versions) {
-		return min(t.end, t.versions[index+1].timestamp)
+// Compacted is the reason for a beginning before which compaction has run.
+const Compacted = "compaction may have removed older versions; min.compaction.lag.ms keeps them longer"
+
+// duringSnapshot is the beginning of a table whose first snapshot has not ended.
+const duringSnapshot = math.MaxInt64
+
+// Describe returns a clause that says where the history of a table begins, and one with the remedy for earlier rows.
+func (h *HistoryStart) Describe(table string) (fact, remedy string) {
+	if h.Begins == duringSnapshot {
+		return fmt.Sprintf("the history of %s begins at the end of its snapshot, which is still running", table), "wait for that end"
 	}
-	return t.end
+	return fmt.Sprintf("the history of %s begins at %s (%s)", table, timeText(h.Begins), h.Reason),
+		fmt.Sprintf("add the condition that the time is >= '%s'", timeText(h.Begins))
 }
 
-// historyStart finds the time from which the records of a table show all versions of its rows. Times are in milliseconds.
-type historyStart struct {
-	begins int64 // 0 for a table without records
-	reason string
+// versionReader follows the records of a table.
+type versionReader struct {
+	rows  *latest
+	sink  VersionSink
+	start HistoryStart
 
-	records             int64
+	hasRecords          bool
+	isCompacted         bool // so the record that ends a snapshot may be gone
 	oldest, newest      int64
 	inFirstSnapshot     bool  // the oldest record begins a snapshot
 	firstEnd, latestEnd int64 // of the snapshots
 	truncated           int64 // the time of the last truncate event
+	lacked              int64 // the time of the last record that has replaced a row which lacked a value
 }
 
-func (h *historyStart) add(r *scan.Record) {
+func newVersionReader(rows *latest, sink VersionSink) *versionReader {
+	rows.hasVersions = true
+	return &versionReader{rows: rows, sink: sink}
+}
+
+// add hands a record to apply, which adds it to the rows. Unless the sink has the record already, it gets the resulting version.
+func (v *versionReader) add(r *scan.Record, isNew bool, apply func(*scan.Record) error) error {
+	l := v.rows
+	lacking, truncated := len(l.absences.rows), l.changes.truncated
+	if err := apply(r); err != nil {
+		return err
+	}
+	if v.noteTimes(r); !isNew {
+		return nil
+	}
+	if len(l.absences.rows) < lacking {
+		v.lacked = max(v.lacked, r.Timestamp)
+	}
+	if r.Key != nil {
+		key := l.changes.key
+		return v.sink.AddVersion(key, l.index[string(key)].values, Stamp{r.Timestamp, r.Offset, r.Partition})
+	}
+	if l.changes.truncated == truncated || l.changes.obstacle != "" {
+		return nil
+	}
+	v.truncated = r.Timestamp
+	return v.sink.EndRows(r.Timestamp, v.has)
+}
+
+func (v *versionReader) has(key string) bool {
+	k := v.rows.index[key]
+	return k != nil && k.values != nil
+}
+
+func (v *versionReader) noteTimes(r *scan.Record) {
 	_, begins := headerText(r.Headers, envelope.SnapshotBeginHeader)
-	if h.records++; h.records == 1 || r.Timestamp < h.oldest {
-		h.oldest, h.inFirstSnapshot = r.Timestamp, false
+	if !v.hasRecords || r.Timestamp < v.oldest {
+		v.hasRecords, v.oldest, v.inFirstSnapshot = true, r.Timestamp, false
 	}
-	h.inFirstSnapshot = h.inFirstSnapshot || begins && r.Timestamp == h.oldest
-	h.newest = max(h.newest, r.Timestamp)
+	v.inFirstSnapshot = v.inFirstSnapshot || begins && r.Timestamp == v.oldest
+	v.newest = max(v.newest, r.Timestamp)
 	if _, ends := headerText(r.Headers, envelope.SnapshotEndHeader); ends {
-		if h.firstEnd == 0 || r.Timestamp < h.firstEnd {
-			h.firstEnd = r.Timestamp
+		if v.firstEnd == 0 || r.Timestamp < v.firstEnd {
+			v.firstEnd = r.Timestamp
 		}
-		h.latestEnd = max(h.latestEnd, r.Timestamp)
+		v.latestEnd = max(v.latestEnd, r.Timestamp)
 	}
 }
 
-// settle decides the beginning, after the last record.
-func (h *historyStart) settle(ctx context.Context, l *latest) {
-	notBefore := func(applies bool, at int64, reason string) {
-		if applies && at > h.begins {
-			h.begins, h.reason = at, reason
+// findStart updates the beginning of the history. The table must have been read to its end.
+func (v *versionReader) findStart() error {
+	const completed = "the end of the snapshot that completed it"
+	h, l := &v.start, v.rows
+	if h.Begins == duringSnapshot {
+		h.Begins = 0
+	}
+	if !h.IsKnown && v.hasRecords {
+		if h.NotBefore(v.oldest, "its first record"); v.inFirstSnapshot && (v.firstEnd > 0 || !v.isCompacted) {
+			h.NotBefore(cmp.Or(v.firstEnd, duringSnapshot), "the end of its snapshot")
+		}
+		if len(l.history.trimmed) > 0 {
+			h.NotBefore(cmp.Or(v.latestEnd, v.truncated), completed)
 		}
 	}
-	in, trimmed := l.in, len(l.history.trimmed) > 0
-	notBefore(true, h.oldest, "its first record")
-	notBefore(h.inFirstSnapshot, h.firstEnd, "the end of its snapshot")
-	notBefore(trimmed || !in.partial && in.breaks.HasFloor(), h.latestEnd, "the end of the snapshot that completed it")
-	notBefore(trimmed && h.latestEnd == 0, h.truncated, "its truncate event")
-	if in.compacted {
-		cleanup, _ := CleanupOf(ctx, l.cfg.Client, in.name) // without the permission, the lag is 0, which promises least
-		notBefore(true, min(h.newest, time.Now().UnixMilli()-cleanup.MinCompactionLagMs),
-			"compaction may have removed older versions; min.compaction.lag.ms keeps them longer")
+	h.NotBefore(v.lacked, "an older version lacks a value that change data capture could not convert or fetch")
+	var repair completeness.State
+	for _, s := range l.in.breaks.States() {
+		if s.Floor > repair.Floor {
+			repair = s
+		}
 	}
-}
-
-// problem returns the sentence about the rows whose time lies before the beginning.
-func (h *historyStart) problem(table *input, count int64, first recordPosition) string {
-	example := ""
-	if first.in != nil && first.in.inner == nil {
-		example = ", such as " + first.String()
+	if l.in.partial || repair.Floor <= h.Floor {
+		return nil
 	}
-	return fmt.Sprintf("The history of %s begins at %s (%s). The join leaves out the rows that are earlier (%d)%s. "+
-		"To accept that, add the condition that their time is >= '%[2]s'.", table.tableName(), timeText(h.begins), h.reason, count, example)
+	end := v.latestEnd
+	if end < repair.Floor { // the table was empty, or the announcement has come before the record
+		end = repair.Version
+	}
+	h.Floor = repair.Floor
+	h.NotBefore(end, completed)
+	l.dropGone()
+	return v.sink.EndRows(end, v.has)
 }
