@@ -39,6 +39,30 @@ const home = "schema:///schema.json"
 
 // Parse reads a schema. References are the texts behind its $refs to other documents.
 func Parse(text string, references []format.Source) (*Schema, error) {
+	s, err := compile(text, references)
+	if err != nil {
+		return nil, err
+	}
+	s.branches = fanOut(s.compiled, map[*library.Schema]int{})
+	if parts, shared := allParts(s.compiled); shared { // otherwise the work is not exponential
+		s.meter = newMeter(parts)
+		s.branches += stepsEach / 4 // those of a recursion, as far as the meter allows
+	}
+	references = slices.Clone(references)
+	s.brief = &briefCopy{sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) }), references}
+	return s, nil
+}
+
+// Compile is Parse for a caller that evaluates the keywords itself, within limits of its own. It also returns the schema's Expansion.
+func Compile(text string, references []format.Source) (_ *library.Schema, expansion int64, _ error) {
+	s, err := compile(text, references)
+	if err != nil {
+		return nil, 0, err
+	}
+	return s.compiled, s.expansion, nil
+}
+
+func compile(text string, references []format.Source) (*Schema, error) {
 	tree, err := format.ParseJSON(text)
 	if err != nil {
 		return nil, err
@@ -89,13 +113,6 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 		return nil, explain(tree, err)
 	}
 	s.compiled, s.expansion = compiled, e.account.Used()
-	s.branches = fanOut(compiled, map[*library.Schema]int{})
-	if parts, shared := allParts(compiled); shared { // otherwise the work is not exponential
-		s.meter = newMeter(parts)
-		s.branches += stepsEach / 4 // those of a recursion, as far as the meter allows
-	}
-	references = slices.Clone(references)
-	s.brief = &briefCopy{sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) }), references}
 	return s, nil
 }
 
