@@ -30,7 +30,7 @@ func TestTheKeysOfALinkAreNeverCopied(t *testing.T) {
 	flows, _ := l.Flows()
 	copiesKey, _ := flows[0].copiedKeys()
 	for key, want := range map[string]bool{"link": false, "link.paused": false, "segment.ms": false, "retention.ms": true,
-		"deletion.protection.enable": false} {
+		"deletion.protection.enable": false, "contract.mode": false, "contract.subject": false} {
 		if copiesKey(key) != want {
 			t.Errorf("%s is copied: %t", key, !want)
 		}

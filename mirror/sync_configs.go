@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/rules/contract"
 	"github.com/millrace-io/millrace/internal/rules/copyrules"
 	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
@@ -66,11 +67,13 @@ func (t topicConfigs) initial(withDefaults bool, known topicConfigs) map[string]
 }
 
 // copiedKeys returns a function that reports whether the flow replicates a topic configuration key. Each cluster has its own deletion
-// protection, because the target may not know the setting, and does not describe it until it is set.
+// protection, because the target may not know the setting, and does not describe it until it is set. Each has its own
+// contracts too: the mirror produces its copies, so a contract would refuse the records that are older than it.
 func (f Flow) copiedKeys() (func(key string) bool, error) {
 	chosen, err := newFilter([]string{".*"}, keyPropsExclude.Get(f.config))
+	own := []string{topicpolicy.DeletionProtection, contract.ModeKey, contract.SubjectKey}
 	return func(key string) bool {
-		return copyrules.Portable(key) && key != topicpolicy.DeletionProtection && chosen.has(key)
+		return copyrules.Portable(key) && !slices.Contains(own, key) && chosen.has(key)
 	}, err
 }
 

@@ -109,7 +109,7 @@ func brokerKeys(listeners ...string) [][]config.Key {
 
 // topicTable joins the topic keys of every component.
 func topicTable() *config.Table {
-	return join(api.TopicKeys(), controller.TopicKeys(), replica.TopicKeys(), commitlog.TopicKeys())
+	return join(schemacheck.TopicKeys(), controller.TopicKeys(), replica.TopicKeys(), commitlog.TopicKeys())
 }
 
 // join makes one table of the components' keys, the highest floor first.

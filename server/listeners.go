@@ -19,7 +19,6 @@ import (
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/memnet"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/schemacheck"
 )
 
 // socket is a configured listener whose address has been bound.
@@ -120,10 +119,7 @@ func (s *instance) serve(n *node, controllers bool) {
 	}
 	ofController.Forwarder = n.authorizer.Recording(s.cfg.NodeID, s.logLevel.Before(localForwarder{decider}))
 	ofController.Decider, ofController.OpenEnvelope = decider, broker.OpenEnvelope
-	v := s.cfg.values
 	n.lookUp(context.Background())
-	schemas := schemacheck.New(v.lookup)
-	s.onClose("the client of the schema registry", func(context.Context) error { schemas.Close(); return nil })
 	for _, k := range s.sockets {
 		if k.cfg.Controller != controllers {
 			continue
@@ -135,7 +131,7 @@ func (s *instance) serve(n *node, controllers bool) {
 			options.Forwarder = n.authorizer.Recording(s.cfg.NodeID, s.logLevel.Before(n.broker))
 			options.Image, options.Replicas, options.ProducerID, options.Groups = n.broker.Image, n.replicas, n.broker.ProducerID, n.groups
 			options.Txns, options.Transactions, options.ShareStates, options.Shares = n.txns, n.between, n.shareStates, n.shares
-			options.Schemas, options.Links, options.Census = schemas, n.links, n.census
+			options.Schemas, options.Links, options.Census = n.schemas, n.links, n.census
 			options.Budget, options.Letters, options.RecordShareStarts = n.budget, n.letters, n.shareStarts.Record
 			options.SendToController = n.callController
 			gate = api.New(options)

@@ -41,7 +41,7 @@ func (s *instance) publishParts(n *node) {
 		Quorum: n.quorum, Loader: n.loader, Controller: n.controller, TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys,
 		Broker: n.broker, Replicas: n.replicas, Groups: n.groups, Txns: n.txns, Hanging: n.hanging,
 		ShareStates: n.shareStates, Shares: n.shares, DeadLetters: n.deadLetters, Letters: n.letters,
-		Configs: n.configs, Links: n.links, Census: n.census,
+		Configs: n.configs, Links: n.links, Census: n.census, Schemas: n.schemas,
 	}
 	if n.dirs != nil {
 		p.MetadataDirID, p.UnusableDirs = n.dirs.metadata, maps.Clone(n.dirs.unusable)

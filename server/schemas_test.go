@@ -31,7 +31,7 @@ func TestSchemasAreChecked(t *testing.T) {
 		case away.Load():
 			w.WriteHeader(http.StatusInternalServerError)
 		case !found:
-			w.WriteHeader(http.StatusNotFound)
+			http.Error(w, `{"error_code":40403}`, http.StatusNotFound)
 		default:
 			fmt.Fprint(w, answer)
 		}

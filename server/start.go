@@ -27,6 +27,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/peer"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/schemacheck"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
 
@@ -58,6 +59,7 @@ type node struct {
 	findings    *watch.Watcher
 	deadLetters *broker.DeadLetters
 	letters     *letterstore.Store
+	schemas     *schemacheck.Validator
 	authorizer  *audit.Authorizer // nil: everything is allowed
 	audit       *audit.Writer     // nil without audit.topic
 
@@ -209,8 +211,13 @@ func (s *instance) openQuorum(ctx context.Context, n *node) (err error) {
 	if s.cfg.Broker {
 		n.broker = s.newBroker(n)
 		s.startAudit(n)
+		n.schemas = schemacheck.New(schemacheck.Options{NodeID: s.cfg.NodeID, Setting: s.cfg.values.lookup, Budget: n.budget})
+		s.onClose("the client of the schema registry", func(context.Context) error {
+			n.schemas.Close()
+			return nil
+		})
 		// The broker comes last: it answers the clients that asked for a change, which must be in effect by then.
-		publishers = append(publishers, s.cordon, s.contract.publish, n.broker.Publish)
+		publishers = append(publishers, s.cordon, s.contract.publish, n.schemas.Publish, n.broker.Publish)
 	}
 	n.loader = metadata.NewLoader(publishers...)
 	machine := &stateMachine{Loader: n.loader, node: n}

@@ -94,11 +94,18 @@ func nodejs(t *testing.T) []string {
 // up starts a node with its registry and returns the URL of that.
 func up(t *testing.T) string {
 	t.Helper()
+	_, url := upWithBroker(t)
+	return url
+}
+
+// upWithBroker is up that also returns the address of the broker.
+func upWithBroker(t *testing.T) (broker, url string) {
+	t.Helper()
 	kafka, registry := process.FreeAddr(t), process.FreeAddr(t)
 	p := process.Start(t, "millrace", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--listen", kafka, "--http", "off",
 		"--connect", "off", "--rest-proxy", "off", "--console", "off", "--registry", registry))
 	p.AwaitOutput(t, node.Ready, time.Minute)
-	return "http://" + registry
+	return kafka, "http://" + registry
 }
 
 const (

@@ -7,12 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The settings of schema validation: those of a topic that turn it on, and that of a broker that it needs.
-const (
-	ValidateKeys   = "confluent.key.schema.validation"
-	ValidateValues = "confluent.value.schema.validation"
-	RegistryURL    = "confluent.schema.registry.url"
-)
+// RegistryURL is the broker setting that contracts and schema validation need.
+const RegistryURL = "confluent.schema.registry.url"
 
 // ClusterDefaults returns the visible settings that were made for all brokers. The topic policies are among them.
 func ClusterDefaults(ctx context.Context, from kmsg.Requestor) (map[string]string, error) {

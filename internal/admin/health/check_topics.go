@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/admin/configs"
 	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/rules/contract"
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/rules/topicpolicy"
 )
@@ -55,7 +55,11 @@ func (l *snapshot) checkTopics(ctx context.Context) (all []finding.Finding, err 
 		return nil, err
 	}
 	for _, t := range topics {
-		if lacking >= 0 && (config.IsTrue(t.Setting(configs.ValidateKeys)) || config.IsTrue(t.Setting(configs.ValidateValues))) {
+		switches := make(map[string]string)
+		for _, key := range contract.Switches {
+			switches[key] = t.Setting(key)
+		}
+		if lacking >= 0 && contract.NeedsRegistry(switches) {
 			all = append(all, found(finding.TopicNoRegistry, finding.Subject("topic", t.Name),
 				"the topic %s has schema validation, but broker %d has no %s", t.Name, l.brokers[lacking].id, configs.RegistryURL))
 		}
@@ -67,7 +71,7 @@ func (l *snapshot) checkTopics(ctx context.Context) (all []finding.Finding, err 
 }
 
 func (l *snapshot) describeTopics(ctx context.Context, policies []topicpolicy.Policy) (topics []*topicpolicy.Topic, err error) {
-	keys := []string{configs.ValidateKeys, configs.ValidateValues}
+	keys := slices.Clone(contract.Switches)
 	for _, p := range policies {
 		keys = append(keys, topicpolicy.RetentionBytes, "retention.ms") // the total and the local retention depend on them
 		for _, r := range p.Rules {

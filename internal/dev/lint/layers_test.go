@@ -27,7 +27,7 @@ var layers = strings.Fields(`
 	server/internal/fetcher server/internal/replication server/internal/tiering
 	server/internal/auth server/internal/login server/internal/clusterhealth server/internal/replica
 	server/internal/letterstore server/internal/sharepartition server/internal/coordinator server/internal/controller server/internal/link
-	server/internal/listener server/internal/api server/internal/schemacheck server/internal/broker server/internal/sim
+	server/internal/listener server/internal/schemacheck server/internal/api server/internal/broker server/internal/sim
 	server/internal/audit server/internal/observe server
 
 	internal/client client internal/admin registry/serde connect internal/values internal/sql internal/connect streams

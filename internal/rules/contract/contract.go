@@ -43,6 +43,9 @@ func SubjectOf(topic string, settings map[string]string) string {
 	return cmp.Or(strings.TrimSpace(settings[SubjectKey]), topic+"-value")
 }
 
+// Switches are the settings that NeedsRegistry reads.
+var Switches = []string{ModeKey, KeyIDsKey, ValueIDsKey}
+
 // NeedsRegistry reports whether brokers need a schema registry for a topic with these settings.
 func NeedsRegistry(settings map[string]string) bool {
 	return ModeOf(settings) != None || config.IsTrue(settings[KeyIDsKey]) || config.IsTrue(settings[ValueIDsKey])

@@ -45,9 +45,10 @@ var (
 	})
 	// Verdict: harmless.
 	TopicNoRegistry = define(Kind{
-		Code:        "topic.no_registry",
-		Severity:    Error,
-		Meaning:     "A topic has schema validation, but a broker has no schema registry, so it rejects the topic's records.",
+		Code:     "topic.no_registry",
+		Severity: Error,
+		Meaning: "A topic has a contract or schema validation, but a broker has no schema registry. It rejects the topic's records, or with " +
+			"contract.mode=report stores them unchecked.",
 		Remedy:      "Set confluent.schema.registry.url on every broker, or turn off schema validation for the topic.",
 		OnlyClients: true,
 	})

@@ -25,8 +25,8 @@ import (
 //
 //	the whole request  a malformed first batch (CORRUPT_MESSAGE), a transactional one without a transactional id
 //	                   (TRANSACTIONAL_ID_AUTHORIZATION_FAILED), batches of several producers (INVALID_PRODUCER_ID_MAPPING)
-//	each partition     known, authorized, the records as sent (record.ValidateOptions.Sent), acks; then what replica
-//	                   and commitlog say
+//	each partition     known, authorized, the records as sent (record.ValidateOptions.Sent), acks, the topic's schemas;
+//	                   then what replica and commitlog say
 //
 // The path makes no garbage: the request is decoded into pooled memory, records are patched in the connection's own
 // buffer, and the response is encoded into a pooled one.
@@ -117,6 +117,7 @@ func (t *Table) produce(r *listener.Request) {
 		}
 		c.topics = append(c.topics, produceTopic{topic.TopicID, name, len(topic.Partitions)})
 		denied := closedToClients(OpWrite, ResTopic, name) || t.o.Authorizer != nil && !(&call{Request: r, t: t}).allowed(OpWrite, ResTopic, name)
+		validation := t.o.Schemas.Of(name)
 		for j := range topic.Partitions {
 			p := &topic.Partitions[j]
 			e := c.entry()
@@ -135,7 +136,9 @@ func (t *Table) produce(r *listener.Request) {
 			case transaction != nil:
 				c.validateTransaction(e, transaction, image)
 			}
-			c.checkSchemas(e, image)
+			if validation != nil && e.Err == nil && c.whole == nil {
+				c.checkSchemas(validation, e, image)
+			}
 			if r.Header.Version < 7 && e.Err == nil && c.whole == nil && strangeCodec(e.Records) && image.Topic(name).Partition(p.Index) != nil {
 				c.whole = kafka.UnknownServerError
 			}
@@ -146,7 +149,7 @@ func (t *Table) produce(r *listener.Request) {
 	}
 	for i := range a.Entries {
 		if c.whole != nil {
-			a.Entries[i].Err = c.whole
+			a.Entries[i].Err, a.Entries[i].RecordErrors = c.whole, nil
 		}
 	}
 	c.regroup()
@@ -262,7 +265,8 @@ func (c *produceCall) regroup() {
 		c.topics = append(c.topics, t.topic)
 		for _, p := range t.order {
 			from := &entries[t.last[p]]
-			kept = append(kept, replica.AppendEntry{Topic: from.Topic, TopicID: from.TopicID, Partition: from.Partition, Records: from.Records, Err: from.Err, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1})
+			kept = append(kept, replica.AppendEntry{Topic: from.Topic, TopicID: from.TopicID, Partition: from.Partition, Records: from.Records, Err: from.Err,
+				RecordErrors: from.RecordErrors, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1})
 		}
 	}
 	c.append.Entries = kept

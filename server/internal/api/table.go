@@ -30,6 +30,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/schemacheck"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
 
@@ -111,7 +112,7 @@ type Options struct {
 	Authorizer Authorizer
 	Findings   Findings
 	// Schemas is a broker's.
-	Schemas SchemaCheck
+	Schemas *schemacheck.Validator
 	Log     *slog.Logger
 	// LogLevel is what DescribeConfigs shows. By default it is the level of Log.
 	LogLevel *LogLevel

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/wire"
+	"github.com/millrace-io/millrace/internal/rules/contract"
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
 
@@ -96,9 +97,7 @@ func notInternal(t topicTraits) bool { return !kafka.IsInternalTopic(t.name) }
 func compacted(t topicTraits) bool   { return t.compacted }
 func mayBeTiered(t topicTraits) bool { return notInternal(t) && !t.compacted }
 
-func validatesSchemas(t topicTraits) bool {
-	return config.IsTrue(t.overrides["confluent.key.schema.validation"]) || config.IsTrue(t.overrides["confluent.value.schema.validation"])
-}
+func validatesSchemas(t topicTraits) bool { return contract.NeedsRegistry(t.overrides) }
 
 func topicNamed(topic string) func(topicTraits) bool {
 	return func(t topicTraits) bool { return t.name == topic }

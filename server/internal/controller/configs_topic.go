@@ -25,6 +25,9 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 			return kafka.InvalidConfig.Errorf("%v", err)
 		}
 	}
+	if err := v.checkContract(wanted, old); err != nil {
+		return err
+	}
 	layers := append([]config.Layer{{Source: config.SourceTopic, Values: wanted}}, v.brokerLayers()...)
 	number := func(key string) int64 {
 		value, _ := v.topicKeys.Effective(key, layers...)

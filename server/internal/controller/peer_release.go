@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/millrace-io/millrace/internal/kafka"
@@ -55,7 +56,7 @@ func (c *Controller) RefuseOldBroker(request wire.Message) wire.Message {
 	}
 	switch r := request.(type) {
 	case *wire.BrokerRegistrationRequest:
-		if err := checkPeerLevel(registeredLevel(r)); err != nil {
+		if err := cmp.Or(checkPeerLevel(registeredLevel(r)), checkContractsLevel(c.active.image, registeredLevel(r))); err != nil {
 			// Verdict: harmless.
 			c.log.Warn("the controller rejected a broker registration, because the broker's release is not supported", logged.RegistrationRejected,
 				"broker", r.BrokerID, "reason", err)

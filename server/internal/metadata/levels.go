@@ -23,6 +23,8 @@ const (
 	// WitnessLevel is the lowest level of a broker that reports the log ends of all its leaderless replicas. A broker of 0.10.0 does so
 	// only beside a distrusted one.
 	WitnessLevel = 9
+	// ContractsLevel is the lowest level of a broker that validates records by the topic setting contract.mode.
+	ContractsLevel = 9
 	// OwnLevel is the level of this release. Each release raises it by one.
 	OwnLevel = 9
 )

@@ -28,6 +28,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/peer"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/schemacheck"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -91,6 +92,7 @@ type Parts struct {
 	UnusableDirs  map[string]error // the log directories that were missing or failed at the start, by path
 	Budget        *budget.Budget
 	Census        *clientstats.Census
+	Schemas       *schemacheck.Validator
 	Authorizer    *audit.Authorizer // nil if everything is allowed
 	Listeners     []*listener.Listener
 	Certificates  []ListenerTLS

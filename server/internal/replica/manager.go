@@ -214,6 +214,14 @@ func (m *Manager) TopicName(name []byte) string {
 	return ""
 }
 
+// CountRefusedProduce counts a batch that was refused for its records before it reached Append.
+func (m *Manager) CountRefusedProduce(topic string) {
+	if t := m.topics.byName(topic); t != nil {
+		t.produceRequests.Add(1)
+		t.failedProduce.Add(1)
+	}
+}
+
 // find returns this node's replica of a partition. It finds the topic by id, or by name if the id is zero. If there is no such
 // replica, the error says whether the partition is unknown or is on other brokers.
 func (m *Manager) find(name string, id kafka.TopicID, partition int32) (*Partition, error) {

@@ -1,224 +1,237 @@
-// Package schemacheck asks a schema registry whether the schema ids of produced records are registered.
+// Package schemacheck validates the records that clients produce against a schema registry.
+//
+// A topic may have two kinds of validation. A contract checks the content of each value against the versions of one subject (contract.go,
+// subject.go). Confluent's schema validation checks only that the id of a key or a value is registered (ids.go, id_cache.go).
+//
+// Only the handler of Produce calls it. Followers, links and restores append what they fetch, and are never validated.
+//
+// What the registry has once confirmed stays valid until it says that the schema is permanently deleted, so an outage stops no known schema.
 package schemacheck
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"net/http"
-	"net/url"
-	"regexp"
+	"context"
+	"maps"
 	"slices"
-	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/network/keystore"
-	"github.com/millrace-io/millrace/server/internal/api"
+	"github.com/millrace-io/millrace/internal/kafka"
+	"github.com/millrace-io/millrace/internal/kafka/record"
+	"github.com/millrace-io/millrace/internal/rules/contract"
+	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// The settings for the registry's URL, credentials and trust store, under the names that Confluent Server uses.
-const (
-	registryKey      = "confluent.schema.registry.url"
-	registryLoginKey = "confluent.basic.auth.user.info"
-	registryTrust    = "confluent." // before ssl.truststore.*
-)
+// Options are what a Validator needs of its broker.
+type Options struct {
+	NodeID int32
+	// Setting returns a setting of BrokerKeys.
+	Setting func(key string) (value string, set bool)
+	Budget  *budget.Budget
+}
 
-// BrokerKeys returns the broker's settings as a client of the schema registry.
-func BrokerKeys() []config.Key {
-	return []config.Key{
-		{Name: registryKey, Extension: true, Type: config.List, Default: config.Value(""), Importance: config.Medium,
-			Doc: "The URLs of the schema registry that the broker uses for topics with schema validation."},
-		{Name: registryLoginKey, Extension: true, Type: config.Password, Importance: config.Medium,
-			Doc: "The broker's credentials for the schema registry, as NAME:PASSWORD."},
-		{Name: registryTrust + "ssl.truststore.location", Extension: true, Type: config.String, Importance: config.Medium,
-			Doc: "The trust store for an https:// registry; by default the system's certificates."},
-		{Name: registryTrust + "ssl.truststore.type", Extension: true, Type: config.String, Default: config.Value("JKS"), Importance: config.Medium,
-			Doc: "The format of the trust store: PEM, PKCS12 or JKS."},
-		{Name: registryTrust + "ssl.truststore.password", Extension: true, Type: config.Password, Importance: config.Medium,
-			Doc: "The password of the trust store."},
+// Validator has the topics with validation, and what the registry has said about their schemas.
+type Validator struct {
+	nodeID   int32
+	budget   *budget.Budget
+	registry *registry
+	ids      *idCache
+	memory   *schemaMemory
+
+	// topics is nil while no topic has validation. Publish replaces the map, and nothing changes it.
+	topics atomic.Pointer[map[string]*Topic]
+
+	tasks tasks
+
+	mu       sync.Mutex
+	image    *metadata.Image
+	subjects map[string]*subject
+}
+
+// tasks owns the goroutines that ask the registry.
+type tasks struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	mu     sync.Mutex // orders start before the end of close
+	wg     sync.WaitGroup
+}
+
+// start runs a function in a goroutine, unless the tasks are closed.
+func (t *tasks) start(run func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ctx.Err() == nil {
+		t.wg.Go(run)
 	}
 }
 
-// Check asks a schema registry whether ids are registered. It is an api.SchemaCheck.
-type Check struct {
-	urls   []string
-	client http.Client
-	login  string // NAME:PASSWORD; "" for none
-	broken error  // why no request can be sent
-
-	mu      sync.Mutex
-	known   map[schemaUse]bool
-	unknown map[schemaUse]time.Time // until when an id counts as not registered
+func (t *tasks) close() {
+	t.mu.Lock()
+	t.cancel()
+	t.mu.Unlock()
+	t.wg.Wait()
 }
 
-type schemaUse struct {
-	subject string // of the topic; "" with a strategy that looks at the schema
-	topic   string
-	id      int32
+// New returns a validator that knows no topic yet. If the trust store cannot be used, each request to the registry fails with that error.
+func New(o Options) *Validator { return newValidator(o, newRegistry(o.Setting)) }
+
+func newValidator(o Options, r *registry) *Validator {
+	v := &Validator{nodeID: o.NodeID, budget: o.Budget, registry: r, memory: &schemaMemory{budget: o.Budget}, subjects: map[string]*subject{}}
+	v.tasks.ctx, v.tasks.cancel = context.WithCancel(context.Background())
+	v.ids = newIDCache(r, &v.tasks)
+	return v
 }
 
-// How long the broker remembers and waits.
-const (
-	maxSchemas     = 100_000 // ids that are remembered
-	unknownSchemas = time.Second
-	schemaTimeout  = 5 * time.Second
-)
-
-// New reads the settings. If the trust store cannot be used, every check returns that error.
-func New(lookup func(key string) (value string, set bool)) *Check {
-	s := &Check{known: make(map[schemaUse]bool), unknown: make(map[schemaUse]time.Time)}
-	s.login, _ = lookup(registryLoginKey)
-	secure, err := keystore.Reader{Get: func(key string) (string, bool) {
-		if !slices.ContainsFunc(BrokerKeys(), func(k config.Key) bool { return k.Name == registryTrust+key }) { // PEM text in place of a file
-			return "", false
-		}
-		return lookup(registryTrust + key)
-	}}.Client()
-	if err != nil {
-		s.broken = fmt.Errorf("%s%w", registryTrust, err)
-	}
-	s.client = http.Client{Timeout: schemaTimeout, Transport: secure.Transport(&http.Transport{IdleConnTimeout: time.Minute})}
-	urls, _ := lookup(registryKey)
-	for u := range strings.SplitSeq(urls, ",") {
-		if u = strings.TrimSpace(u); u != "" {
-			s.urls = append(s.urls, strings.TrimSuffix(u, "/"))
-		}
-	}
-	return s
+// Close ends the requests to the registry.
+func (v *Validator) Close() {
+	v.tasks.close()
+	v.registry.client.CloseIdleConnections()
 }
 
-// Registered implements api.SchemaCheck.
-func (s *Check) Registered(topic string, key bool, strategy string, id int32) (bool, error) {
-	strategy = strategy[strings.LastIndexByte(strategy, '.')+1:]
-	use := schemaUse{id: id, topic: topic}
-	if strategy == "" || strategy == api.TopicNameStrategy {
-		use.topic, use.subject = "", topic+map[bool]string{true: "-key", false: "-value"}[key]
-	} else if strategy == api.RecordNameStrategy {
-		use.topic = ""
-	}
-	s.mu.Lock()
-	known, refused := s.known[use], time.Now().Before(s.unknown[use])
-	s.mu.Unlock()
-	if known || refused {
-		return known, nil
-	}
-	registered, err := s.query(use)
-	if err != nil {
-		return false, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.known)+len(s.unknown) >= maxSchemas {
-		clear(s.known)
-		clear(s.unknown)
-	}
-	if registered {
-		s.known[use] = true
-		delete(s.unknown, use)
-	} else {
-		s.unknown[use] = time.Now().Add(unknownSchemas)
-	}
-	return registered, nil
+// Topic is the validation of one topic. It is immutable.
+type Topic struct {
+	v    *Validator
+	name string
+
+	keys, values               bool // whether their ids are checked
+	keyStrategy, valueStrategy string
+
+	mode    contract.Mode
+	subject *subject // nil without a contract
+
+	counts *counts // outlives a change of the settings
 }
 
-// query looks for the subject among those of the id.
-func (s *Check) query(use schemaUse) (bool, error) {
-	var subjects []string
-	found, err := s.get(fmt.Sprintf("/schemas/ids/%d/subjects", use.id), &subjects)
-	if err != nil || !found {
-		return false, err
+// Of returns the validation of a topic, or nil if it has none. The validator may be nil.
+func (v *Validator) Of(topic string) *Topic {
+	if v == nil {
+		return nil
 	}
-	subject := use.subject
-	if subject == "" {
-		var schema struct {
-			Schema string `json:"schema"`
-			Type   string `json:"schemaType"`
-		}
-		if found, err := s.get(fmt.Sprintf("/schemas/ids/%d", use.id), &schema); err != nil || !found {
-			return false, err
-		}
-		if subject = recordName(schema.Type, schema.Schema); use.topic != "" {
-			subject = use.topic + "-" + subject
-		}
-	}
-	return slices.Contains(subjects, subject), nil
+	return v.all()[topic]
 }
 
-// get asks one registry after the other. It returns false for what there is not.
-func (s *Check) get(path string, into any) (found bool, err error) {
-	if len(s.urls) == 0 {
-		return false, errors.New("the broker has no " + registryKey)
+func (v *Validator) all() map[string]*Topic {
+	if topics := v.topics.Load(); topics != nil {
+		return *topics
 	}
-	if s.broken != nil {
-		return false, s.broken
-	}
-	var all []error
-	for _, base := range s.urls {
-		request, err := http.NewRequest(http.MethodGet, base+path, nil)
-		if err != nil {
-			return false, fmt.Errorf("%s has an entry that is not a URL", registryKey) // which may hold a password
-		}
-		if name, password, given := strings.Cut(s.login, ":"); given {
-			request.SetBasicAuth(name, password)
-		}
-		response, err := s.client.Do(request)
-		if err != nil {
-			if failed, ok := errors.AsType[*url.Error](err); ok {
-				err = failed.Err // the URL may hold a password
-			}
-			all = append(all, err)
+	return nil
+}
+
+// Publish is a metadata.Publisher. It must precede the broker's, so that a new topic accepts no record before its settings apply.
+func (v *Validator) Publish(image *metadata.Image, delta *metadata.Delta) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.image = image
+	before := v.all()
+	var after map[string]*Topic
+	for changed := range delta.ChangedConfigs() {
+		name, settings := changed.Name, image.Config(changed.Type, changed.Name)
+		if changed.Type != kafka.ResourceTopic || before[name] == nil && !contract.NeedsRegistry(settings) {
 			continue
 		}
-		body, err := io.ReadAll(io.LimitReader(response.Body, 16<<20))
-		response.Body.Close()
-		switch {
-		case err != nil:
-		case response.StatusCode == http.StatusNotFound:
-			return false, nil
-		case response.StatusCode != http.StatusOK:
-			err = fmt.Errorf("it answers %s", response.Status)
-		default:
-			if err = json.Unmarshal(body, into); err == nil {
-				return true, nil
-			}
+		if after == nil {
+			after = make(map[string]*Topic, len(before)+1)
+			maps.Copy(after, before)
 		}
-		all = append(all, err)
+		if delete(after, name); contract.NeedsRegistry(settings) {
+			after[name] = v.newTopic(name, settings, before[name])
+		}
 	}
-	return false, errors.Join(all...)
+	if after != nil {
+		v.topics.Store(&after)
+		v.assignSubjects(after)
+	}
 }
 
-// Close closes the idle connections to the registry.
-func (s *Check) Close() { s.client.CloseIdleConnections() }
-
-var (
-	protoPackage = regexp.MustCompile(`(?m)^\s*package\s+([\w.]+)\s*;`)
-	protoMessage = regexp.MustCompile(`(?m)^\s*message\s+(\w+)`)
-)
-
-// recordName is the full name of what a schema describes: of an Avro type, of the first Protobuf message, or the title
-// of a JSON Schema.
-func recordName(kind, schema string) string {
-	var named struct{ Name, Namespace, Title string }
-	switch kind {
-	case "PROTOBUF":
-		name := ""
-		if m := protoMessage.FindStringSubmatch(schema); m != nil {
-			name = m[1]
-		}
-		if p := protoPackage.FindStringSubmatch(schema); p != nil {
-			name = p[1] + "." + name
-		}
-		return name
-	case "JSON":
-		json.Unmarshal([]byte(schema), &named)
-		return named.Title
+// newTopic reads the settings of a topic. The caller holds mu.
+func (v *Validator) newTopic(name string, settings map[string]string, before *Topic) *Topic {
+	t := &Topic{
+		v: v, name: name, keys: config.IsTrue(settings[contract.KeyIDsKey]), values: config.IsTrue(settings[contract.ValueIDsKey]),
+		keyStrategy: settings[keyStrategyKey], valueStrategy: settings[valueStrategyKey], mode: contract.ModeOf(settings), counts: new(counts),
 	}
-	json.Unmarshal([]byte(schema), &named)
-	if named.Namespace != "" && !strings.Contains(named.Name, ".") {
-		return named.Namespace + "." + named.Name
+	if before != nil {
+		t.counts = before.counts
 	}
-	return named.Name
+	if t.mode != contract.None {
+		subjectName := contract.SubjectOf(name, settings)
+		if v.subjects[subjectName] == nil {
+			v.subjects[subjectName] = v.followSubject(subjectName)
+		}
+		t.subject = v.subjects[subjectName]
+	}
+	return t
+}
+
+// assignSubjects tells each subject its topics, and drops the subjects that have none. The caller holds mu.
+func (v *Validator) assignSubjects(topics map[string]*Topic) {
+	for _, s := range v.subjects {
+		s.topics = nil
+	}
+	for name, t := range topics {
+		if t.subject != nil {
+			t.subject.topics = append(t.subject.topics, name)
+		}
+	}
+	for name, s := range v.subjects {
+		if s.topics == nil {
+			s.stop()
+			delete(v.subjects, name)
+		}
+	}
+}
+
+// hosts reports whether this broker has a replica of a topic of the subject. A follower loads the schemas too, since it may become the leader
+// while the registry is unavailable.
+func (v *Validator) hosts(s *subject) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.ContainsFunc(s.topics, func(name string) bool {
+		t := v.image.Topic(name)
+		return t != nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.HasReplica(v.nodeID) })
+	})
+}
+
+// Verdict is the result of validating a batch.
+type Verdict struct {
+	// Err refuses the batch. With INVALID_RECORD, Records names the invalid ones.
+	Err     error
+	Records []record.RecordError
+
+	invalid   int64  // records; they are stored if Err is nil
+	unchecked int64  // records that the reporting mode has let pass without a verdict
+	example   string // describes one violation, without any content of the record
+}
+
+// maxRecordErrors bounds the records that a response names.
+const maxRecordErrors = 10_000
+
+// Check validates what a client has sent for one partition. It may wait for the registry, unless the topic has only a contract that reports.
+// Bytes that are no batch, and further batches, are left to the log, which refuses them.
+func (t *Topic) Check(records []byte) Verdict {
+	batch, _, err := record.Next(records)
+	if err != nil || batch == nil {
+		return Verdict{}
+	}
+	if t.keys || t.values {
+		if verdict := t.checkIDs(batch); verdict.Err != nil {
+			return verdict
+		}
+	}
+	switch t.mode {
+	case contract.Report:
+		return t.report(batch)
+	case contract.Reject:
+		return t.enforce(batch)
+	}
+	return Verdict{}
+}
+
+// unavailable is the verdict on a batch whose schemas the registry cannot be asked for.
+func (t *Topic) unavailable(cause error) Verdict {
+	if t.v.registry.configured() {
+		return Verdict{Err: kafka.RequestTimedOut.Errorf("the schemas of the topic cannot be loaded: %v", cause)} // the client retries
+	}
+	err := kafka.InvalidRecord.Errorf("the topic validates schemas, but broker %d has no %s", t.v.nodeID, registryKey)
+	return Verdict{Err: err, Records: []record.RecordError{{Message: *kafka.MessageOf(err)}}}
 }

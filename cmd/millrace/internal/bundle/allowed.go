@@ -32,7 +32,7 @@ var allowedLabels = setOf(strings.Fields(`ack_type address code consumergroup cu
 // allowedTexts are the settings whose value is shown although it is no number and no boolean. None can hold a URL or credentials.
 var allowedTexts = setOf(strings.Fields(`
 	advertised.listeners audit.topic authorizer.class.name balance.broker balance.mode broker.rack cleanup.policy compression.type
-	controller.listener.names controller.quorum.bootstrap.servers controller.quorum.voters cordoned.log.dirs durability
+	contract.mode controller.listener.names controller.quorum.bootstrap.servers controller.quorum.voters cordoned.log.dirs durability
 	follower.replication.throttled.replicas group.consumer.assignors group.consumer.migration.policy group.coordinator.rebalance.protocols
 	group.share.assignors group.streams.assignors http.listeners inter.broker.listener.name leader.replication.throttled.replicas link
 	listener.security.protocol.map listeners log.cleanup.policy log.dir log.dirs log.durability log.message.timestamp.type

@@ -6,9 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/admin/configs"
 	"github.com/millrace-io/millrace/internal/admin/effects"
+	"github.com/millrace-io/millrace/internal/rules/contract"
 )
 
 // WarnOfEffects warns of settings that the cluster accepts, but that will not do what the user expects.
@@ -17,13 +17,13 @@ func WarnOfEffects(cmd *cobra.Command, cl *command.Cluster, values map[string]st
 		return
 	}
 	ctx := cmd.Context()
-	if !config.IsTrue(values[configs.ValidateKeys]) && !config.IsTrue(values[configs.ValidateValues]) {
+	if !contract.NeedsRegistry(values) {
 		return
 	}
 	brokers, _ := cl.Admin.ListBrokers(ctx) // without an answer there is no warning
 	for _, b := range brokers {
 		if settings, _ := (configs.Query{Kind: configs.Broker, Keys: []string{configs.RegistryURL}}).Of(ctx, cl.Client, fmt.Sprint(b.NodeID)); settings.LacksRegistry() {
-			cmd.PrintErrf("millrace: broker %d has no %s, so it will reject the records of a topic with schema validation\n", b.NodeID, configs.RegistryURL)
+			cmd.PrintErrf("millrace: broker %d has no %s, so it cannot validate the topic's records\n", b.NodeID, configs.RegistryURL)
 			return
 		}
 	}

@@ -212,6 +212,7 @@ func (f *Collector) Collect(out chan<- prometheus.Metric) {
 	count(memoryWaits, memory.Waits)
 	count(memoryRefusals, memory.Refusals)
 	collectUsers(out, f.node.Parts().Census)
+	collectSchemas(out, f.node.Parts().Schemas)
 	if b := f.node.Parts().Broker; b != nil {
 		gauge(brokerState, brokerStates[b.State()])
 	} else if f.options.IsBroker {

@@ -44,7 +44,7 @@ var metricSections = [][2]string{
 	{"Links", `^millrace_link_`},
 	{"Users", `^millrace_user_`},
 	{"Balancing", `^millrace_balance_`},
-	{"Topics and partitions", `brokertopicmetrics|^kafka_log_log_|^kafka_cluster_partition|^kafka_topic_|^millrace_partition_`},
+	{"Topics and partitions", `brokertopicmetrics|^kafka_log_log_|^kafka_cluster_partition|^kafka_topic_|^millrace_partition_|^millrace_contract_`},
 	{"Transactions", `transaction`},
 	{"Share groups", `_share`},
 	{"Groups", `group`},

@@ -12,6 +12,7 @@
 //	share_losses.go records that share groups without members have lost
 //	assessments.go whether those groups keep up, for metrics and clients
 //	connections.go connection limits, and connections to other nodes
+//	schemas.go     invalid records, and contracts whose schemas cannot be loaded
 //	settings.go    values of the properties file that dynamic configs override
 //	warnings.go    the warnings in the log that need an operator
 //	errors.go      the errors in the log that have no code of their own
@@ -58,6 +59,7 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 		sources = append(sources,
 			finding.Source{Name: "the dead letters", Every: lettersEvery, Check: letters},
 			finding.Source{Name: "the share groups without members", Every: shareLossesEvery, Check: losses},
+			finding.Source{Name: "the schemas of topics", Check: f.checkSchemas},
 			finding.Source{Name: "the partitions", Check: (&partitionWatch{n: n, board: f.Board}).check},
 			finding.Source{Name: "the followers", Check: newFollowerWatch(n).check},
 			finding.Source{Name: "the groups", Every: groupsEvery, Check: groups})
