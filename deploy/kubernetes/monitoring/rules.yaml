@@ -769,3 +769,19 @@ spec:
             description: >-
               A partition's uploads or other object storage operations are failing or stalled, so its local log grows. `millrace doctor` names the subject and the remedy.
             runbook_url: https://github.com/millrace-io/millrace/blob/main/docs/runbooks/copy-stalled.md
+        - alert: MillraceTopicContractUnavailable
+          expr: max by (job, namespace) (millrace_findings{code="topic.contract_unavailable",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: topic.contract_unavailable}
+          annotations:
+            summary: topic.contract_unavailable in {{ $labels.job }}
+            description: >-
+              A broker cannot load or use schemas of a topic's contract. The schemas that it knows keep working. Records with other schemas are not accepted, or with contract.mode=report are stored unchecked. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceTopicInvalidRecords
+          expr: max by (job, namespace) (millrace_findings{code="topic.invalid_records",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: topic.invalid_records}
+          annotations:
+            summary: topic.invalid_records in {{ $labels.job }}
+            description: >-
+              In the last ten minutes, a user has sent records that violate a topic's contract or schema validation. With contract.mode=report they are stored, and otherwise their batches are refused. The counts are those since the broker started. `millrace doctor` names the subject and the remedy.

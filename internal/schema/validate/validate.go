@@ -21,12 +21,12 @@ type Schema struct {
 	weight   int64
 }
 
-// A compiled schema takes about baseWeight, and textWeight for each byte of its texts, besides its expansion.
-const baseWeight, textWeight = 2 << 10, 24
-
 // Compile parses a schema. references are the texts that it refers to, each after those that it needs. Nothing else is read.
 func Compile(language format.Type, text string, references []format.Source) (_ *Schema, err error) {
-	s, expansion := &Schema{weight: TextWeight(text, references)}, int64(0)
+	s, expansion := &Schema{weight: TextWeight(language, text)}, int64(0)
+	for _, r := range references {
+		s.weight += TextWeight(language, r.Text)
+	}
 	switch language {
 	case format.Avro, "":
 		s.avro, expansion, err = compileAvro(text, references)
@@ -44,20 +44,16 @@ func Compile(language format.Type, text string, references []format.Source) (_ *
 	return s, nil
 }
 
-// TextWeight returns the part of a schema's Weight that is known before it is compiled.
-func TextWeight(text string, references []format.Source) int64 {
-	size := len(text)
-	for _, r := range references {
-		size += len(r.Text)
+// TextWeight returns what the text of a schema or of a reference adds to its Weight. The factors are measured.
+func TextWeight(language format.Type, text string) int64 {
+	if language == format.Protobuf {
+		return 8<<10 + 64*int64(len(text))
 	}
-	return baseWeight + textWeight*int64(size)
+	return 2<<10 + 24*int64(len(text))
 }
 
 // Weight estimates the bytes of memory that the schema keeps.
 func (s *Schema) Weight() int64 { return s.weight }
-
-// IsJSON reports whether it is a JSON Schema.
-func (s *Schema) IsJSON() bool { return s.json != nil }
 
 // The errors of a record that exceeds the Limits. Such a record is neither valid nor invalid.
 var (

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -263,6 +264,40 @@ func TestValidRecordsAllocateNothing(t *testing.T) {
 		v, value := new(Validator), Value{Payload: []byte(c.payload)}
 		if n := testing.AllocsPerRun(100, func() { v.Validate(c.schema, value, ample) }); n >= 1 {
 			t.Errorf("%q takes %v allocations", c.payload, n)
+		}
+	}
+}
+
+func TestTheWeightCoversTheMemoryOfASchema(t *testing.T) {
+	fields := func(count int, pattern, separator string) string {
+		all := make([]string, count)
+		for i := range all {
+			all[i] = fmt.Sprintf(pattern, i+1)
+		}
+		return strings.Join(all, separator)
+	}
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC() // also frees what pools hold
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	for _, count := range []int{1, 100} {
+		for language, text := range map[format.Type]string{
+			format.Avro:     `{"type":"record","name":"R","fields":[` + fields(count, `{"name":"f%d","type":["null","int"]}`, ",") + `]}`,
+			format.Protobuf: `syntax = "proto3"; message M {` + fields(count, `int32 f%d = %[1]d;`, " ") + `}`,
+			format.JSON:     `{"properties":{` + fields(count, `"f%d":{"type":"object","required":["a"]}`, ",") + `}}`,
+		} {
+			compiled(t, language, text) // the first use of a parser fills its tables
+			var all [20]*Schema
+			before := heap()
+			for i := range all {
+				all[i] = compiled(t, language, text)
+			}
+			if kept := (heap() - before) / int64(len(all)); kept > all[0].Weight() {
+				t.Errorf("%s with %d fields keeps %d bytes, and weighs %d", language, count, kept, all[0].Weight())
+			}
 		}
 	}
 }

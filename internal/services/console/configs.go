@@ -57,6 +57,7 @@ var sources = map[kmsg.ConfigSource]string{
 var choices = map[string][]string{
 	"cleanup.policy":         {"delete", "compact", "compact,delete"},
 	"compression.type":       {"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"},
+	"contract.mode":          {"none", "report", "reject"},
 	"message.timestamp.type": {"CreateTime", "LogAppendTime"},
 }
 

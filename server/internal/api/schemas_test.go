@@ -16,7 +16,7 @@ import (
 func TestSchemasOfOldAndLargeRecords(t *testing.T) {
 	g := newGate(t)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/schemas/ids/2/subjects" {
+		if r.URL.Path == "/schemas/ids/0/subjects" || r.URL.Path == "/schemas/ids/2/subjects" {
 			fmt.Fprint(w, `["t-value"]`)
 		} else {
 			http.Error(w, `{"error_code":40403}`, http.StatusNotFound)

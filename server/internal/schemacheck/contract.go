@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/rules/contract"
 	"github.com/millrace-io/millrace/internal/schema/validate"
+	"github.com/millrace-io/millrace/internal/system/amount"
 	"github.com/millrace-io/millrace/server/internal/codecs"
 )
 
@@ -39,7 +40,7 @@ func (t *Topic) enforce(batch record.Batch) Verdict {
 	if s.outdated {
 		err := t.v.registry.broken
 		if err == nil {
-			err = t.subject.refresh(t.v.tasks.ctx)
+			err = t.subject.refresh()
 		}
 		if now := t.subject.versions.Load(); now != in {
 			s = t.scan(batch, now)
@@ -50,7 +51,7 @@ func (t *Topic) enforce(batch record.Batch) Verdict {
 	}
 	if s.invalid > 0 {
 		first := s.Records[0]
-		s.Err = kafka.InvalidRecord.Errorf("%d of the batch's records violate the topic's contract. Record %d: %s", s.invalid, first.Index, first.Message)
+		s.Err = kafka.InvalidRecord.Errorf("the batch has %s; at index %d, %s", amount.Of(s.invalid, "invalid record"), first.Index, first.Message)
 	}
 	return s.Verdict
 }

@@ -14,17 +14,18 @@ import (
 // subject follows the versions of a contract's subject. One goroutine loads them: every refreshEvery, and when a record names a schema that
 // they lack. So a slow schema delays no other subject, and no record whose schema is known.
 type subject struct {
-	name   string
-	topics []string // Validator.mu guards it
-	stop   context.CancelFunc
-	wake   chan struct{}
+	name    string
+	topics  []string // Validator.mu guards it
+	stop    context.CancelFunc
+	stopped <-chan struct{}
+	wake    chan struct{}
 
 	versions atomic.Pointer[versions] // never nil. A load that finds no change keeps the pointer
 
-	mu     sync.Mutex
-	next   *load     // has not begun
-	last   *load     // has ended; nil before the first
-	began  time.Time // of the latest load
+	mu    sync.Mutex
+	next  *load     // has not begun
+	last  *load     // has ended; nil before the first
+	began time.Time // of the latest load
 	// begun counts the loads, and loaded is the count at the beginning of the last successful one.
 	begun, loaded int
 	// unknown has the value of begun at which a reporting contract first met each id that the versions lack. Without it: 1. a producer
@@ -52,7 +53,7 @@ var errSlowRegistry = errors.New("the registry has not answered in time")
 // followSubject starts the goroutine of a subject.
 func (v *Validator) followSubject(name string) *subject {
 	ctx, stop := context.WithCancel(v.tasks.ctx)
-	s := &subject{name: name, stop: stop, wake: make(chan struct{}, 1), next: &load{done: make(chan struct{})}}
+	s := &subject{name: name, stop: stop, stopped: ctx.Done(), wake: make(chan struct{}, 1), next: &load{done: make(chan struct{})}}
 	s.versions.Store(new(versions))
 	if v.registry.configured() {
 		v.tasks.start(func() {
@@ -120,7 +121,7 @@ func (s *subject) request() *load {
 }
 
 // refresh waits for a load that begins after the call. So its versions include each that was registered before a batch was sent.
-func (s *subject) refresh(ctx context.Context) error {
+func (s *subject) refresh() error {
 	s.mu.Lock()
 	next, timeout := s.request(), registryTimeout
 	if s.last != nil && s.last.err != nil { // the connection's other batches wait too
@@ -132,8 +133,8 @@ func (s *subject) refresh(ctx context.Context) error {
 		return next.err
 	case <-time.After(timeout):
 		return errSlowRegistry
-	case <-ctx.Done():
-		return ctx.Err()
+	case <-s.stopped: // the contract has changed, so the client sends the batch again
+		return context.Canceled
 	}
 }
 

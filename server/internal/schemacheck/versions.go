@@ -170,7 +170,7 @@ func (l *loader) fetch(ctx context.Context, subject string, number int) (_ regis
 func (l *loader) compile(ctx context.Context, found registered) (*version, error) {
 	r := resolution{loader: l, seen: map[string]bool{}}
 	defer func() { l.memory.release(r.charged) }()
-	if r.reserve(found.Text) {
+	if r.reserve(found.Schema) {
 		if err := r.resolve(ctx, found.References); err != nil {
 			return nil, err
 		}
@@ -200,8 +200,8 @@ type resolution struct {
 	problem error
 }
 
-func (r *resolution) reserve(text string) bool {
-	weight := validate.TextWeight(text, nil)
+func (r *resolution) reserve(s format.Schema) bool {
+	weight := validate.TextWeight(s.Type, s.Text)
 	if !r.loader.memory.take(weight, r.loader.charged+r.charged) {
 		r.problem = errNoMemory
 		return false
@@ -223,7 +223,7 @@ func (r *resolution) resolve(ctx context.Context, references []format.Reference)
 			return err
 		case !exists:
 			r.problem = fmt.Errorf("the registry lacks its reference %s", reference.Name)
-		case r.reserve(found.Text):
+		case r.reserve(found.Schema):
 			if err := r.resolve(ctx, found.References); err != nil {
 				return err
 			}
