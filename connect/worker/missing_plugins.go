@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/mysql"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/postgres"
+	"github.com/millrace-io/millrace/internal/connectors/iceberg"
 )
 
 // pluginCheck caches the result of plugin.Set.Missing for one configuration, because each heartbeat needs it and parsing may be slow.
@@ -95,6 +96,11 @@ func (w *Worker) missing(props map[string]string) (class string, runs bool) {
 	if c.Source != nil && (c.Class() == mysql.Source.Class || c.Class() == mysql.MariaDBSource.Class) {
 		if config, _ := c.Config().Parse(props); mysql.MayBeDebeziums(config) { // Missing has parsed it
 			return props["connector.class"] + " with a history of schemas (debezium.takeover is not true)", true
+		}
+	}
+	if c.Class() == iceberg.Class {
+		if config, _ := c.Config().Parse(props); iceberg.MayBeApaches(config) {
+			return props["connector.class"] + " with a control topic (iceberg.takeover is not true)", true
 		}
 	}
 	return "", false
