@@ -113,7 +113,8 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 		reader := func() (*kgo.Client, error) {
 			return (&api{w}).scanClient(expanded, "connector-consumer-"+props["name"])
 		}
-		forViews := view.Worker{Client: reader, Connectors: (&api{w}).storedProps, Cascading: (&api{w}).cascading}
+		forViews := view.Worker{Client: reader, Connectors: (&api{w}).storedProps, Cascading: (&api{w}).cascading,
+			Offset: w.offsets.Of(props["name"]).Load}
 		infos, err = w.plugins.Validate(view.WithWorker(ctx, forViews), expanded, rules)
 		return err
 	})

@@ -28,7 +28,7 @@ import (
 // file.connectors.directories.
 func builtin(directories []string) []any {
 	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, jdbc.Sink, jdbc.Source, s3.Sink, syslog.Source}
-	classes = append(classes, capture.Source, mysql.Source, mysql.MariaDBSource, view.Source, iceberg.In(directories))
+	classes = append(classes, capture.Source, mysql.Source, mysql.MariaDBSource, view.Source, view.StoredSource, iceberg.In(directories))
 	classes = slices.Insert(classes, 0, any(jdbc.DebeziumSink)) // first, so that the short name JdbcSinkConnector is Confluent's
 	if slices.Equal(directories, []string{file.None}) {
 		why := file.Directories.Info().Name + " is " + file.None

@@ -113,7 +113,7 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 	case "connector":
 		x.Interval = -1
 	}
-	return s.RunExact(r.sourceContext(props), r.control, x)
+	return s.RunExact(r.sourceContext(&s.Spec, props), r.control, x)
 }
 
 // transactionTimeout returns the option for transaction.timeout.ms, with the default of Apache Kafka's producer.

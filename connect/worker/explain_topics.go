@@ -20,8 +20,8 @@ const topicsTimeout = 2 * time.Second
 // explainMissingTopics says which topics of a running sink do not exist. The tasks of such a sink are RUNNING, as in Kafka Connect, and the
 // cluster gets no finding, because a sink is often created before its topics.
 func (a *api) explainMissingTopics(out *rest.Explanation) {
-	props, err := a.sinkProps(out.Connector)
-	if err != nil {
+	class, props, err := a.class(out.Connector)
+	if err != nil || class.Sink == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(a.ctx, topicsTimeout)

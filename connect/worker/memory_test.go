@@ -37,6 +37,7 @@ var bounds = []bound{
 	{"BeatsSourceConnector ListenSourceConnector SyslogSourceConnector", "connections borrow from the pool of senders", ofSenders},
 	{"FileStreamSourceConnector LogFileSourceConnector", "a long line is cut", "TestALongLineComesInParts"},
 	{"MaterializedViewConnector", "a refresh reserves its rows, and ends at its budget", "TestAnExhaustedBudgetDeletesNoRow"},
+	{"StoredViewConnector", "its state and its pending rows count in view.state.bytes", "TestAViewWithoutMemoryRerunsOrBlocks"},
 	{"DatagenConnector", "it makes 500 records of fixed kinds at a time", "TestASourceLowersItsBytesInFlight"},
 
 	{"S3SinkConnector", "it reserves the cells of Parquet; an open file keeps a part",
@@ -71,7 +72,7 @@ var waitsInPoll = map[string]string{
 	"SyslogSourceConnector": "it takes from a queue", "DatagenConnector": "it waits for a timer",
 	"PostgresConnector": "it takes from a goroutine that reports its own standstill",
 	"MySqlConnector":    "as PostgresConnector", "MariaDbConnector": "as PostgresConnector",
-	"MaterializedViewConnector": "a refresh ends at refresh.timeout.ms",
+	"MaterializedViewConnector": "a refresh ends at refresh.timeout.ms", "StoredViewConnector": "a step ends at refresh.timeout.ms",
 }
 
 func lastName(class string) string {

@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/herder"
 	"github.com/millrace-io/millrace/internal/connect/routing"
+	"github.com/millrace-io/millrace/internal/connect/task"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
 	"github.com/millrace-io/millrace/internal/connectors/view"
 )
@@ -26,12 +25,9 @@ type sourceRouting struct {
 	chain routing.Chain
 }
 
-// sourceContext returns the context of a source task. A view reads with the credentials of a consumer of its connector.
-func (r *run) sourceContext(props map[string]string) context.Context {
-	reader := func() (*kgo.Client, error) {
-		return (&api{r.w}).scanClient(props, "connector-consumer-"+r.unit.Connector)
-	}
-	return capture.WithCluster(view.WithWorker(r.attemptCtx, view.Worker{Client: reader}), r.sourceCluster(props))
+// sourceContext returns the context of a source task.
+func (r *run) sourceContext(spec *task.Spec, props map[string]string) context.Context {
+	return capture.WithCluster(view.WithWorker(r.attemptCtx, r.forView(spec, props)), r.sourceCluster(props))
 }
 
 func (s sourceRouting) pathOf(topic string) routing.Path {

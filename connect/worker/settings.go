@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/admin/tenancy"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/connectors/file"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 )
 
 // The settings of a worker, with Kafka's names and defaults. Those of its clients are passed on to them.
@@ -36,6 +37,9 @@ var (
 	keyTopicReset     = connect.Optional("topic.tracking.allow.reset", true, "Whether the REST API may reset a connector's list of topics.")
 	keyMemory         = connect.Optional("memory.budget.bytes", int64(256<<20),
 		"The memory for records in flight, shared by all tasks. No task can reserve more.", connect.AtLeast(1<<20))
+	keyViewState = connect.Optional("view.state.bytes", int64(view.DefaultStateBytes),
+		"The memory for the state of all views that follow their sources. Beyond it, a resident view reruns its query, and a stored view blocks.",
+		connect.AtLeast(0))
 	keyConfigTopic      = connect.Optional("config.storage.topic", "", "The topic for the configurations of connectors.")
 	keyConfigReplicas   = connect.Optional[int16]("config.storage.replication.factor", 3, "The replication factor of config.storage.topic.")
 	keyOffsetTopic      = connect.Optional("offset.storage.topic", "", "The topic for source offsets.")
@@ -69,7 +73,7 @@ var (
 
 	settings = connect.ConfigDef{
 		keyBootstrap, keyGroup, keyKeyConverter, keyValueConverter, keyHeaderConverter, keyListeners, keyAdvertisedHost, keyAdvertisedPort,
-		keyFlushInterval, keyFlushTimeout, keyGraceful, keyOffsetFile, keyTopicCreation, keyTopicTracking, keyTopicReset, keyMemory,
+		keyFlushInterval, keyFlushTimeout, keyGraceful, keyOffsetFile, keyTopicCreation, keyTopicTracking, keyTopicReset, keyMemory, keyViewState,
 		keyCrashFile, keyPluginPath, keyInherit,
 		keyConfigTopic, keyConfigReplicas, keyOffsetTopic, keyOffsetReplicas, keyOffsetPartitions, keyStatusTopic, keyStatusReplicas,
 		keyStatusPartitions, keyInternalTopics, keySession, keyHeartbeat, keyRebalance, keyMaxDelay, keyProtocol, keyKeyTTL,

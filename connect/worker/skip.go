@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connect/task"
+	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
@@ -51,21 +52,30 @@ func (r *run) approvedSkips() func(connect.Mark) bool {
 	}
 }
 
-func (a *api) sinkProps(connector string) (map[string]string, error) {
+// readerProps returns the configuration of a connector that reads topics.
+func (a *api) readerProps(connector string) (map[string]string, error) {
 	class, props, err := a.class(connector)
-	if err == nil && class.Sink == nil {
-		err = badRequest("connector %s is a source, and only a sink can skip a record", connector)
+	if err == nil && class.Sink == nil && !view.Is(props) {
+		err = badRequest("connector %s is a source, and only a sink or a view can skip a record", connector)
 	}
 	return props, err
 }
 
+func consumes(props map[string]string, topic string) bool {
+	if !view.Is(props) {
+		return verifyKafka{sinkProps: props}.Consumes(topic)
+	}
+	v, err := view.Parse(props)
+	return err == nil && slices.Contains(v.Topics, topic)
+}
+
 // Skip implements rest.Worker.
 func (d redactingWorker) Skip(ctx context.Context, sink string, p connectors.Position) error {
-	props, err := d.sinkProps(sink)
+	props, err := d.readerProps(sink)
 	if err != nil {
 		return d.secretsOf(sink).hideIn(err)
 	}
-	if !(verifyKafka{sinkProps: props}).Consumes(p.Topic) || p.Partition < 0 || p.Offset < 0 {
+	if !consumes(props, p.Topic) || p.Partition < 0 || p.Offset < 0 {
 		return badRequest("the request must have a topic that %s consumes, a partition and an offset", sink)
 	}
 	now, key := time.Now(), skipKey(p)
@@ -80,7 +90,7 @@ func (d redactingWorker) Skip(ctx context.Context, sink string, p connectors.Pos
 
 // BadRecords implements rest.Worker.
 func (d redactingWorker) BadRecords(ctx context.Context, sink string) (connectors.BadRecords, error) {
-	props, err := d.sinkProps(sink)
+	props, err := d.readerProps(sink)
 	out := connectors.BadRecords{Records: []connectors.BadRecord{}, DeadLetterTopic: connectors.DeadLetterTopic(props)}
 	if err != nil {
 		return out, d.secretsOf(sink).hideIn(err)
@@ -94,6 +104,11 @@ func (d redactingWorker) BadRecords(ctx context.Context, sink string) (connector
 			continue
 		}
 		out.Records = append(out.Records, connectors.BadRecord{Position: positionOf(m), Task: unit.Task, Error: status.Trace})
+	}
+	if view.Is(props) { // it blocks instead of failing, and names the record in its offset
+		for _, e := range d.offsets.Of(sink).All() {
+			out.Records = append(out.Records, view.BadRecordsOf(e.Partition, e.Offset)...)
+		}
 	}
 	const width = 4 // each read holds a batch
 	parallel.Do(len(out.Records), width, func(i int) {

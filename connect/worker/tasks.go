@@ -117,7 +117,7 @@ func (r *run) source(class *connect.Source, spec task.Spec, common connect.Confi
 		s.Owned = r.owned
 		s.Offsets = r.w.offsets.Of(r.unit.Connector).ForTask(store.Owner{Owned: r.owned, Lost: group.ErrLost, Sync: r.w.readOffsets})
 	}
-	return s.Run(r.sourceContext(props), r.control)
+	return s.Run(r.sourceContext(&s.Spec, props), r.control)
 }
 
 // owned returns nil if no other worker can have got the run's task yet, and waits while that is unknown.

@@ -33,6 +33,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/cdc/verify"
 	"github.com/millrace-io/millrace/internal/connectors/file"
 	"github.com/millrace-io/millrace/internal/system/redact"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // Config has the settings and dependencies of a worker.
@@ -74,6 +75,7 @@ type Worker struct {
 	levels    levels
 	clients   clients
 	memory    *task.Memory  // that tasks reserve
+	viewState *work.Pool    // the memory that views keep between their refreshes
 	overrides plugin.Policy // which client properties connectors may override
 	own       secrets       // passwords that the worker's file takes from config providers
 
@@ -170,6 +172,7 @@ func New(c Config) (*Worker, error) {
 		config: c, props: maps.Clone(props), providers: elsewhere, settings: parsed, plugins: plugins, shared: shared, overrides: overrides,
 		statuses: store.NewStatuses(), offsets: store.NewOffsets(), ready: make(chan struct{}),
 		runs: map[herder.Unit]*run{}, history: map[herder.Unit]*unitHistory{}, memory: task.NewMemory(keyMemory.Get(parsed)),
+		viewState: work.NewPool(keyViewState.Get(parsed), nil),
 	}
 	if w.props["bootstrap.servers"] == "" {
 		w.props["bootstrap.servers"] = keyBootstrap.Get(parsed)

@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ type Tail struct {
 	// Leaders is a recent description of the topic, which saves Read a round trip. It may be zero.
 	Leaders kadm.TopicDetail
 
-	read map[int32]*cursor // where ReadNew continues
+	read map[int32]*cursor // where ReadNew or ReadSome continues
 }
 
 // Isolation says which records a tail reads, and where a partition ends.
@@ -71,6 +72,7 @@ type Part struct {
 	Partition int32
 	Records   []*kgo.Record // without markers; there may be none. The owner may keep them.
 	Next      int64         // the position after the step
+	Gaps      bool          // it has passed offsets of which the leader has sent nothing: they are compacted, deleted or aborted
 }
 
 const (
@@ -119,6 +121,22 @@ func (t *Tail) topicOf(detail kadm.TopicDetail) (*Topic, error) {
 // the ranges still had, or has returned ErrSkipPartition. Any other error of each ends the reading.
 func (t *Tail) Read(ctx context.Context, ranges []Range, each func(Part) error) error {
 	return t.run(ctx, t.Leaders, cursorsOf(ranges), each)
+}
+
+// ReadSome is Read for an owner that follows a topic in steps: it calls each for one part of each range. Where a range begins at the
+// position of the last call, it also returns ErrTruncated if the log has diverged since.
+func (t *Tail) ReadSome(ctx context.Context, ranges []Range, each func(Part) error) error {
+	if t.read == nil {
+		t.read = map[int32]*cursor{}
+	}
+	cursors := cursorsOf(ranges)
+	for i, r := range ranges {
+		if c := t.read[r.Partition]; c != nil && c.From == r.From {
+			c.To, cursors[i] = r.To, c
+		}
+		t.read[r.Partition] = cursors[i]
+	}
+	return t.run(ctx, t.Leaders, cursors, func(p Part) error { return cmp.Or(each(p), ErrSkipPartition) })
 }
 
 // ReadNew calls each for the records from the end of the last call, or from the start, up to the present end. If the topic was replaced

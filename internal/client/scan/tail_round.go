@@ -178,12 +178,13 @@ func (r *reading) unpack(c *cursor, chunk Chunk) error {
 // deliver gives the owner the records before next, and moves the cursor there.
 func (r *reading) deliver(c *cursor, records []*kgo.Record, next int64) {
 	records = slices.DeleteFunc(records, func(record *kgo.Record) bool { return record.Offset >= next })
+	gaps := int64(len(records)) < next-c.From
 	c.From, c.epoch = next, nil
 	if n := len(records); n > 0 && records[n-1].Offset+1 == next && records[n-1].LeaderEpoch >= 0 {
 		c.epoch = new(records[n-1].LeaderEpoch)
 	}
 	records = slices.DeleteFunc(records, func(record *kgo.Record) bool { return record.Attrs.IsControl() })
-	if err := r.each(Part{c.Partition, records, next}); err == ErrSkipPartition {
+	if err := r.each(Part{c.Partition, records, next, gaps}); err == ErrSkipPartition {
 		c.To = c.From
 	} else {
 		r.stopped = err

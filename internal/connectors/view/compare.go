@@ -35,6 +35,7 @@ func (d *Difference) Equal() bool { return d.Missing+d.Changed+d.Extra == 0 }
 type storedRow struct {
 	digest   [16]byte // of the packed value; zero if the record must be written again whatever its values are
 	inResult bool
+	isClosed bool // it belongs to a closed window, so it stays although the result lacks it
 }
 
 // What the runtime needs at most for an entry of comparison.rows and for a change, without their texts.
@@ -47,6 +48,12 @@ type comparison struct {
 	reserve func(bytes int64) error
 	Difference
 
+	// A stored view compares only the rows of one shard, and spares the closed ones. Both are nil for a comparison of all rows.
+	owns     func(stepText string) bool
+	isClosed func(values []plan.Value) bool
+	// hasSteps says that a stored view has written some of the rows.
+	hasSteps bool
+
 	rows                   map[string]storedRow // by the packed key
 	own, ofScan            int64                // bytes of rows and changes, and those that the running query has announced
 	packedKey, packedValue []byte               // reused
@@ -58,6 +65,9 @@ func (v *View) Compare(ctx context.Context, cfg query.Config, last *Refresh) (*D
 	ctx, cancel := context.WithTimeoutCause(ctx, v.Timeout, fmt.Errorf("it took longer than refresh.timeout.ms (%v)", v.Timeout))
 	defer cancel()
 	types := v.inferenceAfter(last)
+	if last != nil {
+		cfg.Skip = skipping(cfg.Skip, last.Skipped)
+	}
 	d, err := v.compare(ctx, cfg, last, types)
 	if !types.Optional || !IsOfQuery(err) {
 		return d, err
@@ -68,12 +78,18 @@ func (v *View) Compare(ctx context.Context, cfg query.Config, last *Refresh) (*D
 	return v.compare(ctx, cfg, last, former)
 }
 
-func (v *View) compare(ctx context.Context, cfg query.Config, last *Refresh, types *inference) (*Difference, error) {
-	c := &comparison{View: v, cfg: cfg, last: last, reserve: cfg.Reserve, rows: make(map[string]storedRow), inference: types}
+func (v *View) newComparison(cfg query.Config) *comparison {
+	c := &comparison{View: v, cfg: cfg, reserve: cfg.Reserve, rows: make(map[string]storedRow)}
 	c.cfg.Reserve = func(bytes int64) error {
 		c.ofScan = bytes
 		return c.keep(0)
 	}
+	return c
+}
+
+func (v *View) compare(ctx context.Context, cfg query.Config, last *Refresh, types *inference) (*Difference, error) {
+	c := v.newComparison(cfg)
+	c.last, c.inference = last, types
 	err := c.readTopic(ctx)
 	if err == nil {
 		err = c.runQuery(ctx)
@@ -122,9 +138,18 @@ func (c *comparison) run(ctx context.Context, q *query.Query, each func(query.Ro
 	c.ofScan = 0
 	switch {
 	case err != nil:
+		if failure, is := errors.AsType[*query.Failure](err); is {
+			if at, has := failure.At(); has {
+				return nil, c.atRecord(at, err)
+			}
+		}
 		return nil, err
 	case len(a.Incomplete) > 0:
-		return nil, errors.New("the answer is incomplete. " + strings.Join(a.Incomplete, " "))
+		err := errors.New("the answer is incomplete. " + strings.Join(a.Incomplete, " "))
+		if len(a.Bad) > 0 {
+			err = c.atRecord(a.Bad[0], err)
+		}
+		return nil, err
 	case refused != nil:
 		return nil, refusedRow{refused}
 	}
@@ -133,7 +158,7 @@ func (c *comparison) run(ctx context.Context, q *query.Query, each func(query.Ro
 
 // readTopic reads the rows that the view's topic has. If its first records are deleted, the refresh writes those rows again.
 func (c *comparison) readTopic(ctx context.Context) error {
-	items := []string{fmt.Sprintf("headers.%q", header), "rowoffset"}
+	items := []string{fmt.Sprintf("headers.%q", header), "rowoffset", fmt.Sprintf("headers.%q", stepHeader)}
 	add := func(part string, l *layout) (indexes []int) {
 		for _, column := range l.columns {
 			indexes, items = append(indexes, len(items)), append(items, fmt.Sprintf("%s.%q", part, column.Name))
@@ -149,7 +174,10 @@ func (c *comparison) readTopic(ctx context.Context) error {
 	}
 	_, err = c.run(ctx, q, func(row query.Row) (err error) {
 		marked := row[0].String() // a header converter may have put it into JSON
+		c.hasSteps = c.hasSteps || row[2].Kind != plan.Null
 		switch {
+		case c.owns != nil && !c.owns(row[2].String()):
+			return nil
 		case row[0].Kind == plan.Null:
 			return fmt.Errorf("no view has written the record at offset %s, and a view replaces only its own rows; "+
 				"give the view another name, or delete the topic", row[1])
@@ -159,7 +187,7 @@ func (c *comparison) readTopic(ctx context.Context) error {
 		if c.packedKey, err = c.key.pack(c.packedKey[:0], row, keyIndexes); err != nil {
 			return fmt.Errorf("the record at offset %s: %w", row[1], err)
 		}
-		var stored storedRow
+		stored := storedRow{isClosed: c.isClosed != nil && c.isClosed(row[valueIndexes[0]:])}
 		if c.packedValue, err = c.value.pack(c.packedValue[:0], row, valueIndexes); err == nil && strings.Contains(marked, mark) {
 			stored.digest = digestOf(c.packedValue)
 		}
@@ -168,6 +196,9 @@ func (c *comparison) readTopic(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("reading the view's topic %s: %w", c.Name, err)
+	}
+	if c.hasSteps && !c.Stored {
+		return c.checkNoState(ctx, c.cfg.Client)
 	}
 	return nil
 }
@@ -182,36 +213,19 @@ func (c *comparison) runQuery(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// As in PostgreSQL, a column that a table gains later does not become one of a view that selects *.
-	for _, column := range c.Columns {
-		if !slices.Contains(q.Columns(), column.Name) {
-			return fmt.Errorf("the query has no column %s; it has %.200s", column.Name, strings.Join(q.Columns(), ", "))
-		}
+	p, err := c.newPacker(q.Columns())
+	if err != nil {
+		return err
 	}
-	indexesOf := func(l *layout) (indexes []int) {
-		for _, column := range l.columns {
-			indexes = append(indexes, slices.Index(q.Columns(), column.Name))
-		}
-		return indexes
-	}
-	keyIndexes, valueIndexes := indexesOf(c.key), indexesOf(c.value)
-	a, err := c.run(ctx, q, func(row query.Row) (err error) {
-		if c.packedKey, err = c.key.pack(c.packedKey[:0], row, keyIndexes); err != nil {
+	a, err := c.run(ctx, q, func(row query.Row) error {
+		if err := p.pack(row); err != nil {
 			return err
 		}
-		if c.packedValue, err = c.value.pack(c.packedValue[:0], row, valueIndexes); err != nil {
-			return err
-		}
-		stored, has := c.rows[string(c.packedKey)]
+		stored, has := c.rows[string(p.packedKey)]
 		if stored.inResult {
-			var key []string
-			for _, index := range keyIndexes {
-				key = append(key, row[index].String())
-			}
-			return fmt.Errorf("two rows have the key %.80q; group by %s, or declare a key that is unique", strings.Join(key, ", "),
-				strings.Join(c.Key, ", "))
+			return p.errDuplicate(row)
 		}
-		return c.addRow(stored, has)
+		return c.addRow(string(p.packedKey), p.packedValue, stored, has)
 	})
 	if err != nil {
 		return err
@@ -220,27 +234,29 @@ func (c *comparison) runQuery(ctx context.Context) error {
 	return c.checkSources(ctx)
 }
 
-// addRow takes the row of the answer that is in c.packedKey and c.packedValue.
-func (c *comparison) addRow(stored storedRow, has bool) error {
-	key, size := string(c.packedKey), 0
+// addRow takes a packed row of the result, and what the topic has under its key.
+func (c *comparison) addRow(key string, value []byte, stored storedRow, has bool) error {
+	size := 0
 	c.rows[key] = storedRow{inResult: true}
 	c.Rows++
 	switch {
 	case !has:
 		c.Missing++
 		size = storedRowSize + plan.Allocated(len(key))
-	case stored.digest != digestOf(c.packedValue):
+	case stored.digest != digestOf(value):
 		c.Changed++
 	default:
 		return nil
 	}
-	c.changes = append(c.changes, change{key, string(c.packedValue)})
-	return c.keep(size + changeSize + plan.Allocated(len(c.packedValue)))
+	c.changes = append(c.changes, change{key, string(value)})
+	return c.keep(size + changeSize + plan.Allocated(len(value)))
 }
 
 func (c *comparison) addTombstones() error {
 	for key, stored := range c.rows {
-		if !stored.inResult {
+		if stored.isClosed {
+			c.Rows++
+		} else if !stored.inResult {
 			c.Extra++
 			c.changes = append(c.changes, change{key: key})
 		}

@@ -12,15 +12,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
+	"github.com/millrace-io/millrace/internal/system/work"
 )
 
 // Source is the connector.
 var Source = connect.Source{
 	Class: Class, Version: "1.0", Config: settings, Validate: validate, Probe: probe, Open: open,
 	Doc: "Keeps the result of a SQL query in a compacted topic that has the connector's name.",
+}
+
+// StoredSource is the connector of a stored view.
+var StoredSource = connect.Source{
+	Class: StoredClass, Version: "1.0", Config: storedSettings, Validate: validate, Probe: probe, Plan: planTasks, Open: open,
+	ExactlyOnce: func(connect.Config) bool { return true }, NoBoundaries: true,
+	Doc: "Writes the result of a SQL query to a topic that has the connector's name, exactly once, and keeps the query's state in NAME-state.",
 }
 
 // Worker is what a view needs of its worker.
@@ -31,6 +40,23 @@ type Worker struct {
 	Connectors func() map[string]map[string]string
 	// Cascading returns one of the topics whose table foreign keys change without change events, or "". It may be nil.
 	Cascading func(ctx context.Context, topics []string) string
+	// Offset returns a source offset of the connector that is validated.
+	Offset func(partition connect.Fields) connect.Fields
+
+	// The other fields are set for a task.
+
+	// Producer opens a client with the credentials and the settings of the connector's producer.
+	Producer func(more ...kgo.Opt) (*kgo.Client, error)
+	// Encode applies the connector's converters.
+	Encode func(ctx context.Context, r *connect.Record, into *kgo.Record) error
+	// Wrote counts records that the task has produced itself.
+	Wrote func(ctx context.Context, topic string, records, bytes int64) error
+	// Owned returns nil if no other worker can have got the task, and waits while that is unknown.
+	Owned func(ctx context.Context) error
+	// Skips reports whether a user has asked to skip a record.
+	Skips func(connectors.Position) bool
+	// State is view.state.bytes, which the views of the worker share.
+	State *work.Pool
 }
 
 type workerKey struct{}
@@ -46,7 +72,10 @@ func workerOf(ctx context.Context) Worker {
 }
 
 func validate(_ context.Context, c connect.Config) []connect.KeyError {
-	_, err := Parse(c.Map())
+	v, err := Parse(c.Map())
+	if err == nil {
+		err = v.checkPlan()
+	}
 	if err == nil {
 		return nil
 	}
@@ -74,11 +103,20 @@ func probe(ctx context.Context, c connect.Config) []connect.KeyError {
 			views[name] = other
 		}
 	}
-	if old := views[v.Name]; old != nil && old.keyMark() != v.keyMark() {
+	old := views[v.Name]
+	if old != nil && !old.Append && old.keyMark() != v.keyMark() {
 		return []connect.KeyError{{Key: keyKey.Info().Name, Err: errors.New("the key, its types and the format of a view cannot change, " +
 			"because new records would not replace the old ones; create a view with another name")}}
 	}
-	isNew := views[v.Name] == nil || views[v.Name].Query != v.Query
+	for name, other := range views {
+		if name != v.Name && v.Rejects != "" && other.Rejects == v.Rejects {
+			return []connect.KeyError{{Key: keyRejects.Info().Name, Err: fmt.Errorf("the view %s writes its rejects to %s; name another topic", name, v.Rejects)}}
+		}
+	}
+	if err := v.probeTotals(ctx, c, old); err != nil {
+		return []connect.KeyError{{Key: keyQuery.Info().Name, Err: err}}
+	}
+	isNew := old == nil || old.Query != v.Query
 	views[v.Name] = v
 	if path := pathTo(v.Name, v, views, make(map[string]bool)); path != nil {
 		return []connect.KeyError{{Key: keyQuery.Info().Name,

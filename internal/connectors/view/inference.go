@@ -43,12 +43,20 @@ func (v *View) inferenceAfter(last *Refresh) *inference {
 		next.Optional = last != nil && last.inference == nil
 		return next
 	}
-	next.Optional, next.ByValue = last.inference.Optional, last.inference.ByValue
-	for topic, types := range last.inference.Topics {
+	return last.inference.clone()
+}
+
+func (i *inference) clone() *inference {
+	next := *i
+	next.Topics = make(map[string]plan.Inferred, len(i.Topics))
+	for topic, types := range i.Topics {
 		next.Topics[topic] = maps.Clone(types)
 	}
-	return next
+	return &next
 }
+
+// mayGiveUp reports whether a query that fails with these types runs again without them.
+func (i *inference) mayGiveUp() bool { return i.Optional && !i.ByValue }
 
 // refusedRow is the error of a row of the query that the view cannot store.
 type refusedRow struct{ error }

@@ -44,14 +44,15 @@ type Refresh struct {
 	Frozen    time.Time                  `json:"frozen,omitzero"`    // a rebuild has left the windows before it as they were
 	Rebuilt   int64                      `json:"-"`                  // the time in milliseconds of the last request that the view has carried out
 
-	windows   []window
-	inference *inference // nil if the refresh has stored none
+	isCatchingUp bool // a stored view has not reached the end of its input since its start
+	windows      []window
+	inference    *inference // nil if the refresh has stored none
 }
 
 const idPrefix, endPrefix = "id:", "end:"
 
-// topicField has the id of the topic that the view owns. It is the only field of the offset before the first refresh.
-const topicField = "topic_id"
+// These fields have the ids of the topics that the view owns. The offset has them before the first refresh.
+const topicField, stateField = "topic_id", "state_id"
 
 func (r *Refresh) numbers() map[string]*int64 {
 	return map[string]*int64{"took_ms": &r.TookMs, "rows": &r.Rows, "written": &r.Written, "deleted": &r.Deleted, "read": &r.Read,
@@ -61,9 +62,10 @@ func (r *Refresh) numbers() map[string]*int64 {
 // progress has the fields of a Refresh that the offset keeps as one JSON text.
 type progress struct {
 	Choice
-	Positions map[string]map[int32]int64 `json:"positions,omitempty"`
-	Watermark time.Time                  `json:"watermark,omitzero"`
-	Frozen    time.Time                  `json:"frozen,omitzero"`
+	Positions  map[string]map[int32]int64 `json:"positions,omitempty"`
+	Watermark  time.Time                  `json:"watermark,omitzero"`
+	Frozen     time.Time                  `json:"frozen,omitzero"`
+	CatchingUp bool                       `json:"catchingUp,omitempty"`
 }
 
 // The fields with the records that the view has skipped, and with the one that blocks it. A view may have them before its first refresh.
@@ -81,8 +83,13 @@ func setPositions(f connect.Fields, name string, all []connectors.Position) {
 	}
 }
 
-// BadRecords returns the records that block a view, given one of its source offsets.
-func BadRecords(offset connect.Fields) []connectors.Position { return positionsIn(offset, badField) }
+// BadRecordsOf returns the records that block a view, given one of its source offsets.
+func BadRecordsOf(partition, offset connect.Fields) (all []connectors.BadRecord) {
+	for _, p := range positionsIn(offset, badField) {
+		all = append(all, connectors.BadRecord{Position: p, Task: int(partition.Int("shard")), Error: "the view is blocked at " + p.String()})
+	}
+	return all
+}
 
 func (r Refresh) fields() connect.Fields {
 	f := connect.Fields{"at_ms": r.At.UnixMilli()}
@@ -100,7 +107,7 @@ func (r Refresh) fields() connect.Fields {
 		text, _ := json.Marshal(r.inference)
 		f["types"] = string(text)
 	}
-	text, _ := json.Marshal(progress{r.Choice, r.Positions, r.Watermark, r.Frozen})
+	text, _ := json.Marshal(progress{r.Choice, r.Positions, r.Watermark, r.Frozen, r.isCatchingUp})
 	f["progress"] = string(text)
 	return f
 }
@@ -118,6 +125,7 @@ func refreshOf(f connect.Fields) *Refresh {
 	var p progress
 	_ = json.Unmarshal([]byte(f.Text("progress")), &p) // release 0.10.0 stores none
 	r.Choice, r.Positions, r.Watermark, r.Frozen, r.Skipped = p.Choice, p.Positions, p.Watermark, p.Frozen, positionsIn(f, skippedField)
+	r.isCatchingUp = p.CatchingUp
 	for name := range f {
 		if topic, is := strings.CutPrefix(name, idPrefix); is {
 			r.Sources[topic] = Extent{ID: f.Text(name), End: f.Int(endPrefix + topic)}
@@ -128,16 +136,8 @@ func refreshOf(f connect.Fields) *Refresh {
 
 // add merges the refresh of another shard into r. The result is as old as the oldest shard.
 func (r *Refresh) add(shard *Refresh) {
-	for _, name := range []string{"rows", "written", "deleted", "read", "memory", "rejected"} {
-		*r.numbers()[name] += *shard.numbers()[name]
-	}
-	if shard.At.Before(r.At) {
-		r.At = shard.At
-	}
-	if shard.Watermark.Before(r.Watermark) {
-		r.Watermark = shard.Watermark
-	}
-	r.TookMs, r.Rebuilt, r.Skipped = max(r.TookMs, shard.TookMs), min(r.Rebuilt, shard.Rebuilt), append(r.Skipped, shard.Skipped...)
+	r.addCounts(shard)
+	r.Watermark, r.Rebuilt, r.Skipped = earlier(r.Watermark, shard.Watermark), min(r.Rebuilt, shard.Rebuilt), append(r.Skipped, shard.Skipped...)
 	for topic, ends := range shard.Positions {
 		if r.Positions[topic] == nil {
 			continue
@@ -150,6 +150,12 @@ func (r *Refresh) add(shard *Refresh) {
 		e.End = sum(r.Positions[topic])
 		r.Sources[topic] = e
 	}
+}
+
+func (r *Refresh) addCounts(shard *Refresh) {
+	r.Rows, r.Written, r.Deleted, r.Read = r.Rows+shard.Rows, r.Written+shard.Written, r.Deleted+shard.Deleted, r.Read+shard.Read
+	r.Memory, r.Rejected = r.Memory+shard.Memory, r.Rejected+shard.Rejected
+	r.At, r.TookMs = earlier(r.At, shard.At), max(r.TookMs, shard.TookMs)
 }
 
 func sum(ends map[int32]int64) (n int64) {

@@ -188,7 +188,7 @@ func TestAnUnavailableRegistryDeletesNoRow(t *testing.T) {
 	s.put(spec)
 	s.awaitRows("select id from table(copy) order by 1", "[[1] [2]]")
 	s.awaitRefreshes("copy", 2)
-	s.refuses("copy", "could not be decoded", func() {
+	s.refuses("copy", "the schema registry cannot be asked", func() {
 		s.registryDown.Store(true)
 		spec.Query += " where id > 1" // a new task has no schema in its cache
 		s.put(spec)

@@ -199,9 +199,11 @@ func (s *stage) awaitRefreshes(name string, count int) {
 	}
 }
 
-func (s *stage) trim(topic string, before int64) {
+func (s *stage) trim(topic string, before int64) { s.trimPartition(topic, 0, before) }
+
+func (s *stage) trimPartition(topic string, partition int32, before int64) {
 	var at kadm.Offsets
-	at.AddOffset(topic, 0, before, -1)
+	at.AddOffset(topic, partition, before, -1)
 	must(0, must(s.admin.DeleteRecords(s.Context(), at)).Error())
 }
 

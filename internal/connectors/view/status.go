@@ -104,8 +104,8 @@ func (v *View) Status(ctx context.Context, get Get) (s Status, err error) {
 	}
 	following := 0 // shards that have caught up with the present query
 	for _, fields := range offsets {
-		s.Bad = append(s.Bad, BadRecords(fields)...)
-		if r := refreshOf(fields); r != nil && r.Positions != nil && r.inference != nil && r.inference.Query == v.queryHash() {
+		s.Bad = append(s.Bad, positionsIn(fields, badField)...)
+		if r := refreshOf(fields); r != nil && r.Positions != nil && !r.isCatchingUp && r.inference != nil && r.inference.Query == v.queryHash() {
 			following++
 		}
 	}

@@ -116,13 +116,15 @@ func (v *View) partitioner() (producer.KeyPartitioner, error) {
 	if strings.TrimSpace(v.Partitioner) == "random" {
 		return nil, errors.New("the partitioner is random, but shards need all records of a key in one partition")
 	}
-	return producer.ParsePartitioner(cmp.Or(v.Partitioner, defaultPartitioner))
+	return producer.ParsePartitioner(v.partitionerName())
 }
+
+func (s Spec) partitionerName() string { return cmp.Or(s.Partitioner, defaultPartitioner) }
 
 func (s Spec) shardCount() int { return max(1, s.Shards) }
 
 // StateTopic returns the topic in which the view keeps its state if it is stored.
-func (s Spec) StateTopic() string { return s.Name + "-state" }
+func (s Spec) StateTopic() string { return state.TopicOf(s.Name) }
 
 // TransactionalPrefix returns what the transactional ids of a stored view begin with. No name has a colon, so it fits no other view's ids.
 func (s Spec) TransactionalPrefix() string { return "millrace-view-" + s.Name + ":" }

@@ -3,10 +3,10 @@ package view
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"maps"
 	"math"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,260 +14,164 @@ import (
 	"github.com/millrace-io/millrace/internal/rules/finding"
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 	"github.com/millrace-io/millrace/internal/system/retry"
-	"github.com/millrace-io/millrace/internal/values/completeness"
-	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
 const (
-	// A Poll returns at most so many records, and stops adding them at so many bytes.
-	pollRecords, pollBytes = 1000, 1 << 20
-	// reserveStep is the minimum by which a reservation grows.
-	reserveStep = 1 << 20
 	// staleAfter is the number of intervals without a complete refresh after which a view raises its finding.
 	staleAfter = 3
+	// idlePause is how long a worker leaves a task alone after io.EOF.
+	idlePause = 100 * time.Millisecond
+	// taskShardsKey is the setting of a task that lists its shards.
+	taskShardsKey = "task.shards"
 )
 
+// task runs some shards of a view. Only a stored view can have more than one.
 type task struct {
 	*View
 	taskCtx context.Context // a refresh outlasts the context of a Poll, which may end with a transaction
 	host    *connect.SourceContext
+	worker  Worker
 	cfg     query.Config
-	memory  *connect.Reservation
-	from    *connect.Partition
 	headers []connect.Header
 
 	registry *serde.Registry // nil if the view has none
+	adopts   bool            // see keyAdopt
 
-	adopts  bool   // see keyAdopt
-	topicID string // of the topic that the view has created or has written; "" if there is none
+	shards []*shard
+}
 
-	last *Refresh // nil before the first
-	// compared has the extents of the source topics and of the view's topic from before the last complete comparison. Any later write changes
-	// them, even one by this task or a former task. So the view skips a refresh only if nothing has been written since a comparison.
-	compared map[string]Extent
-	// breaks is the sum of the versions that were announced for the sources then. A break or its end may come without a record.
-	breaks  int64
-	notes   []string
-	fresh   time.Time // the start of the last complete refresh, or of the task
-	due     time.Time
-	backoff *retry.Backoff // nil unless the last refresh has failed
-
-	pending  []change
-	unstored bool // last has not been handed to the worker
+// planTasks divides the shards among the tasks.
+func planTasks(_ context.Context, c connect.Config, maxTasks int) ([]connect.Config, error) {
+	shards := keyShards.Get(c)
+	lists := make([][]string, max(1, min(shards, maxTasks)))
+	for shard := range shards {
+		lists[shard%len(lists)] = append(lists[shard%len(lists)], strconv.Itoa(shard))
+	}
+	var configs []connect.Config
+	for _, list := range lists {
+		configs = append(configs, c.With(taskShardsKey, strings.Join(list, ",")))
+	}
+	return configs, nil
 }
 
 func open(ctx context.Context, c connect.Config, host *connect.SourceContext) (connect.SourceTask, error) {
-	v, err := Parse(c.Map())
+	props := c.Map()
+	v, err := Parse(props)
 	if err != nil {
 		return nil, err
 	}
-	t := &task{View: v, taskCtx: ctx, host: host, memory: host.NewReservation(), from: host.Partition(partitionOf(0)), fresh: time.Now(),
+	t := &task{View: v, taskCtx: ctx, host: host, worker: workerOf(ctx), adopts: keyAdopt.Get(c),
 		headers: []connect.Header{{Key: header, Value: connect.String(v.mark())}}}
-	t.adopts, t.topicID = keyAdopt.Get(c), t.from.Stored().Text(topicField)
-	if t.last = refreshOf(t.from.Stored()); t.last != nil {
-		t.fresh = t.last.At
+	if t.worker.Client == nil {
+		return nil, errors.New("a view runs only in a Connect worker")
 	}
 	t.cfg.LeaderTimeout = leaderTimeout
 	// The meter counts each byte twice. It gets a little more, so that the reservation refuses first, whose error has the remedy.
-	t.cfg.Budget.Memory = 17 * (min(int64(t.memory.Max()), math.MaxInt64/4) / 8)
+	t.cfg.Budget.Memory = 17 * (min(int64(host.NewReservation().Max()), math.MaxInt64/4) / 8)
 	if t.registry, err = dialRegistry(c, &t.cfg); err != nil {
 		return nil, err
 	}
-	newClient := workerOf(ctx).Client
-	if newClient == nil {
-		return nil, errors.New("a view runs only in a Connect worker")
-	}
-	t.cfg.Client, err = newClient()
-	if err != nil {
-		return nil, err
+	for text := range strings.SplitSeq(props[taskShardsKey], ",") {
+		number, _ := strconv.Atoi(text) // a view that is not stored has no list, and the shard 0
+		s, err := t.newShard(number)
+		if err != nil {
+			return nil, errors.Join(err, t.Close())
+		}
+		t.shards = append(t.shards, s)
 	}
 	return t, nil
 }
 
-// dialRegistry gives a query the view's schema registry, if it has one.
-func dialRegistry(c connect.Config, cfg *query.Config) (*serde.Registry, error) {
-	if keyRegistry.Get(c) == "" {
-		return nil, nil
-	}
-	props := maps.Clone(c.Map())
-	maps.DeleteFunc(props, func(key, _ string) bool { return !strings.HasPrefix(key, "schema.registry.") })
-	registry, err := serde.Dial(props)
-	if err != nil {
-		return nil, err
-	}
-	cfg.Schemas, cfg.SchemaByGUID = registry.ParseID, registry.ParseGUID
-	cfg.SchemaHistory = decode.HistoryOf(registry)
-	cfg.SchemaByName = func(ctx context.Context, subject string) (format.Parsed, error) {
-		schema, _, err := registry.Version(ctx, subject)
-		if err != nil {
-			return nil, err
-		}
-		return registry.Parse(ctx, schema)
-	}
-	return registry, nil
-}
-
 // Close implements io.Closer.
 func (t *task) Close() error {
-	t.cfg.Client.Close()
+	for _, s := range t.shards {
+		s.stopRunner()
+		s.client.Close()
+	}
 	return nil
 }
 
-// Poll implements connect.SourceTask.
-func (t *task) Poll(context.Context) ([]connect.SourceRecord, error) {
-	if began := time.Now(); !t.unstored && !began.Before(t.due) {
-		created, err := t.createTopic(t.taskCtx, t.cfg.Client)
-		if created != "" { // only the offset can tell a later task that the empty topic is the view's
-			t.topicID = created
-			return []connect.SourceRecord{t.offset()}, nil
+// Poll implements connect.SourceTask. Only a view that reruns its query returns its rows here. The others write them, and return their offsets.
+func (t *task) Poll(context.Context) (records []connect.SourceRecord, _ error) {
+	next := slices.MinFunc(t.shards, func(a, b *shard) int { return a.due.Compare(b.due) }).due
+	if wait := time.Until(next); wait < idlePause && !t.shards[0].isWriting() {
+		if err := retry.Sleep(t.taskCtx, wait); err != nil {
+			return nil, err
 		}
-		if err == nil {
-			err = t.refresh(began)
-		}
+		parallel.Do(len(t.shards), len(t.shards), func(i int) { t.shards[i].advanceIfDue() })
 		if t.taskCtx.Err() != nil {
 			return nil, t.taskCtx.Err()
 		}
-		t.schedule(began, err)
-		t.report(err)
-	}
-	if !t.unstored {
-		t.memory.Release()
+		t.report()
+	} else if !t.shards[0].isWriting() {
 		return nil, io.EOF
 	}
-	return t.nextRecords(), nil
+	for _, s := range t.shards {
+		records = append(records, s.records()...)
+	}
+	return records, nil
 }
 
-// refresh finds the changes to write. After an error there are none.
-func (t *task) refresh(began time.Time) error {
-	ctx, cancel := context.WithTimeout(t.taskCtx, t.Timeout)
-	defer cancel()
-	if err := t.checkTopic(ctx, t.cfg.Client); err != nil {
-		return err
+// config returns that of a query which begins now.
+func (s *shard) config(now time.Time) query.Config {
+	cfg := s.cfg
+	cfg.Client, cfg.Now = s.client, now
+	if s.registry != nil {
+		cfg.SchemaHistory = decode.HistoryOf(s.registry)
 	}
-	extents, err := Extents(ctx, t.cfg.Client, append([]string{t.Name}, t.Topics...)...)
-	if err != nil {
-		return err
-	}
-	if topic := t.last.Replaced(extents); topic != "" {
-		return fmt.Errorf("the topic %s was deleted and created again, so it may lack rows. Once it has them all, accept it with %s",
-			topic, t.resetCommands())
-	}
-	announced, err := completeness.Announced(ctx, t.cfg.Client, t.Topics...)
-	if err != nil {
-		return err
-	}
-	var breaks int64
-	for _, a := range announced {
-		breaks += a.Version
-	}
-	if !t.outline.Clock && maps.Equal(extents, t.compared) && breaks == t.breaks {
-		t.last.At, t.unstored = began, true
-		return nil
-	}
-	cfg := t.cfg
-	if t.registry != nil {
-		cfg.SchemaHistory = decode.HistoryOf(t.registry)
-	}
-	cfg.Now, cfg.Reserve = began, func(bytes int64) error { return t.reserve(ctx, bytes) }
-	d, err := t.Compare(t.taskCtx, cfg, t.last)
-	if err != nil {
-		return err
-	}
-	// Compare has refused rows that no view has written, so only a topic without rows can belong to someone else.
-	if hadRows := d.Rows-d.Missing+d.Extra > 0; !hadRows && !t.adopts && t.topicID != extents[t.Name].ID {
-		return fmt.Errorf("the topic %s exists, and nothing shows that it belongs to this view; give the view another name, "+
-			"or set topic.adopt=true if the topic was created for it or the view's offsets were reset", t.Name)
-	}
-	t.topicID = extents[t.Name].ID
-	sources := maps.Clone(extents)
-	delete(sources, t.Name)
-	for _, s := range d.sources {
-		if sources[s.Topic].ID != s.ID.String() {
-			return fmt.Errorf("the topic %s was deleted and created again during the refresh", s.Topic)
-		}
-	}
-	t.breaks = breaks
-	t.compared, t.notes, t.pending, t.unstored = extents, d.Notes, d.changes, true
-	t.last = &Refresh{At: began, TookMs: time.Since(began).Milliseconds(), Rows: d.Rows, Written: d.Missing + d.Changed, Deleted: d.Extra,
-		Read: d.Read, Memory: d.Memory, MemoryLimit: int64(t.memory.Max()), Sources: sources, windows: windowsOf(d.sources),
-		inference: d.inference}
-	return nil
+	return cfg
 }
 
-// reserve grows the reservation to at least so many bytes.
-func (t *task) reserve(ctx context.Context, bytes int64) error {
-	more := int(bytes) - t.memory.Bytes()
-	if more <= 0 {
-		return nil
-	}
-	return t.memory.Reserve(ctx, max(more, min(reserveStep, t.memory.Max()-t.memory.Bytes())))
-}
-
-// schedule repeats a failed refresh sooner at first, since its cause may be a moment's outage or a source that is just being created.
-func (t *task) schedule(began time.Time, failure error) {
-	if failure == nil {
-		t.fresh, t.due, t.backoff = began, began.Add(t.Every), nil
-		return
-	}
-	if t.backoff == nil {
-		t.backoff = retry.Between(min(time.Second, t.Every), t.Every)
-	}
-	t.due = time.Now().Add(t.backoff.Next())
-}
-
-func (t *task) report(failure error) {
+func (t *task) report() {
 	var r connect.Report
-	if t.compared != nil {
-		r.Progress = []string{t.last.sentence()}
-		for _, note := range t.notes {
-			r.Progress = append(r.Progress, noted+note)
+	var all *Refresh
+	refreshed, fresh := true, time.Now()
+	for _, s := range t.shards {
+		refreshed = refreshed && s.refreshed
+		for _, note := range s.notes {
+			r.Progress = appendNew(r.Progress, noted+note)
+		}
+		if s.failure != nil {
+			r.Findings, r.Blocked = appendNew(r.Findings, refused+strings.TrimSuffix(s.failure.Error(), ".")+"."), true
+			fresh = earlier(fresh, s.fresh)
+		}
+		if s.last != nil && all == nil {
+			all = new(*s.last)
+		} else if s.last != nil {
+			all.addCounts(s.last)
 		}
 	}
-	if t.last != nil {
+	if refreshed {
+		r.Progress = slices.Insert(r.Progress, 0, all.sentence())
+	}
+	if all != nil {
 		r.Gauges = []connect.Gauge{
-			{Name: "view_rows", Help: "The rows of a materialized view at its last complete refresh.", Value: t.last.Rows},
-			{Name: "view_refresh_timestamp_seconds", Help: "When the last complete refresh of a view began.", Value: t.last.At.Unix()},
-			{Name: "view_refresh_duration_ms", Help: "How long the last complete refresh of a view took.", Value: t.last.TookMs},
-			{Name: "view_refresh_memory_bytes", Help: "The memory that the last complete refresh of a view reserved.", Value: t.last.Memory},
+			{Name: "view_rows", Help: "The rows of a materialized view at its last complete refresh.", Value: all.Rows},
+			{Name: "view_refresh_timestamp_seconds", Help: "When the last complete refresh of a view began.", Value: all.At.Unix()},
+			{Name: "view_refresh_duration_ms", Help: "How long the last complete refresh of a view took.", Value: all.TookMs},
+			{Name: "view_refresh_memory_bytes", Help: "The memory that the last complete refresh of a view reserved.", Value: all.Memory},
 		}
 	}
-	if failure != nil {
-		r.Findings = []string{refused + strings.TrimSuffix(failure.Error(), ".") + "."}
-		r.Blocked = true
-	}
-	if failure != nil && time.Since(t.fresh) >= staleAfter*t.Every { // the reason may quote a record, so it stays out of the condition
+	if time.Since(fresh) >= staleAfter*t.Every { // the reason may quote a record, so it stays out of the condition
 		r.Conditions = []connect.Condition{{Code: string(finding.ConnectorViewStale),
-			Text: "The view has had no complete refresh since " + t.fresh.UTC().Format(time.RFC3339) + "."}}
+			Text: "The view has had no complete refresh since " + fresh.UTC().Format(time.RFC3339) + "."}}
 	}
 	t.host.Report(r)
 }
 
-// nextRecords returns some of the pending changes, and behind the last one the offset.
-func (t *task) nextRecords() (records []connect.SourceRecord) {
-	for size := 0; len(t.pending) > 0 && len(records) < pollRecords && size < pollBytes; t.pending = t.pending[1:] {
-		c := t.pending[0]
-		r := connect.Record{Topic: t.Name, Key: t.key.datum(c.key), Headers: t.headers}
-		if c.value != "" {
-			r.Value = t.value.datum(c.value)
-		}
-		records, size = append(records, connect.SourceRecord{Record: r, From: t.from}), size+len(c.key)+len(c.value)
+func appendNew(all []string, sentence string) []string {
+	if sentence == "" || slices.Contains(all, sentence) {
+		return all
 	}
-	if len(t.pending) == 0 {
-		t.pending, t.unstored = nil, false
-		records = append(records, t.offset())
-		t.memory.Release()
-	}
-	return records
+	return append(all, sentence)
 }
 
-// offset returns the record with the view's offset, and has the worker store that soon.
-func (t *task) offset() connect.SourceRecord {
-	fields := connect.Fields{topicField: t.topicID}
-	if t.last != nil {
-		maps.Copy(fields, t.last.fields())
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
 	}
-	t.host.RequestCommit()
-	return connect.SourceRecord{From: t.from, At: fields}
+	return a
 }

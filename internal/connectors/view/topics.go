@@ -2,17 +2,12 @@ package view
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/admin/topics"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/sql/query"
 )
@@ -30,22 +25,28 @@ type Extent struct {
 func Extents(ctx context.Context, client *kgo.Client, names ...string) (map[string]Extent, error) {
 	all := make(map[string]Extent, len(names))
 	for _, name := range names {
-		detail, err := scan.Describe(ctx, client, name)
+		e, _, err := extentOf(ctx, client, name)
 		if err != nil {
 			return nil, err
-		}
-		topic := scan.Topic{Client: client, Detail: detail, Committed: true, Timeout: leaderTimeout}
-		ranges, err := topic.Ranges(ctx, detail.Partitions.Numbers())
-		if err != nil {
-			return nil, err
-		}
-		e := Extent{ID: detail.ID.String()}
-		for _, r := range ranges {
-			e.Start, e.End = e.Start+r.From, e.End+r.To
 		}
 		all[name] = e
 	}
 	return all, nil
+}
+
+// extentOf also returns the end of each partition.
+func extentOf(ctx context.Context, client *kgo.Client, name string) (e Extent, ends map[int32]int64, _ error) {
+	detail, err := scan.Describe(ctx, client, name)
+	if err != nil {
+		return e, nil, err
+	}
+	topic := scan.Topic{Client: client, Detail: detail, Committed: true, Timeout: leaderTimeout}
+	ranges, err := topic.Ranges(ctx, detail.Partitions.Numbers())
+	e.ID, ends = detail.ID.String(), make(map[int32]int64, len(ranges))
+	for _, r := range ranges {
+		e.Start, e.End, ends[r.Partition] = e.Start+r.From, e.End+r.To, r.To
+	}
+	return e, ends, err
 }
 
 // checkSources returns an error if the query's result may lack rows although the query has read all records that it could find.
@@ -76,7 +77,10 @@ func (c *comparison) checkSources(ctx context.Context) error {
 
 // checkSource also returns a note if the view will stop when retention begins to delete.
 func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note string, _ error) {
-	timeout, retained := c.Timeout, !s.Since.IsZero() && rules.Retains(time.Since(s.Since))
+	if err := c.checkCompaction(s.Topic, s.Latest, rules); err != nil {
+		return "", err
+	}
+	retained := !s.Since.IsZero() && rules.Retains(time.Since(s.Since))
 	lacks := !s.Latest && len(s.Truncated) > 0
 	if c.last.hasRead(s.Topic) {
 		lacks = lacks && !c.last.spares(s) || c.last.hasLost(s)
@@ -84,13 +88,6 @@ func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note stri
 		lacks = false
 	}
 	switch {
-	case s.Latest && rules.Compacts && rules.DeleteRetentionMs <= timeout.Milliseconds():
-		// The cleaner could remove a row that the scan has read, and then its tombstone, which the scan has not reached.
-		return "", fmt.Errorf("compaction could remove tombstones of %s during a refresh; raise its delete.retention.ms above "+
-			"refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config delete.retention.ms=%[3]d`",
-			s.Topic, timeout.Milliseconds(), compactionLag(timeout).Milliseconds())
-	case !s.Latest && rules.Compacts:
-		return "", fmt.Errorf("%s is compacted, so stream(%[1]s) loses records; read it as table(%[1]s)", s.Topic)
 	case lacks && retained:
 		return "", fmt.Errorf("records of %s that may lie within the query's bound on rowtime were deleted, so stream(%[1]s) may lack rows. "+
 			"Narrow that bound, or accept the loss of those rows with %s", s.Topic, c.resetCommands())
@@ -98,10 +95,28 @@ func (c *comparison) checkSource(s query.Source, rules query.Cleanup) (note stri
 		return "", fmt.Errorf("the first records of %s were deleted, so stream(%[1]s) may lack rows; limit the query to records that "+
 			"the topic retains, with a condition on rowtime or rowoffset", s.Topic)
 	case rules.Expires() && !retained && !s.Partial:
-		return fmt.Sprintf("Retention will delete records of %s that the view needs, and the view will then stop. "+
-			"`millrace topic alter %[1]s --config retention.ms=-1 --config retention.bytes=-1` keeps them.", s.Topic), nil
+		return retentionNote(s.Topic), nil
 	}
 	return "", nil
+}
+
+func retentionNote(topic string) string {
+	return fmt.Sprintf("Retention will delete records of %s that the view needs, and the view will then stop. "+
+		"`millrace topic alter %[1]s --config retention.ms=-1 --config retention.bytes=-1` keeps them.", topic)
+}
+
+// checkCompaction refuses a source from which compaction could remove what the view needs.
+func (v *View) checkCompaction(topic string, isTable bool, rules query.Cleanup) error {
+	switch {
+	case isTable && rules.Compacts && rules.DeleteRetentionMs <= v.Timeout.Milliseconds():
+		// The cleaner could remove a row that the scan has read, and then its tombstone, which the scan has not reached.
+		return fmt.Errorf("compaction could remove tombstones of %s during a refresh; raise its delete.retention.ms above "+
+			"refresh.timeout.ms (%d), as with `millrace topic alter %[1]s --config delete.retention.ms=%[3]d`",
+			topic, v.Timeout.Milliseconds(), compactionLag(v.Timeout).Milliseconds())
+	case !isTable && rules.Compacts:
+		return fmt.Errorf("%s is compacted, so stream(%[1]s) loses records; read it as table(%[1]s)", topic)
+	}
+	return nil
 }
 
 // compactionLag is a time for which compaction must spare a record, so that any refresh finds it.
@@ -110,32 +125,4 @@ func compactionLag(timeout time.Duration) time.Duration { return max(time.Hour, 
 // resetCommands says how a user makes a view forget what it has seen of its sources.
 func (v *View) resetCommands() string {
 	return fmt.Sprintf("`millrace connect stop %s`, `millrace connect reset %[1]s` and `millrace connect resume %[1]s`", v.Name)
-}
-
-// createTopic creates the view's topic and returns its id, or "" if the topic exists.
-func (v *View) createTopic(ctx context.Context, client *kgo.Client) (id string, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, v.Timeout)
-	defer cancel()
-	_, err := scan.Describe(ctx, client, v.Name)
-	if _, missing := errors.AsType[*scan.Missing](err); missing {
-		spec := topics.Spec{Name: v.Name, Partitions: 1, Replicas: topics.Default, Configs: map[string]*string{
-			"cleanup.policy": new("compact"), "min.compaction.lag.ms": new(strconv.FormatInt(compactionLag(v.Timeout).Milliseconds(), 10))}}
-		results, errCreate := topics.Create(ctx, client, false, spec)
-		if err = topics.One(results, errCreate); err == nil {
-			return kadm.TopicID(results[0].ID).String(), nil
-		}
-	}
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return "", fmt.Errorf("opening the view's topic %s: %w", v.Name, err)
-	}
-	return "", nil
-}
-
-// checkTopic checks that the view's topic keeps the last record of each key.
-func (v *View) checkTopic(ctx context.Context, client *kgo.Client) error {
-	rules, err := query.CleanupOf(ctx, client, v.Name)
-	if err == nil && (!rules.Compacts || rules.Deletes) {
-		return fmt.Errorf("the topic %s exists, and its cleanup.policy is not compact; give the view another name, or change that setting", v.Name)
-	}
-	return err
 }

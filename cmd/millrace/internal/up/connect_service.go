@@ -88,6 +88,7 @@ func connectService(all *servicePorts, d *servicePort) func(context.Context) (ho
 			return nil, err
 		}
 		properties["memory.budget.bytes"] = strconv.FormatInt(max(all.memory.Size(), 16<<20), 10)
+		properties["view.state.bytes"] = strconv.FormatInt(max(2*all.memory.Size(), 16<<20), 10)
 		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
 			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json"), Report: true,

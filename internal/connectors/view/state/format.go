@@ -47,21 +47,25 @@ type Checkpoint struct {
 	Types     json.RawMessage `json:"types"`     // of the fields of plain JSON
 	Operators []string        `json:"operators"` // the canonical text of each operator that has entries
 
-	Generation uint64 `json:"generation"` // of the entries that count
+	Generation uint64 `json:"generation"` // of the entries that count; 0 until the view has a state
 	Step       int64  `json:"step"`       // rises with each transaction, also across generations
 	// Entries and Checksum are those of the generation. They show that an entry is missing or outdated.
 	Entries  int64  `json:"entries"`
 	Checksum uint64 `json:"checksum"`
 	// Unfinished says that the output may differ from the state, because the rows of a step have needed several transactions.
 	Unfinished bool `json:"unfinished,omitempty"`
+	// BeganEmpty says that the output had no rows before the view, so that an unfinished first generation has nothing to lose.
+	BeganEmpty bool `json:"beganEmpty,omitempty"`
 
+	// Sources has the name of its topic for a stream. A table or a second use of a topic has a suffix that begins with #.
 	Sources map[string]Topic `json:"sources"`
 	Output  Topic            `json:"output"`
 
 	At        time.Time             `json:"at"` // the value of now()
 	Watermark time.Time             `json:"watermark,omitzero"`
 	Frozen    time.Time             `json:"frozen,omitzero"`
-	Closed    int64                 `json:"closed,omitempty"` // rows that the output has, and the state no longer
+	Closed    bool                  `json:"closed,omitempty"` // the output has rows that the state no longer has
+	Rows      int64                 `json:"rows"`
 	Skipped   []connectors.Position `json:"skipped,omitempty"`
 	Rejected  int64                 `json:"rejected,omitempty"`
 	Rebuilt   int64                 `json:"rebuilt,omitempty"` // the last request that was carried out
@@ -72,6 +76,8 @@ type Topic struct {
 	ID         string             `json:"id"`
 	Count      int                `json:"count,omitempty"` // of its partitions
 	Partitions map[int32]Position `json:"partitions,omitempty"`
+	// HistoryFrom is the time before which compaction may have removed versions of an as-of join's table that the view has not read.
+	HistoryFrom time.Time `json:"historyFrom,omitzero"`
 }
 
 // Position is the place behind what a view has read or written of a partition.
@@ -86,9 +92,10 @@ type Position struct {
 	Times Times `json:"times,omitempty"`
 }
 
-// HashRecord identifies a record of a source or of the output by what a mirror keeps of it. The result is not 0.
-func HashRecord(key, value []byte) uint64 {
-	high, low := murmur3.Sum128(key)
+// HashRecord identifies a record by what a mirror keeps of it. stamp is the timestamp of a source's record, and the step of one of the output.
+// The result is not 0.
+func HashRecord(key, value []byte, stamp int64) uint64 {
+	high, low := murmur3.SeedSum128(uint64(stamp), 0, key)
 	hash, _ := murmur3.SeedSum128(high, low, value)
 	return max(hash, 1)
 }

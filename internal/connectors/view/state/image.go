@@ -67,9 +67,6 @@ func (im *Image) remove(from map[string][]byte, key string) {
 // Bytes returns the memory that the image takes.
 func (im *Image) Bytes() int64 { return im.bytes }
 
-// IsEmpty reports whether the partition has had no record.
-func (im *Image) IsEmpty() bool { return im.Checkpoint == nil && len(im.after) == 0 }
-
 // NextGeneration returns a generation that no record has.
 func (im *Image) NextGeneration() uint64 { return im.generations + 1 }
 
