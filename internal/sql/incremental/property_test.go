@@ -17,7 +17,6 @@ import (
 // input of any other.
 type generator struct {
 	*rand.Rand
-	suffix string // of the topics
 	// isWindowed keeps the time in every key, so that windows can close.
 	isWindowed bool
 	onlyTables bool
@@ -35,12 +34,12 @@ func (g generator) row(at time.Time, text string) string {
 // fill writes the history. At its end, each row of the tables is deleted.
 func (g generator) fill(w *world, records int) {
 	for _, topic := range []string{"s", "r", "t", "c"} {
-		w.topic(topic+g.suffix, map[bool]int{true: 2, false: 1}[topic == "s"])
+		w.topic(topic, map[bool]int{true: 2, false: 1}[topic == "s"])
 	}
 	const keys = 12
 	var exists [keys]bool
 	change := func(at time.Time, id int, op, row string) {
-		w.add("c"+g.suffix, 0, at, fmt.Sprint("id-", id), fmt.Sprintf(`{"op":%q,"after":%s}`, op, row))
+		w.add("c", 0, at, fmt.Sprint("id-", id), fmt.Sprintf(`{"op":%q,"after":%s}`, op, row))
 		exists[id] = op != "d"
 	}
 	for i := range records {
@@ -49,15 +48,15 @@ func (g generator) fill(w *world, records int) {
 		text, id := g.pick(`"a"`, `"a"`, `"b"`, `"c"`, "null"), g.IntN(keys)
 		switch n := g.IntN(100); {
 		case n < 2:
-			w.add("s"+g.suffix, g.IntN(2), at, "key", g.pick(`{"k":`, `{"k":1,"g":"a","v":"text","ts":"2026-03-01T00:01:00Z"}`))
+			w.add("s", g.IntN(2), at, "key", g.pick(`{"k":`, `{"k":1,"g":"a","v":"text","ts":"2026-03-01T00:01:00Z"}`))
 		case n < 45:
-			w.add("s"+g.suffix, g.IntN(2), at, "key", g.row(happened, text))
+			w.add("s", g.IntN(2), at, "key", g.row(happened, text))
 		case n < 62:
-			w.add("r"+g.suffix, 0, at, "key", g.row(happened, text))
+			w.add("r", 0, at, "key", g.row(happened, text))
 		case n < 66:
-			w.add("t"+g.suffix, 0, at, fmt.Sprint("id-", id), "")
+			w.add("t", 0, at, fmt.Sprint("id-", id), "")
 		case n < 82:
-			w.add("t"+g.suffix, 0, at, fmt.Sprint("id-", id), g.row(happened, text))
+			w.add("t", 0, at, fmt.Sprint("id-", id), g.row(happened, text))
 		case n < 86:
 			change(at, id, "d", "null")
 		case n < 92 && exists[id]:
@@ -67,11 +66,11 @@ func (g generator) fill(w *world, records int) {
 		}
 	}
 	for id := range keys {
-		w.add("t"+g.suffix, 0, epoch.Add(time.Hour), fmt.Sprint("id-", id), "")
+		w.add("t", 0, epoch.Add(time.Hour), fmt.Sprint("id-", id), "")
 		change(epoch.Add(time.Hour), id, "d", "null")
 	}
 	for _, topic := range []string{"s", "r", "t", "c"} {
-		w.types[topic+g.suffix] = plan.Inferred{".k": "numeric", ".v": "numeric", ".g": "text", `."ts"`: "text of times"}
+		w.types[topic] = plan.Inferred{".k": "numeric", ".v": "numeric", ".g": "text", `."ts"`: "text of times"}
 	}
 }
 
@@ -79,13 +78,16 @@ func (g generator) fill(w *world, records int) {
 const withLateness = "/*options*/"
 
 func (g generator) source() string {
-	from := g.pick("s%s "+withLateness, "s%s "+withLateness, "r%s "+withLateness, "table(t%s)", "captured(c%s)")
+	from := g.pick("s "+withLateness, "s "+withLateness, "r "+withLateness, "table(t)", "captured(c)")
 	if g.onlyTables {
-		from = g.pick("table(t%s)", "captured(c%s)")
+		from = g.pick("table(t)", "captured(c)")
 	} else if g.isWindowed {
-		from = g.pick("s%s ", "s%s ", "r%s ") + withLateness
+		from = g.pick("s ", "s ", "r ") + withLateness
 	}
-	return `select k, g, v, "ts"::timestamptz as ts from ` + fmt.Sprintf(from, g.suffix)
+	if strings.HasPrefix(from, "captured") { // its columns have no types, so a union would let a text in v through
+		return `select k, g, v::numeric as v, "ts"::timestamptz as ts from ` + from
+	}
+	return `select k, g, v, "ts"::timestamptz as ts from ` + from
 }
 
 func (g generator) aggregate() string {
@@ -207,6 +209,11 @@ func TestEveryStepEqualsTheRerun(t *testing.T) {
 			t.Errorf("no view was %s", what)
 		}
 	}
+}
+
+func TestSeedsThatHaveFoundBugs(t *testing.T) {
+	testrun.NeedsLong(t)
+	testrun.Replay(t, TestEveryStepEqualsTheRerun, 2, 4)
 }
 
 func checkStatement(w *world, g generator, statement string, seen map[string]int) {

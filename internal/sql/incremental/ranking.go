@@ -1,8 +1,10 @@
 package incremental
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -44,6 +46,9 @@ type partition struct {
 	last    *rankedRow
 	trimmed int // the length after the last trim
 
+	// misfits counts the packed rows that could not be compared with the others. They wait until they, or those, are retracted.
+	misfits map[string]int
+
 	shown   []string // the packed rows that are emitted
 	failure string   // or why they could not be computed
 
@@ -53,7 +58,7 @@ type partition struct {
 	isChanged, isUnsaved, isRemoved bool
 }
 
-const partitionSize = 192
+const partitionSize = 208
 
 func (o *ranking) take(row Row, weight int) error {
 	o.keyOf(row)
@@ -74,12 +79,18 @@ func (o *ranking) take(row Row, weight int) error {
 	if isBeyond && o.onlyInserts {
 		return nil
 	}
-	r := o.count(p, row, weight)
-	if !isBeyond || p.rows.length == 0 || o.keyIndexes != nil && o.spellingOf(row) != 0 {
+	if !isBeyond || p.misfits != nil || o.spellingOf(row) != 0 {
 		o.touch(p)
 	}
-	if r.isUnsaved = true; weight < 0 && !isBeyond {
+	if weight < 0 && !isBeyond {
 		p.last = nil
+	}
+	if r, err := o.count(p, row, weight); r != nil {
+		r.isUnsaved = true
+	} else if o.onlyInserts {
+		return err
+	} else {
+		o.countMisfit(p, string(plan.AppendValues(nil, row...)), weight)
 	}
 	if o.onlyInserts && p.rows.length > 2*p.trimmed {
 		o.trim(p)
@@ -91,10 +102,11 @@ func (o *ranking) take(row Row, weight int) error {
 }
 
 func (o *ranking) isAfter(row Row, last *rankedRow) bool {
+	o.sorter.Reset()
 	if o.hasPeers {
-		return o.sorter.CompareKeys(row, last.values) > 0
+		return o.sorter.CompareKeys(row, last.values) > 0 && o.sorter.Err() == nil
 	}
-	return o.sorter.Compare(row, last.values) > 0
+	return o.sorter.Compare(row, last.values) > 0 && o.sorter.Err() == nil
 }
 
 // checkInsertion refuses a row that cannot be compared with the others, if it can never be retracted.
@@ -109,10 +121,13 @@ func (o *ranking) checkInsertion(p *partition, row Row) error {
 			}
 		}
 	}
-	if spelling := o.spellingOf(row); spelling != 0 && p != nil {
-		return o.plan.Merged(o.spellingOf(p.rows.blocks[0][0].values), spelling)
+	if p == nil {
+		return nil
 	}
-	return nil
+	if o.sorter.Reset(); o.isTrial {
+		p.rows.find(row, o.sorter)
+	}
+	return cmp.Or(o.sorter.Err(), o.plan.Merged(o.spellingOf(p.rows.blocks[0][0].values), o.spellingOf(row)))
 }
 
 func (o *ranking) spellingOf(row Row) (spelling uint64) {
@@ -130,9 +145,19 @@ func (o *ranking) create(window int64) *partition {
 	return p
 }
 
-// count adds a weight to a row of a partition.
-func (o *ranking) count(p *partition, row Row, weight int) *rankedRow {
+// count adds a weight to a row of a partition. It returns nil and changes nothing if the row is a misfit.
+func (o *ranking) count(p *partition, row Row, weight int) (*rankedRow, error) {
+	o.sorter.Reset()
 	at, r := p.rows.find(row, o.sorter)
+	if err := o.sorter.Err(); err != nil || p.misfits != nil || r == nil && weight < 0 {
+		o.bytes = plan.AppendValues(o.bytes[:0], row...)
+		if weight > 0 && err != nil || p.misfits[string(o.bytes)] > 0 {
+			return nil, err
+		}
+		if weight < 0 && (err != nil || r == nil) { // values that were never compared with each other can hide it
+			at, r = p.rows.scan(o.bytes)
+		}
+	}
 	if r == nil {
 		o.bytes = plan.AppendValues(o.bytes[:0], row...)
 		r = &rankedRow{packed: string(o.bytes)}
@@ -149,10 +174,36 @@ func (o *ranking) count(p *partition, row Row, weight int) *rankedRow {
 		p.rows.remove(at)
 		o.keep(-r.size())
 	}
-	if err := o.sorter.Err(); err != nil { // the list is no longer in order
-		o.end(err)
+	return r, nil
+}
+
+func (o *ranking) countMisfit(p *partition, packed string, weight int) {
+	if p.misfits == nil {
+		p.misfits = make(map[string]int)
 	}
-	return r
+	if p.misfits[packed] == 0 {
+		o.keep(entrySize + plan.Allocated(len(packed)))
+	}
+	if p.misfits[packed] += weight; p.misfits[packed] == 0 {
+		delete(p.misfits, packed)
+		o.keep(-entrySize - plan.Allocated(len(packed)))
+	}
+	if o.touch(p); len(p.misfits) == 0 {
+		p.misfits = nil
+	}
+}
+
+// retryMisfits returns the error of the first that still cannot be compared.
+func (o *ranking) retryMisfits(p *partition) error {
+	for _, packed := range slices.Sorted(maps.Keys(p.misfits)) {
+		count := p.misfits[packed]
+		o.countMisfit(p, packed, -count)
+		if r, err := o.count(p, plan.UnpackString(nil, packed), count); r == nil {
+			o.countMisfit(p, packed, count)
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *ranking) touch(p *partition) {
@@ -199,7 +250,8 @@ func (o *ranking) dropLast(p *partition) {
 func (o *ranking) compute(p *partition) (packed []string, err error) {
 	if o.onlyInserts {
 		o.trim(p)
-	} else if err := o.checkSpellings(p); err != nil {
+	} else if err := cmp.Or(o.retryMisfits(p), o.checkSpellings(p)); err != nil {
+		p.last = nil
 		return nil, err
 	}
 	var rows []Row
@@ -245,10 +297,11 @@ func (o *ranking) checkSpellings(p *partition) error {
 
 func (o *ranking) flush() {
 	for _, p := range o.changed {
-		if p.isChanged = false; p.isRemoved {
+		if p.isRemoved {
 			continue
 		}
 		rows, err := o.compute(p)
+		p.isChanged = false
 		o.account.Reset()
 		if o.show(p, rows, err); p.rows.length == 0 {
 			o.drop(p)
@@ -378,7 +431,10 @@ func (o *ranking) load(owner, part string, values Row, sum digest) error {
 	if p == nil {
 		p = o.create(o.windowOf(row))
 	}
-	r := o.count(p, row, int(values[0].Int64()))
+	r, err := o.count(p, row, int(values[0].Int64()))
+	if err != nil {
+		return err
+	}
 	r.number, r.saved, p.numbered = number, sum, max(p.numbered, number)
 	o.touch(p)
 	return nil

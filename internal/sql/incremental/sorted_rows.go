@@ -51,6 +51,16 @@ func (s *sortedRows) find(values Row, sorter *plan.Sorter) (place, *rankedRow) {
 	return place{block, index}, s.blocks[block][index]
 }
 
+// scan is find for a packed row, without comparing any values.
+func (s *sortedRows) scan(packed []byte) (place, *rankedRow) {
+	for i, block := range s.blocks {
+		if at := slices.IndexFunc(block, func(r *rankedRow) bool { return r.packed == string(packed) }); at >= 0 {
+			return place{i, at}, block[at]
+		}
+	}
+	return place{}, nil
+}
+
 func (s *sortedRows) insert(at place, r *rankedRow) {
 	if s.length++; s.length == 1 {
 		s.blocks = append(s.blocks, []*rankedRow{r})

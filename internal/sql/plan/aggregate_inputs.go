@@ -61,9 +61,9 @@ func (a *Aggregate) AddInput(s *State, input []Value, rows int64) (err error) {
 func (a *Aggregate) dependenceOnOrder() string {
 	switch {
 	case a.ordered && a.order == nil:
-		return a.call.Text + " depends on the order in which records are read; write order by in its parentheses"
+		return a.call.Text + " without order by in its parentheses depends on the order in which records are read"
 	case a.fold != nil && a.result.ID == TypeReal:
-		return "a sum of reals depends on the order in which records are read; cast them to double precision"
+		return "a sum of reals, unlike one of double precision, depends on the order in which records are read"
 	}
 	return ""
 }

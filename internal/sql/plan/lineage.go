@@ -147,22 +147,22 @@ func (r *resolver) trace(items []syntax.Item) {
 func (r *resolver) obstacle() string {
 	switch {
 	case len(r.Subqueries) > 0:
-		return "it has a subquery in an expression; a join with that select can follow its input"
+		return "it has a subquery in an expression (a join with that select could follow its input)"
 	case r.readsClockFreely():
 		return "it uses now() otherwise than as the bound of a time in where, such as rowtime > now() - interval '1 hour'"
 	case (r.Limit >= 0 || r.Offset > 0) && len(r.Order) == 0:
-		return "limit and offset without order by depend on the order in which records are read; add order by"
+		return "limit and offset without order by depend on the order in which records are read"
 	}
 	for _, j := range r.joins {
 		if j.Outer[1] {
-			return "it has a right or a full join; a left join can follow its input"
+			return "it has a right or a full join (a left join could follow its input)"
 		} else if len(j.Keys[0]) == 0 {
 			return "it has a join without an equality between the two sides"
 		}
 	}
 	for _, w := range r.Windows {
 		if w.seesTies() && w.sorter.Ties == nil {
-			return "a window without order by depends on the order in which records are read; add order by"
+			return "a window without order by depends on the order in which records are read"
 		}
 	}
 	for _, a := range r.Aggregates {

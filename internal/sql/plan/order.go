@@ -80,25 +80,35 @@ func (s *Sorter) Compare(a, b []Value) int {
 			return order
 		}
 	}
+	// The spellings come last, because that of a group's key depends on the order of its rows.
+	for _, i := range s.Ties {
+		if order := compareSpellings(&a[i], &b[i]); order != 0 {
+			return order
+		}
+	}
 	return 0
 }
 
-// compareTied is a total order of the values of all kinds, with null last. It also tells apart equal values that are printed differently,
-// such as 1.0 and 1.00.
+// compareTied orders the values of all kinds, with null last.
 func compareTied(a, b *Value) int {
-	order := 0
 	switch {
 	case a.Kind == Null || b.Kind == Null:
 		return cmp.Compare(b.Kind, a.Kind)
 	case a.Kind.Numeric() && b.Kind.Numeric():
-		order = compareNumbers(*a, *b)
+		return compareNumbers(*a, *b)
 	case a.Kind == Interval && b.Kind == Interval:
-		order = cmp.Or(cmp.Compare(a.length(), b.length()), cmp.Compare(a.days(), b.days()))
+		return cmp.Compare(a.length(), b.length())
 	}
-	if order != 0 {
-		return order
+	return compareSpellings(a, b)
+}
+
+// compareSpellings tells apart equal values that are printed differently, such as 1.0 and 1.00.
+func compareSpellings(a, b *Value) int {
+	order := cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.scale, b.scale), cmp.Compare(a.n, b.n), strings.Compare(a.s, b.s))
+	if order == 0 && a.Kind == Interval {
+		return cmp.Compare(a.days(), b.days())
 	}
-	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.scale, b.scale), cmp.Compare(a.n, b.n), strings.Compare(a.s, b.s))
+	return order
 }
 
 // CompareKeys orders two rows by the keys alone. Values that cannot be compared count as equal, and Err then has their error.
@@ -120,6 +130,9 @@ func (s *Sorter) Err() error {
 	}
 	return fmt.Errorf("order by: %w", s.mixed)
 }
+
+// Reset forgets the values that could not be compared.
+func (s *Sorter) Reset() { s.mixed = nil }
 
 // Sort orders rows. After an error they are all there, in any order.
 func (s *Sorter) Sort(rows [][]Value) error {

@@ -179,6 +179,7 @@ func (w *Window) Fill(row []Value) (err error) {
 
 // Compute sorts rows that have their keys, and writes the results of the calls into them. What the results point to stays charged.
 func (w *Window) Compute(rows [][]Value, budget Budget) error {
+	w.sorter.Reset()
 	if err := w.sorter.sortStable(rows); err != nil {
 		return err
 	}

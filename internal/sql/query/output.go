@@ -89,7 +89,7 @@ func (o *output) add(row Row) (err error) {
 	if len(o.plan.Order) > 0 {
 		return o.hold()
 	}
-	return o.deliver(o.row, false)
+	return o.deliver(o.row[:len(o.plan.Columns)], false)
 }
 
 // replace keeps the present row in place of the one with the same key of distinct on, if it comes earlier in the order.
