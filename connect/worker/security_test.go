@@ -56,6 +56,7 @@ func TestEveryRouteAuthorizes(t *testing.T) {
 	describe, operate := tenancytest.Needs(tenancy.OnGroup(acl.Describe, "connect-shop.sink")), tenancytest.Needs(rest.Operating("shop.sink"))
 	read, write := tenancytest.Needs(tenancy.OnTopic(acl.Read, "connect-config")), tenancytest.Needs(tenancy.OnTopic(acl.Write, "connect-config"))
 	monitor, alter := tenancytest.Needs(tenancy.OnCluster(acl.Describe)), tenancytest.Needs(tenancy.OnCluster(acl.Alter))
+	operateAndRead := tenancytest.Needs(rest.Operating("shop.sink"), tenancy.OnTopic(acl.Read, "shop.orders"))
 	c := tenancytest.Start(t)
 	c.Plant("shop.orders")
 	plan := c.Plan([]tenancytest.Row{
@@ -71,13 +72,14 @@ func TestEveryRouteAuthorizes(t *testing.T) {
 		{Request: "GET /admin/loggers/root", Needs: alter},
 		{Request: "PUT /admin/loggers/root", Body: `{"level":"INFO"}`, Needs: alter},
 		{Request: "GET /connectors", Needs: describe, Shows: "shop.sink"},
-		{Request: "GET /connectors?expand=status", Needs: operate, Shows: "a record"},
+		{Request: "GET /connectors?expand=status", Needs: operateAndRead, Shows: "a record"},
 		{Request: "GET /connectors/shop.sink/status", Needs: describe},
-		{Request: "GET /connectors/shop.sink/status", Needs: operate, Shows: "a record"},
+		{Request: "GET /connectors/shop.sink/status", Needs: operateAndRead, Shows: "a record"},
 		{Request: "GET /connectors/shop.sink/tasks/0/status", Needs: describe},
-		{Request: "GET /connectors/shop.sink/tasks/0/status", Needs: operate, Shows: "a record"},
+		{Request: "GET /connectors/shop.sink/tasks/0/status", Needs: operateAndRead, Shows: "a record"},
 		{Request: "GET /connectors/shop.sink/topics", Needs: describe},
 		{Request: "GET /connectors/shop.sink/explain", Needs: operate},
+		{Request: "GET /connectors/shop.sink/explain", Needs: operateAndRead, Shows: "quotes a record"},
 		{Request: "GET /connectors?expand=info", Needs: read, Shows: tenancytest.Secret},
 		{Request: "GET /connectors/shop.sink", Needs: read},
 		{Request: "GET /connectors/shop.sink/config", Needs: read},

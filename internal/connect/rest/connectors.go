@@ -323,12 +323,8 @@ func (s *server) setTargetState(state herder.State, code int) func(*request) err
 	}
 }
 
-// stateOf shows a trace only to the connector's operators, because it may quote a record.
 func (s *server) stateOf(r *request, connector string, st store.Status) connectorState {
-	if !r.permissions.Has(s.anyOf(operating, connector)...) {
-		st.Trace = ""
-	}
-	return connectorState{st.State, st.Worker, st.Trace, st.Version}
+	return connectorState{st.State, st.Worker, s.traceFor(r, connector, st.Trace), st.Version}
 }
 
 func (s *server) statusOf(r *request, name string) (connectorStatus, error) {

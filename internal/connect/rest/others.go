@@ -374,6 +374,9 @@ func (s *server) explain(r *request) error {
 			return strings.Compare(a, b)
 		})
 	}
+	if !s.seesRecords(r, r.PathValue("c")) {
+		out = out.withoutQuotes()
+	}
 	return r.respond(http.StatusOK, out)
 }
 

@@ -66,6 +66,8 @@ type Worker interface {
 	Loggers() Loggers
 	// Explain says in sentences what is wrong with a connector, and what happened to its tasks here.
 	Explain(connector string) Explanation
+	// RecordTopics returns the topics whose records a connector may have handled, or none if that is not known.
+	RecordTopics(connector string) []string
 	// Others returns the URLs of the other workers that run the connector or its tasks.
 	Others(connector string) []string
 	// Leader has the status 200 if this worker leads, and otherwise says where to forward a request.
