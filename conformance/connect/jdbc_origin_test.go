@@ -39,7 +39,7 @@ func testPositionsStayWithTheirTable(t *testing.T, db anyDatabase) {
 	run := func(statements string) {
 		if !isPostgres { // MySQL keeps the time of a table's creation in whole seconds
 			db.exec("DO SLEEP(1.01)")
-			statements = strings.ReplaceAll(statements, "TRUNCATE t RESTART IDENTITY", "CREATE TABLE n LIKE t; DROP TABLE t; RENAME TABLE n TO t")
+			statements = strings.ReplaceAll(statements, " RESTART IDENTITY", "")
 		}
 		for statement := range strings.SplitSeq(statements, "; ") {
 			db.exec(statement)

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/conformance/node"
 )
 
 // expectNoFindings waits until no connector of the setup has a finding.
@@ -61,4 +63,24 @@ func lateSinkWithSnapshot(s *setup) {
 	s.connector("sink", target.debeziumSink()+"topics=NAME.public.orders")
 	target.expectAs(shop, allOrders)
 	s.expectNoFindings()
+}
+
+// Two databases have the same prefix and table. The snapshot after a truncation in one keeps the rows of the other, whose source is deleted.
+func sourcesShareATopic(s *setup) {
+	eu, us := s.newDatabase("eu", orders+"INSERT INTO orders VALUES (1, 'tea')"), s.newDatabase("us", orders+"INSERT INTO orders VALUES (11, 'mint')")
+	s.connector("source", eu.debezium())
+	s.connector("other", us.debezium()+"slot.name=NAME_other")
+	ids := func() string {
+		out, _, err := node.Run(s.T, "", "sql", s.expand("select id from captured(NAME.public.orders) order by 1"), "-o", "json", "-b", s.broker)
+		if err != nil {
+			return "incomplete"
+		}
+		return strings.Join(strings.Fields(out), "")
+	}
+	s.await("the rows", `{"id":1}{"id":11}`, ids)
+	s.request("DELETE", s.expand("/connectors/NAME-other"), "")
+	eu.exec("TRUNCATE orders; INSERT INTO orders VALUES (2, 'sage')")
+	s.await("the rows after the truncation", "incomplete", ids)
+	s.millrace("", "capture copy orders --name NAME-source --url "+s.worker)
+	s.await("the rows after the snapshot", `{"id":2}{"id":11}`, ids)
 }

@@ -26,6 +26,8 @@ var setups = map[string]func(*setup){
 	"copy-shares-table-with-application":  copySharesTableWithApplication,
 	"compacted-topics-with-partitions":    compactedTopicsWithPartitions,
 	"shards-into-one-topic":               shardsIntoOneTopic,
+	"sources-share-a-topic":               sourcesShareATopic,
+	"jdbc-schemas-share-a-topic":          jdbcSchemasShareATopic,
 	"postgres-copy-with-cascade":          postgresCopyWithCascade,
 	"unwrap-into-confluent-sink":          unwrapIntoConfluentSink,
 	"unwrap-protobuf":                     unwrapProtobuf,

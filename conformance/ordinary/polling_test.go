@@ -39,3 +39,26 @@ func jdbcUTCValuesOnLocalServer(s *setup) {
 		s.Errorf("a source of local times gets %d: %s", status, answer)
 	}
 }
+
+// Tenants whose keys include their name share a topic on purpose. A sink that upserts by the id alone is not harmless, and is refused.
+func jdbcSchemasShareATopic(s *setup) {
+	tenant := func(name string) string {
+		return fmt.Sprintf("CREATE SCHEMA %s; CREATE TABLE %[1]s.orders (id serial, tenant text); INSERT INTO %[1]s.orders VALUES (1, '%[1]s');", name)
+	}
+	shop, target := s.newDatabase("shop", tenant("north")+tenant("south")), s.newDatabase("copy", "")
+	source := shop.jdbcSource() + "mode=incrementing topic.prefix=NAME_ table.whitelist=north.orders"
+	sink := target.jdbcSink() + "topics=NAME_orders insert.mode=upsert pk.mode=record_value auto.create=true "
+	isRefused := func(role, settings string) {
+		if status, answer := s.tryConnector(role, settings); status != http.StatusBadRequest || !strings.Contains(answer, "would overwrite") {
+			s.Errorf("the %s gets %d %s", role, status, answer)
+		}
+	}
+	s.connector("source", source)
+	s.connector("byid", sink+"table.name.format=byid pk.fields=id")
+	isRefused("source", source+",south.orders")
+	s.request("DELETE", s.expand("/connectors/NAME-byid"), "")
+	s.connector("source", source+",south.orders")
+	isRefused("sink", sink+"table.name.format=orders pk.fields=id")
+	s.connector("sink", sink+"table.name.format=orders pk.fields=tenant,id")
+	target.expect("SELECT id, tenant FROM orders ORDER BY 2", "(1,north) (1,south)")
+}

@@ -100,6 +100,7 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	rules := plugin.Rules{ExactlyOnce: keyExactlyOnce.Get(w.settings) == "enabled", Overrides: w.overrides, Stored: stored,
 		Worker: w.reviewedDefaults(ctx, props["name"], expanded)}
 	if !stored {
+		rules.Pairs = (&api{w}).checkPairs
 		rules.Providers, rules.Unresolved = w.unknownProviders(props), w.missingProviders(props)
 	}
 	if w.shared {

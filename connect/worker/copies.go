@@ -13,13 +13,12 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/admin/rowdiff"
-	"github.com/millrace-io/millrace/internal/connect/routing"
 	"github.com/millrace-io/millrace/internal/connect/store"
 	"github.com/millrace-io/millrace/internal/connectors/cdc/capture"
-	"github.com/millrace-io/millrace/internal/connectors/cdc/mysql"
 	"github.com/millrace-io/millrace/internal/connectors/jdbc"
 	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 // gapStore has the last gap in each partition of a sink that keeps copies. It is stored with the source offsets, where sources find it:
@@ -91,13 +90,19 @@ func (c sourceCluster) Copies() (all []capture.Copy) {
 				findings[capture.FindingID{Topic: key.Text("table"), Cause: key.Text("cause")}] = true
 			}
 			all = append(all, capture.Copy{Connector: name, Reads: verifyKafka{sinkProps: props}.Consumes, Deletes: keeping.Deletes,
-				Truncates: keeping.Truncates, Gaps: w.gapsOf(name).byTopic(), Findings: findings})
+				Truncates: keeping.Truncates, Exclusive: keeping.Exclusive, Gaps: w.gapsOf(name).byTopic(), Findings: findings})
 		}
 	}
 	return all
 }
 
 func (c sourceCluster) Raise(ctx context.Context, sink string, loss connect.Loss) error {
+	err := c.run.w.baselinesOf(sink, nil).forget(ctx, func(_ string, stored connect.Fields) bool {
+		return loss.Cause == capture.PausedForRows && stored.Text("topic") == loss.Subject
+	})
+	if err != nil {
+		return err
+	}
 	return c.run.w.ledgerOf(sink).record(ctx, []connect.Loss{loss})
 }
 
@@ -114,15 +119,18 @@ const (
 )
 
 // Compare runs the steps of `millrace capture verify`, once the sink has written all that precedes the call.
-func (c sourceCluster) Compare(ctx context.Context, sink, table string) (found capture.Comparison, _ error) {
+func (c sourceCluster) Compare(ctx context.Context, sink, table string, w completeness.Writer) (found capture.Comparison, _ error) {
 	a, source := &api{c.run.w}, c.run.unit.Connector
 	send := func(ctx context.Context, step rowdiff.Request) (rowdiff.Response, error) {
 		step.Sink = sink
 		return redactingWorker{a}.CompareRows(ctx, source, step)
 	}
-	if class, _, err := a.class(sink); err != nil {
+	began := time.Now().UnixMilli()
+	class, props, err := a.class(sink)
+	if err != nil {
 		return found, err
-	} else if class.Class() != jdbc.DebeziumSink.Class {
+	}
+	if class.Class() != jdbc.DebeziumSink.Class {
 		return capture.Comparison{Refusal: "only the tables of " + jdbc.DebeziumSink.Class + " can"}, nil
 	}
 	plan, err := send(ctx, rowdiff.Request{Step: rowdiff.Plan, Table: regexp.QuoteMeta(table)})
@@ -161,6 +169,23 @@ func (c sourceCluster) Compare(ctx context.Context, sink, table string) (found c
 		checked, err := send(ctx, rowdiff.Request{Step: rowdiff.Check, Table: table, Suspects: sample})
 		return len(checked.Differences) > 0, err
 	}
+	if err != nil || t.KeepsExtra != "" || !jdbc.KeepingOf(class.Class(), props).Exclusive {
+		return found, err
+	}
+	baselines := a.baselinesOf(sink, props)
+	if len(extra) == 0 && result.Undecided == 0 && !result.Incomplete {
+		return found, baselines.store(ctx, t.Target, t.Topic, capture.Baseline{Writer: w, Since: began})
+	}
+	found.Baseline, found.Partial = baselines.load(t.Target), result.Incomplete
+	baseline := found.Baseline
+	found.Prune = func(ctx context.Context) (int, error) {
+		if _, props, err := a.class(sink); err != nil || a.baselinesOf(sink, props).load(t.Target) != baseline {
+			return 0, err
+		}
+		pruned := rowdiff.Result{Differences: extra}
+		err := comparison.Correct(ctx, &pruned)
+		return pruned.Repaired, err
+	}
 	return found, err
 }
 
@@ -180,29 +205,4 @@ func awaitSink(ctx context.Context, send func(context.Context, rowdiff.Request) 
 			return fmt.Errorf("the pipeline %w", rowdiff.ErrLag)
 		}
 	}
-}
-
-// cascading implements view.Worker.Cascading.
-func (a *api) cascading(ctx context.Context, topics []string) string {
-	for name, stored := range a.storedProps() {
-		chain := chainOf(stored)
-		hasPrefix := func(topic string) bool { return strings.HasPrefix(topic, stored["topic.prefix"]) }
-		if stored["topic.prefix"] == "" || !chain.RenamesTopics() && !slices.ContainsFunc(topics, hasPrefix) {
-			continue
-		}
-		class, props, err := a.class(name)
-		if err != nil || class.Class() != mysql.Source.Class && class.Class() != mysql.MariaDBSource.Class {
-			continue
-		}
-		c, err := class.Config().Parse(props)
-		if err != nil {
-			continue
-		}
-		for _, topic := range mysql.CascadingTopics(ctx, c) {
-			if path := chain.Follow(routing.Path{Topic: topic}); !path.ByContent && slices.Contains(topics, path.Topic) {
-				return path.Topic
-			}
-		}
-	}
-	return ""
 }

@@ -177,6 +177,11 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		CommitDone: s.CommitDone}
 	if class.Class == jdbc.Sink.Class || class.Class == jdbc.DebeziumSink.Class {
 		known.ConvertsKeys = leaveKeysToSink(spec.Steps)
+		baselines := r.w.baselinesOf(r.unit.Connector, props)
+		if err := baselines.forgetOutdated(r.attemptCtx); err != nil {
+			return err
+		}
+		known.Baselines = baselines
 	}
 	return s.Run(jdbc.WithWorker(r.attemptCtx, known), r.control)
 }

@@ -2,49 +2,107 @@ package random
 
 import (
 	"fmt"
-	"net/http"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
+	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
-// TestRandomBreaks takes a table through changes that its topic lacks, and through gaps in what its sinks read. A finding excuses nothing:
+// TestRandomBreaks takes a table through changes that its topic lacks, gaps in what its sinks read, replays, and changes of settings.
+// A finding excuses nothing:
 //
 //  1. After each step, each sink, a view and captured() equal the table, or are visibly paused or incomplete. A sink also has the rows
 //     that it keeps on purpose, and those of another writer.
 //  2. After the printed remedies, all are right, and none is paused or incomplete.
-//  3. A harmless step pauses nothing.
+//  3. A harmless step needs no remedy. Neither do the extra rows of an exclusive sink that has never kept any.
+//  4. The topic has no masked value.
 func TestRandomBreaks(t *testing.T) {
 	testrun.NeedsLong(t)
 	first, seeds := testrun.Seed(t), setting(t, "SEEDS", 25)
-	site := newSite(t)
-	for _, product := range []mysqlserver.Product{postgreSQL, mysqlserver.MariaDB} {
-		for seed := first; seed < first+uint64(seeds); seed++ {
-			k := pipelineKind{from: product, to: postgreSQL, avro: seed%3 == 0}
-			site.run(t, fmt.Sprint(product, "/", seed), k, seed, func(p *pipeline) { (&history{fanOut: &fanOut{pipeline: p}}).run(t) })
-		}
+	shared, postgres := startCluster(t, node.Binary), install(t, 15)
+	// A seed mostly waits, so several run side by side. A worker has exactly-once delivery for even seeds, so the lanes come in pairs.
+	lanes := min(seeds, (setting(t, "LANES", 8)+1)/2*2)
+	var all sync.WaitGroup
+	for lane := range lanes {
+		s := newOwnSite(t, shared, postgres, "")
+		all.Go(func() {
+			for i := lane; i < seeds; i += lanes {
+				s.runHistory(t, postgreSQL, first+uint64(i), nil)
+				if i%3 == 0 {
+					s.runHistory(t, mysqlserver.MariaDB, first+uint64(i), nil)
+				}
+			}
+		})
 	}
+	all.Wait()
 }
 
-// history is the table a with the columns id and n, and its copies. No id is used twice.
+// TestPlantedBreaks takes a protection out of the binary, and expects that a history with certain steps notices it. It must pass
+// without the bug.
+func TestPlantedBreaks(t *testing.T) {
+	testrun.NeedsLong(t)
+	shared, postgres := startCluster(t, plantedBinary), install(t, 15)
+	var all sync.WaitGroup
+	for bug, c := range map[string]struct {
+		steps []string
+		says  string
+	}{
+		"no-breaks":       {[]string{"truncate, and load"}, `extra ids \[\d.*, and says ""`},
+		"prunes-archives": {[]string{"drop a partition", "truncate, and load"}, `the copy mirror lacks \[\d`},
+		"forgets-masks":   {[]string{"rename the masked column, and reset the source"}, "has the masked value"},
+		"replays-alone":   {[]string{"replay a dead letter"}, `and says ""`},
+	} {
+		with, without := newOwnSite(t, shared, postgres, bug), newOwnSite(t, shared, postgres, "")
+		with.expected = regexp.MustCompile(c.says)
+		all.Go(func() { with.runHistory(t, postgreSQL, 1, c.steps) })
+		all.Go(func() { without.runHistory(t, postgreSQL, 1, c.steps) })
+	}
+	all.Wait()
+}
+
+// newOwnSite returns a site that shares only the broker, so that it can kill its worker, and drop the slots of its former pipelines.
+func newOwnSite(t *testing.T, shared *cluster, postgres *installation, planted string) *site {
+	own := postgres.startServer(t)
+	t.Cleanup(func() { own.stop(syscall.SIGQUIT) })
+	return &site{lane: &lane{cluster: shared, t: t, planted: planted}, own: own, servers: map[mysqlserver.Product]*mysqlserver.Server{}}
+}
+
+// runHistory draws the steps, unless they are given. Given steps get a partitioned table and an exclusive sink.
+func (s *site) runHistory(t *testing.T, product mysqlserver.Product, seed uint64, steps []string) {
+	k := pipelineKind{from: product, to: postgreSQL, avro: seed%4 == 3}
+	s.run(t, path.Join(s.planted, string(product), fmt.Sprint(seed)), k, seed, func(p *pipeline) {
+		(&history{fanOut: &fanOut{pipeline: p}, given: steps}).run()
+	})
+}
+
+// history is the table a with the columns id, n and a masked one, and its copies. No id is used twice.
 type history struct {
 	*fanOut
+	given      []string // the names of its steps; nil: it draws them
 	copies     []*sinkTable
 	partitions []int    // of the table, by the upper bounds of their ids; the last one gets the new rows
 	dropped    []string // the ids in dropped partitions
-	truncated  []string // the ids that TRUNCATE has removed
+	masked     []string // the columns that the source's setting names
+	removed    bool     // a step may have removed rows
+	mode       string   // schema.change.handling.mode
 }
 
 // sinkTable is the table of a JDBC sink.
 type sinkTable struct {
 	name               string
 	deletes, truncates bool
+	exclusive          bool
+	prunes             bool     // it is exclusive, and has had no reason to keep rows, so it must not be paused for extra ones
 	keeps              []string // the ids that it must have although the source lacks them
 }
 
@@ -69,25 +127,36 @@ var breakSteps = []breakStep{
 	{name: "lose unread records", do: (*history).loseUnread, ordered: true},
 	{name: "reset the source", do: (*history).resetSource},
 	{name: "truncate, and crash", do: func(h *history) { h.truncate(); h.write(); h.crash() }},
+	{name: "replay a dead letter", do: (*history).replay, harmless: true},
+	{name: "keep the rows of one truncation", do: (*history).keepTruncated},
+	{name: "change the mode", do: (*history).changeMode, harmless: true},
+	{name: "leave the include list for a while", do: (*history).leaveIncludeList},
+	{name: "rename the masked column, and reset the source", do: (*history).renameMasked},
+	{name: "copy the masked column", do: (*history).copyMasked, harmless: true},
+	{name: "rewrite a partition", do: (*history).rewritePartition, harmless: true, partitioned: true},
 }
 
-func (h *history) run(t *testing.T) {
+func (h *history) run() {
 	defer h.deleteSinks()
+	h.dropFormerSchemas()
 	h.ordered = h.random.IntN(3) > 0
-	if h.random.IntN(2) == 0 {
+	if h.random.IntN(2) == 0 || h.given != nil {
 		h.partitions = []int{4, 8, 1 << 20}
 	}
 	h.create()
+	h.exec("CREATE TABLE tick (id int PRIMARY KEY)")
 	for range 12 {
 		h.insert()
 	}
-	settings := []string{"skipped.operations=t", "schema.change.handling.mode=" + pick(h.random, "snapshot", "snapshot", "warn"),
+	h.mode, h.masked = pick(h.random, "snapshot", "snapshot", "warn"), []string{"secret"}
+	settings := []string{"skipped.operations=t", "schema.change.handling.mode=" + h.mode, h.maskSetting(),
 		"topic.creation.default.partitions=" + map[bool]string{true: "1", false: "3"}[h.ordered]}
 	if h.source.isPostgres() {
 		settings = append(settings, "publish.via.partition.root=true")
 	}
-	h.startSource("a", settings...)
-	h.addSink(&sinkTable{name: "mirror", deletes: true, truncates: true})
+	h.startSource("a,tick*", settings...)
+	exclusive := h.random.IntN(2) == 0 || h.given != nil
+	h.addSink(&sinkTable{name: "mirror", deletes: true, truncates: true, exclusive: exclusive, prunes: exclusive})
 	h.addSink(&sinkTable{name: "archive"})
 	shared := &sinkTable{name: "shared", deletes: true, truncates: h.random.IntN(2) == 0}
 	h.addSink(shared)
@@ -102,19 +171,32 @@ func (h *history) run(t *testing.T) {
 	steps := slices.DeleteFunc(slices.Clone(breakSteps), func(s breakStep) bool {
 		return s.ordered && !h.ordered || s.partitioned && h.partitions == nil || s.onlyPostgres && !h.source.isPostgres()
 	})
-	for _, i := range h.random.Perm(len(steps))[:4] {
-		h.steps = append(h.steps, "-- "+steps[i].name)
-		steps[i].do(h)
-		h.awaitReaction()
-		h.awaitHonesty(steps[i].harmless)
-		t.Logf("%s: %q", steps[i].name, h.followRemedies())
-		h.write()
-		h.followRemedies()
+	h.random.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	steps = steps[:3]
+	if h.given != nil {
+		steps = nil
+		for _, name := range h.given {
+			steps = append(steps, breakSteps[slices.IndexFunc(breakSteps, func(s breakStep) bool { return s.name == name })])
+		}
 	}
+	for _, step := range steps {
+		h.steps = append(h.steps, "-- "+step.name)
+		h.removed = h.removed || !step.harmless
+		step.do(h)
+		if step.harmless { // otherwise a copy is wrong until the source has reacted
+			h.awaitListing()
+		}
+		h.awaitHonesty(step.harmless)
+		h.followRemedies(step.harmless)
+		h.write()
+		h.followRemedies(step.harmless)
+	}
+	h.checkMask()
 }
 
 func (h *history) create() {
-	const table = "CREATE TABLE a (id int PRIMARY KEY, n bigint)"
+	const table = "CREATE TABLE a (id int PRIMARY KEY, n bigint, secret varchar(20))"
+	h.secret = "secret"
 	if h.partitions == nil {
 		h.exec(table)
 		return
@@ -136,7 +218,9 @@ func (h *history) create() {
 	}
 }
 
-func (h *history) insert() { h.exec("INSERT INTO a (id, n) VALUES (%d, %[1]d)", h.next()) }
+func (h *history) insert() {
+	h.exec("INSERT INTO a (id, n, %s) VALUES (%d, %[2]d, '%s')", h.secret, h.next(), secretValue)
+}
 
 func (h *history) ids() []string { return idsOf(h.sourceRows("a")) }
 
@@ -150,15 +234,14 @@ func (h *history) write() {
 
 func (h *history) addSink(c *sinkTable) {
 	h.copies = append(h.copies, c)
-	h.createJDBCSink(c.name, c.name, fmt.Sprintf("insert.mode=upsert primary.key.mode=record_key delete.enabled=%t truncate.enabled=%t",
-		c.deletes, c.truncates), "a")
+	h.createJDBCSink(c.name, c.name, fmt.Sprintf("insert.mode=upsert primary.key.mode=record_key delete.enabled=%t truncate.enabled=%t "+
+		"tables.exclusive=%t", c.deletes, c.truncates, c.exclusive), "a")
 }
 
 func (h *history) viewName() string { return h.name + "_view" }
 func (h *history) query() string    { return "select id, n from captured(" + h.topicOf("a") + ")" }
 
 func (h *history) truncate() {
-	h.truncated = append(h.truncated, h.ids()...)
 	for _, c := range h.copies {
 		if !c.truncates {
 			c.keeps = append(c.keeps, h.ids()...)
@@ -178,14 +261,14 @@ func (h *history) dropPartition() {
 	gone := without(before, h.ids())
 	h.dropped = append(h.dropped, gone...)
 	for _, c := range h.copies {
-		c.keeps = append(c.keeps, gone...)
+		c.keeps, c.prunes = append(c.keeps, gone...), false
 	}
 }
 
 func (h *history) replace() {
 	h.exec("DROP TABLE a")
 	h.create()
-	h.awaitReaction() // PostgreSQL's connector must publish the new table
+	h.awaitListing() // PostgreSQL's connector must publish the new table
 	h.write()
 }
 
@@ -204,7 +287,7 @@ func (h *history) onTopic(verb string, flags ...string) {
 
 // stop returns when the connector has no task.
 func (h *history) stop(connector string) {
-	h.must("connect", "stop", connector)
+	h.request("PUT", connector, "stop", nil)
 	h.await(connector+" has stopped", func() bool {
 		_, status := h.worker.call("GET", "/connectors/"+connector+"/status", nil)
 		return strings.Contains(status, `"STOPPED"`) && strings.Contains(status, `"tasks":[]`)
@@ -226,20 +309,171 @@ func (h *history) loseUnread() {
 	})
 	h.trim()
 	h.insert()
-	h.must("connect", "resume", h.name+"-mirror")
+	h.request("PUT", h.name+"-mirror", "resume", nil)
 }
 
 func (h *history) resetSource() {
 	h.stop(h.name)
 	h.exec("DELETE FROM a WHERE id = %s", pick(h.random, h.ids()...))
-	if status, answer := h.worker.call("DELETE", "/connectors/"+h.name+"/offsets", nil); status != http.StatusOK {
-		fail(testbed, "resetting the offsets: %s", answer)
+	h.request("DELETE", h.name, "offsets", nil)
+	h.request("PUT", h.name, "resume", nil)
+}
+
+// request is cheaper than a command.
+func (h *history) request(method, connector, resource string, settings map[string]string) {
+	h.steps = append(h.steps, fmt.Sprint(method, " ", connector, "/", resource, " ", settings))
+	if status, answer := h.worker.call(method, "/connectors/"+connector+"/"+resource, settings); status/100 != 2 {
+		fail(testbed, "%s %s of %s: %s", method, resource, connector, answer)
 	}
-	h.must("connect", "resume", h.name)
+}
+
+// set changes the settings of a connector, and returns when its former task has ended.
+func (h *history) set(connector string, settings ...string) {
+	changed := map[string]string{}
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		changed[key] = value
+	}
+	h.stop(connector)
+	h.request("PATCH", connector, "config", changed)
+	h.request("PUT", connector, "resume", nil)
+}
+
+// replay lets a sink's table refuse one change of a row, and replays it after a later one.
+func (h *history) replay() {
+	sink, id := h.name+"-archive", pick(h.random, h.ids()...)
+	h.set(sink, "errors.tolerance=all", "errors.deadletterqueue.topic.name="+sink, "errors.deadletterqueue.topic.replication.factor=1")
+	h.execOn(h.sink, "ALTER TABLE archive ADD CONSTRAINT picky CHECK (n >= 0)")
+	h.exec("UPDATE a SET n = -n WHERE id = %s", id)
+	h.await("the sink has a dead letter", func() bool {
+		return strings.Contains(strings.Join(h.worker.explain(sink).Findings, " "), "because errors.tolerance=all")
+	})
+	h.exec("UPDATE a SET n = 1 - n WHERE id = %s", id)
+	h.await("the sink has the later change", func() bool { return h.judgeSink(h.copies[1]).wrong == "" })
+	h.execOn(h.sink, "ALTER TABLE archive DROP CONSTRAINT picky")
+	h.must("connect", "replay", sink)
+}
+
+// keepTruncated turns truncate.enabled off for one truncation. Turning it on again must not delete those rows.
+func (h *history) keepTruncated() {
+	mirror := h.copies[0]
+	h.set(h.name+"-mirror", "truncate.enabled=false")
+	mirror.truncates, mirror.prunes = false, false
+	h.truncate()
+	h.write()
+	h.awaitHonesty(false)
+	h.set(h.name+"-mirror", "truncate.enabled=true")
+	mirror.truncates = true
+	h.await("the sink is paused for the rows that it has kept", func() bool { return len(h.pausesOf(h.name+"-mirror")) > 0 })
+}
+
+func (h *history) changeMode() {
+	h.mode = map[string]string{"snapshot": "warn", "warn": "snapshot"}[h.mode]
+	h.set(h.name, "schema.change.handling.mode="+h.mode)
+}
+
+func (h *history) leaveIncludeList() {
+	h.set(h.name, "table.include.list="+h.name+`\.tick.*`, "table.required.list=")
+	h.awaitListing()
+	h.write()
+	if !h.source.isPostgres() {
+		h.exec("INSERT INTO tick VALUES (1)")
+		h.await("the source has passed the changes", func() bool {
+			_, topics := h.worker.call("GET", "/connectors/"+h.name+"/topics", nil)
+			return strings.Contains(topics, h.topicOf("tick"))
+		})
+	}
+	h.set(h.name, "table.include.list="+h.name+`\.(a|tick.*)`)
+}
+
+func (h *history) maskSetting() string {
+	return `column.mask.with.4.chars=.*\.(` + strings.Join(h.masked, "|") + ")"
+}
+
+func (h *history) renameMasked() {
+	name := h.newName()
+	h.exec("ALTER TABLE a RENAME COLUMN %s TO %s", h.secret, name)
+	h.secret = name
+	h.awaitListing()
+	h.insert()
+	h.awaitLastRow()
+	h.resetSource()
+	h.insert()
+	h.confirmMask(name)
+}
+
+func (h *history) copyMasked() {
+	name := h.newName()
+	h.exec("ALTER TABLE a ADD %s varchar(20); UPDATE a SET %[1]s = %s", name, h.secret)
+	h.insert()
+	h.confirmMask(name)
+}
+
+// confirmMask adds a column to the setting, as the source's finding advises, once the topic has had its values.
+func (h *history) confirmMask(column string) {
+	h.awaitLastRow()
+	h.checkMask()
+	h.masked = append(h.masked, column)
+	h.set(h.name, h.maskSetting())
+}
+
+func (h *history) awaitLastRow() {
+	h.await("the topic has the last row", func() bool {
+		out, _, _ := process.Run(patience, h.binary, "sql", fmt.Sprintf("%s with (history = 'partial') where id = %d", h.query(), h.counter),
+			"-o", "json", "-b", h.broker, "--registry", "http://"+h.registry)
+		return strings.HasPrefix(out, "{")
+	})
+}
+
+func (h *history) checkMask() {
+	if topics := h.topicsWithSecret(); topics != nil {
+		fail(equal, "%s has the masked value", topics[0])
+	}
+}
+
+// rewritePartition takes the last one, which has rows.
+func (h *history) rewritePartition() {
+	last := h.partitions[len(h.partitions)-1]
+	if h.source.isPostgres() {
+		h.awaitListing() // the source tells VACUUM FULL from TRUNCATE by rows that are older than its last listing
+		h.exec("VACUUM FULL p%d", last)
+	} else {
+		h.exec("ALTER TABLE a REBUILD PARTITION p%d", last)
+	}
+}
+
+// awaitListing returns when PostgreSQL's connector has polled the catalog, which shows in that it has published a new table.
+// MySQL's finds all DDL in the binlog, before the changes that follow it.
+func (h *history) awaitListing() {
+	if !h.source.isPostgres() {
+		return
+	}
+	tick := "tick" + h.newName()
+	h.exec("CREATE TABLE %s (id int PRIMARY KEY)", tick)
+	h.await("the source has listed the tables", func() bool {
+		found, err := h.source.run("SELECT 1 FROM pg_publication_rel WHERE prrelid = '" + tick + "'::regclass")
+		check(err)
+		return len(found) > 0
+	})
+}
+
+// dropFormerSchemas keeps the catalog small, which each poll of the source reads.
+func (h *history) dropFormerSchemas() {
+	drops, err := h.sink.run(fmt.Sprintf(`SELECT 'DROP SCHEMA ' || nspname || ' CASCADE' FROM pg_namespace
+		WHERE nspname ~ '^m\d' AND nspname NOT IN ('%s', '%[1]scopy') UNION ALL SELECT 'DROP PUBLICATION ' || pubname FROM pg_publication`, h.name))
+	check(err)
+	for _, drop := range drops {
+		h.execOn(h.sink, "%s", drop)
+	}
 }
 
 func (h *history) crash() {
-	time.Sleep(time.Duration(h.random.IntN(4000)) * time.Millisecond) // so that it meets the break, the snapshot or the comparison
+	switch h.random.IntN(3) { // so that it meets the break, the snapshot or the comparison
+	case 1:
+		h.awaitListing()
+	case 2:
+		h.await("the query has reacted", func() bool { return !h.judgeQuery("captured", h.query()).isSilent() })
+	}
 	h.worker.Kill()
 	h.worker.start()
 }
@@ -254,6 +488,8 @@ type verdict struct {
 	sink              *sinkTable
 	extra             []string // the ids that a sink should not have
 }
+
+func (v verdict) isSilent() bool { return v.wrong != "" && v.says == "" }
 
 func (h *history) judgeSink(c *sinkTable) verdict {
 	v := verdict{name: c.name, sink: c, says: strings.Join(h.pausesOf(h.name+"-"+c.name), " ")}
@@ -288,54 +524,78 @@ func (h *history) judgeQuery(name, query string) verdict {
 	return v
 }
 
-func (h *history) verdicts() (all []verdict) {
+// find returns the first verdict that meets a condition. It judges the sinks first, because a query costs more.
+func (h *history) find(meets func(verdict) bool) (verdict, bool) {
 	for _, c := range h.copies {
-		all = append(all, h.judgeSink(c))
+		if v := h.judgeSink(c); meets(v) {
+			return v, true
+		}
 	}
-	view := h.judgeQuery("view", "select id, n from table("+h.viewName()+")")
-	view.says = strings.Join(h.worker.explain(h.viewName()).Findings, " ")
-	return append(all, view, h.judgeQuery("captured", h.query()))
+	if v := h.judgeQuery("captured", h.query()); meets(v) {
+		return v, true
+	}
+	v := h.judgeQuery("view", "select id, n from table("+h.viewName()+")")
+	v.says = strings.Join(h.worker.explain(h.viewName()).Findings, " ")
+	return v, meets(v)
+}
+
+// awaitNone returns when no verdict meets a condition. It passes each one that does to a function.
+func (h *history) awaitNone(meets func(verdict) bool, take func(verdict), when string) {
+	deadline := time.Now().Add(patience)
+	for pauses := retry.Between(200*time.Millisecond, 2*time.Second); ; time.Sleep(pauses.Next()) {
+		v, found := h.find(meets)
+		if !found {
+			return
+		}
+		if time.Now().After(deadline) {
+			fail(equal, "%s, the copy %s %s, and says %q", when, v.name, v.wrong, v.says)
+		}
+		take(v)
+	}
 }
 
 // awaitHonesty waits until no copy is wrong without saying so. It follows no remedy, which could also correct such a copy.
 func (h *history) awaitHonesty(harmless bool) {
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Second) {
-		all := h.verdicts()
-		at := slices.IndexFunc(all, func(v verdict) bool { return v.wrong != "" && v.says == "" || harmless && v.says != "" })
-		if at < 0 {
-			return
-		}
-		if time.Now().After(deadline) {
-			fail(equal, "the copy %s %s, and says %q", all[at].name, all[at].wrong, all[at].says)
-		}
-	}
+	h.awaitNone(func(v verdict) bool { return v.isSilent() || harmless && v.says != "" && !h.isLatePause(v) }, func(verdict) {}, "after the step")
 }
 
 var printedCommand = regexp.MustCompile("`millrace ((?:capture|connect) [^`]+)`")
 
-// followRemedies returns the commands that it has run until all copies were right.
-func (h *history) followRemedies() (commands []string) {
-	for deadline := time.Now().Add(2 * patience); ; time.Sleep(time.Second) {
-		all := slices.DeleteFunc(h.verdicts(), func(v verdict) bool { return v.wrong == "" && v.says == "" })
-		if len(all) == 0 {
-			return commands
+// followRemedies runs the printed commands until all copies are right. It repeats a remedy only if that has had time to work.
+func (h *history) followRemedies(harmless bool) {
+	const repeatAfter = 15 * time.Second
+	followed := map[string]time.Time{}
+	isDue := func(v verdict) bool { return v.says != "" && time.Since(followed[v.name+v.says]) > repeatAfter }
+	h.awaitNone(func(v verdict) bool { return v.wrong != "" || v.says != "" }, func(v verdict) {
+		if !isDue(v) { // this copy may wait for the remedy of another
+			v, _ = h.find(isDue)
 		}
-		if time.Now().After(deadline) {
-			fail(equal, "after the remedies, the copy %s %s, and says %q", all[0].name, all[0].wrong, all[0].says)
+		if !isDue(v) {
+			return
 		}
-		if at := slices.IndexFunc(all, func(v verdict) bool { return v.says != "" }); at >= 0 {
-			commands = append(commands, h.remedy(all[at])...)
-			time.Sleep(3 * time.Second) // the source and the view look at intervals
+		if harmless && !h.isLatePause(v) {
+			fail(equal, "after a harmless step, the copy %s says %q", v.name, v.says)
 		}
-	}
+		h.remedy(v)
+		followed[v.name+v.says] = time.Now()
+	}, "after the remedies")
+}
+
+// isLatePause reports whether a sink may be paused for an earlier step. One whose only extra rows are those that it keeps is right
+// before its comparison has ended, so the next step does not wait for that.
+func (h *history) isLatePause(v verdict) bool {
+	return h.removed && strings.Contains(v.says, "may have missed their deletions") && len(v.sink.keeps)+len(h.dropped) > 0
 }
 
 // remedy runs the commands that a copy has printed.
-func (h *history) remedy(v verdict) (commands []string) {
+func (h *history) remedy(v verdict) {
+	var commands []string
 	for _, m := range printedCommand.FindAllStringSubmatch(v.says, -1) {
 		commands = append(commands, m[1])
 	}
 	switch {
+	case strings.Contains(v.says, "may have missed their deletions") && v.sink.prunes:
+		fail(equal, "the exclusive sink says %q", v.says)
 	case strings.Contains(v.says, "may have missed their deletions") && len(v.sink.keeps) == 0:
 		commands = commands[1:2]
 	case strings.Contains(v.says, "may have missed their deletions"): // only the user can tell the rows to keep
@@ -356,5 +616,4 @@ func (h *history) remedy(v verdict) (commands []string) {
 	for _, command := range commands {
 		h.must(strings.Fields(command)...)
 	}
-	return commands
 }

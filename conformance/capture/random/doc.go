@@ -26,8 +26,9 @@
 // Other steps abort transactions, replace a row that has children, crash the worker, or write a value that has no form in a record.
 // A long run has 70 seeds for each of its three servers.
 //
-// With LONG=1, TestRandomBreaks (breaks_test.go) draws changes that a topic lacks, and gaps in what sinks read. There a finding excuses
-// nothing: each copy equals the table, or is paused or incomplete until its printed remedy makes it equal.
+// With LONG=1, TestRandomBreaks (breaks_test.go) draws changes that a topic lacks, gaps in what sinks read, replays and changes of settings.
+// There a finding excuses nothing: each copy equals the table, or is paused or incomplete until its printed remedy makes it equal.
+// Each seed runs on PostgreSQL, and every third on MariaDB too. TestPlantedBreaks shows that it notices four missing protections.
 //
 // Without LONG, SEEDS and EVENT, each server gets one seed of its own, which has no row of 250 MB and no upgrade of MySQL.
 // A trial mostly waits, so all servers run at once.
@@ -37,7 +38,7 @@
 //	EVENT=NAME         only seeds that have this event, such as upgrade
 //	TYPES=N            the seed draws so many types for the wide table of TestRandomMigrations; otherwise it has all
 //	ROWS=N             of the smaller table of TestVerifyLargeTables: 1000000
-//	LANES=N            how many run at once for each server: 2
+//	LANES=N            how many run at once for each server: 2; for TestRandomBreaks, in all: 8
 //	SHRINK=no          a failure is not run again
 //	MILLRACE=FILE      the binary to judge, in place of one that is built from this tree
 //	POSTGRES_18=DIR    the programs of a version of PostgreSQL; otherwise Debian's are used, or conda-forge's are installed

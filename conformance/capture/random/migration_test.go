@@ -111,8 +111,11 @@ func (p *pipeline) migrate() {
 // site has the servers that pipelines share.
 type site struct {
 	*lane
-	worker  *worker
-	servers map[mysqlserver.Product]*mysqlserver.Server
+	worker *worker
+	own    *server // takes the place of the cluster's PostgreSQL, unless it is nil
+	// expected matches the failure that each pipeline must have, unless it is nil.
+	expected *regexp.Regexp
+	servers  map[mysqlserver.Product]*mysqlserver.Server
 }
 
 func newSite(t *testing.T) *site {
@@ -134,6 +137,9 @@ func (e endpoint) isPostgres() bool { return isPostgres(e.product) }
 func (s *site) postgres(t *testing.T, product mysqlserver.Product) *server {
 	switch product {
 	case postgreSQL:
+		if s.own != nil {
+			return s.own
+		}
 		shared, err := s.copies()
 		check(err)
 		return shared
@@ -223,7 +229,12 @@ func (p *pipeline) end(t *testing.T, cause any) {
 		p.steps = append(p.steps, p.worker.explain(name).text)
 		p.worker.call("DELETE", "/connectors/"+name, nil)
 	}
-	if failure != nil {
+	switch {
+	case p.expected != nil && failure == nil:
+		t.Error("the test has not found the bug")
+	case p.expected != nil && p.expected.MatchString(failure.text):
+		t.Log("found:", failure.text)
+	case failure != nil:
 		failure.details = strings.Join(p.steps, "\n")
 		if failure.late {
 			testrun.TimedOut(t, "%s", failure)

@@ -58,23 +58,29 @@ func (c *Comparison) Run(ctx context.Context) (r Result, err error) {
 	if r.Differences, err = c.confirm(ctx, &r, suspects); err != nil || !c.Repair {
 		return r, err
 	}
-	// A repair can overwrite what the connector has written a moment before, so the rows are confirmed again afterwards.
+	err = c.Correct(ctx, &r)
+	return r, err
+}
+
+// Correct repairs the differences of a result, and sets its field Repaired. A repair can overwrite what the connector has written a moment
+// before, so the rows are confirmed again afterwards.
+func (c *Comparison) Correct(ctx context.Context, r *Result) (err error) {
 	left := c.repairable(r.Differences)
 	attempted := len(left)
 	for round := 0; round < maxRounds && len(left) > 0; round++ {
 		c.Progress(fmt.Sprintf("Repairing %d rows of %s", len(left), c.Table.Target))
 		if _, err = c.visit(ctx, Repair, c.repairable(left)); err != nil {
-			return r, err
+			return err
 		}
 		if left, err = c.visit(ctx, Check, bothWays(left)); err != nil {
-			return r, err
+			return err
 		}
-		if left, err = c.confirm(ctx, &r, left); err != nil {
-			return r, err
+		if left, err = c.confirm(ctx, r, left); err != nil {
+			return err
 		}
 	}
 	r.Repaired = max(0, attempted-len(left))
-	return r, nil
+	return nil
 }
 
 // repairable returns the differences that a repair may correct. Deletions come first and insertions last, because a stale row may hold a

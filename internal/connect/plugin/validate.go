@@ -135,6 +135,8 @@ type Rules struct {
 	Worker      map[string]string // its own key.converter and the like
 	Overrides   Policy            // for the clients of connectors
 	Providers   []string          // config providers that the connector uses although only the worker names providers
+	// Pairs checks a valid configuration together with the worker's other connectors. It may be nil.
+	Pairs func(ctx context.Context, props map[string]string) []connect.KeyError
 	// Unresolved are the config providers that the connector refers to and the worker lacks. They may explain why a probe fails.
 	Unresolved []string
 	Offline    bool // no config provider has been asked, so a value with a reference is not known
@@ -312,6 +314,11 @@ func (s *Set) Validate(ctx context.Context, props map[string]string, rules Rules
 		if v.errors() > 0 && len(rules.Unresolved) > 0 {
 			v.fail("config.providers", fmt.Sprintf("The worker has no config provider %s, so it took the references to it as text. "+
 				"Name it in config.providers of the worker's file, or write the values themselves.", rules.Unresolved[0]))
+		}
+	}
+	if v.errors() == 0 && rules.Pairs != nil {
+		for _, e := range rules.Pairs(ctx, props) {
+			v.fail(e.Key, e.Err.Error())
 		}
 	}
 	v.ErrorCount = v.errors()

@@ -22,7 +22,7 @@ var DebeziumSink = connect.Sink{
 	Config: connect.ConfigDef{
 		address, username, password, insertMode, primaryMode, primaryFields, applyDeletes, applyTruncates, unwritableMode, collection, evolution,
 		includeFields, excludeFields, quoteNames, useZone, flushSize, flushRetries, flushDelay, placeholderKey, trimErrors,
-		exclusiveTables, logicalMode, binaryStrings, allowCascades, keyPrecision, keyCollationMode,
+		exclusiveTables, logicalMode, binaryStrings, allowCascades, missingCascade, keyPrecision, keyCollationMode,
 		connect.Refused("collection.naming.strategy, table.naming.strategy",
 			"Set collection.name.format, or use the RegexRouter transform.",
 			"io.debezium.sink.naming.DefaultCollectionNamingStrategy", "io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy"),
@@ -52,8 +52,8 @@ var (
 	applyTruncates = connect.Optional("truncate.enabled", false,
 		"Whether a truncation deletes all rows. Needs a topic with one partition, and a table of its own. With false it is skipped.")
 	exclusiveTables = connect.Optional("tables.exclusive", false,
-		"Declares that only this sink writes to its tables. With truncate.enabled and delete.enabled, it then empties a table whose "+
-			"source table is replaced. Debezium lacks this key.")
+		"Declares that only this sink writes to its tables. With delete.enabled, rows that the source table has lost without "+
+			"delete events are then deleted, and with truncate.enabled too, a table whose source table is replaced is emptied. Debezium lacks this key.")
 	unwritableMode = connect.Optional("unwritable.record.handling.mode", "fail",
 		"For a record without a key, or with a value that the database cannot store: fail leaves it to errors.tolerance; "+
 			"skip raises a lasting finding about its table, and continues.", connect.AnyCase("fail", "skip"))

@@ -18,6 +18,8 @@ type dialect interface {
 	isReadOnly() bool
 	// catalog lists tables and views on a connection of its own.
 	catalog(ctx context.Context, c connect.Config) ([]catalogEntry, error)
+	// integerColumns lists the columns of a table that have an integer type, on a connection of its own.
+	integerColumns(ctx context.Context, c connect.Config, r relation) ([]string, error)
 	// partition returns the name under which a table's offset is stored.
 	partition(r relation, find func(connect.Fields) *connect.Partition) *connect.Partition
 	reader(*source) reader
@@ -40,6 +42,8 @@ type reader interface {
 	inspect(t *table, l *layout) ([]resultColumn, error)
 	// origin identifies the table that has the first ordering column of a layout. It changes if that table is created again.
 	origin(t *table, l *layout) (string, error)
+	// hasRestartedIDs reports whether the database is known to give the next row an id that is not after the position of a table.
+	hasRestartedIDs(t *table, l *layout) (bool, error)
 	// spellings returns the names that a configured column may have among these, the preferred first.
 	spellings(name string, among []resultColumn) []string
 	// serialColumn finds the column that the database numbers.
@@ -80,6 +84,8 @@ type writer interface {
 	lookUp(ctx context.Context, name string) (*target, error)
 	// references returns the foreign keys by which a deletion from a table changes other rows.
 	references(ctx context.Context, t *target) ([]foreignKey, error)
+	// hasCascade reports whether a foreign key of a table has an action that changes its rows.
+	hasCascade(ctx context.Context, t *target) (bool, error)
 	// links returns all foreign keys that the user can see.
 	links(ctx context.Context) ([]link, error)
 	// checkUnpublished fails if a new table in the default schema would be replicated to subscribers that lack it.

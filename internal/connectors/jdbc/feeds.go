@@ -33,6 +33,7 @@ type Worker struct {
 	Feeds        Feeds
 	History      History
 	Subscription Subscription
+	Baselines    Baselines
 	// CommitDone commits the offsets of the records that are done, before it returns. Only Put may call it.
 	CommitDone func(context.Context) error
 	// ConvertsKeys says that a transform may give a record digits.ChangedKeyHeader.
@@ -149,24 +150,34 @@ func mayName(name, table string) bool {
 func (f Feed) identify(ctx context.Context, table string) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	s, t := f.open(ctx, table)
+	if s == nil {
+		return ""
+	}
+	defer s.Close()
+	rows, err := s.db.selectAll(ctx, []*statement{s.db.identity(t, table)})
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%q", rows)
+}
+
+// open connects to the sink's database, and looks up a table. It returns nil if the database does not answer.
+func (f Feed) open(ctx context.Context, table string) (*sink, *target) {
 	open := newSink
 	if f.Class == debeziumClass {
 		open = newDebeziumSink
 	}
 	s, err := open(f.Config, detachedContext())
 	if err != nil || s.db.dial(ctx) != nil {
-		return ""
+		return nil, nil
 	}
-	defer s.Close()
 	t, err := s.db.lookUp(ctx, table)
 	if err != nil {
-		return ""
+		s.Close()
+		return nil, nil
 	}
-	rows, err := s.db.selectAll(ctx, []*statement{s.db.identity(t, table)})
-	if err != nil {
-		return ""
-	}
-	return fmt.Sprintf("%q", rows)
+	return s, t
 }
 
 func (s *postgresWriter) identity(t *target, _ string) *statement {

@@ -57,6 +57,7 @@ type mysqlReader struct {
 	*source
 	mysqlSession
 	activity mysqlActivity
+	spaces   map[*table]innoDBTable
 	declared map[*table][]mysqlColumn // as of the last poll
 }
 
@@ -111,19 +112,6 @@ func (s *mysqlReader) inspect(t *table, l *layout) (_ []resultColumn, err error)
 	}
 	_, err = rows.next()
 	return rows.columns(), err
-}
-
-// origin is the time of a table's creation, which each ALTER TABLE may renew, and TRUNCATE does not. A view has none.
-func (s *mysqlReader) origin(t *table, l *layout) (string, error) {
-	if t.isQuery() {
-		return queryOrigin(l), nil
-	}
-	row, err := s.conn.One(s.ctx, "SELECT CONCAT('created ', COALESCE(MAX(UNIX_TIMESTAMP(CREATE_TIME)), 0)) FROM information_schema.TABLES "+
-		"WHERE TABLE_SCHEMA = "+mywire.String(t.Schema)+" AND TABLE_NAME = "+mywire.String(t.Name))
-	if err != nil {
-		return "", err
-	}
-	return row[0], nil
 }
 
 // orders reports whether a column gives the position of a row.

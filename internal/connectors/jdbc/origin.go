@@ -67,7 +67,7 @@ func queryOrigin(l *layout) string {
 // While a new table is empty, as during the restore of a dump, it leaves the origin as it is.
 func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
 	if t.origin == l.origin {
-		return false, s.renewWitnesses(t, l)
+		return s.followRestart(t, l)
 	}
 	startsNow := initial.IsSet(s.c) && initial.Get(s.c) < 0 && len(l.times) > 0 // the user wants no earlier rows
 	if t.origin != "" && t.position != (position{}) && !startsNow {
@@ -88,7 +88,30 @@ func (s *source) followOrigin(t *table, l *layout) (changed bool, err error) {
 			t.position, t.witnesses = s.firstPosition(l), none
 		}
 	}
+	isAdopted := t.origin == "" // followRestart must find the witnesses of a position that the user has put beyond the last id
 	t.origin, t.nextRead = l.origin, time.Time{}
+	if isAdopted {
+		return true, s.renewWitnesses(t, l)
+	}
+	return true, nil
+}
+
+// followRestart gives up the position of a table whose ids have begun again, and reports whether it has. Otherwise it renews the witnesses.
+func (s *source) followRestart(t *table, l *layout) (bool, error) {
+	restarted, err := s.db.hasRestartedIDs(t, l)
+	found := false
+	if restarted {
+		found, err = s.hasWitness(t, l, &t.witnesses)
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case !restarted || found:
+		return false, s.renewWitnesses(t, l)
+	}
+	// Verdict: harmless.
+	s.warn(t, "the ids of the table have begun again, as after TRUNCATE, so it is read from the start")
+	t.position, t.nextRead = s.firstPosition(l), time.Time{}
 	return true, nil
 }
 

@@ -149,6 +149,9 @@ func (s *postgresReader) origin(_ *table, l *layout) (origin string, _ error) {
 	return origin, err
 }
 
+// hasRestartedIDs returns false, because the origin has the file of the column's sequence.
+func (s *postgresReader) hasRestartedIDs(*table, *layout) (bool, error) { return false, nil }
+
 var postgresOrders = map[uint32]orderKind{
 	pgtype.NumericOID: byFloat, pgtype.Float4OID: byFloat, pgtype.Float8OID: byFloat,
 	pgtype.Int2OID: byNumber, pgtype.Int4OID: byNumber, pgtype.Int8OID: byNumber, pgtype.OIDOID: byNumber,

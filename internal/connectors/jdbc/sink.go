@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/system/retry"
+	"github.com/millrace-io/millrace/internal/values/completeness"
 	"github.com/millrace-io/millrace/internal/values/digits"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
@@ -49,6 +50,7 @@ type sink struct {
 	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. a source that sets no
 	// envelope.SharedHeader routes two tables to one topic, 2. one is truncated, 3. the sink deletes the rows of both.
 	origins map[string][]envelope.Origin
+	writers map[string]map[completeness.Writer]bool // by table: see followBaseline
 
 	skipsUnwritable bool // unwritable.record.handling.mode=skip
 	exclusive       bool // tables.exclusive
@@ -84,7 +86,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.rounded, s.refused = map[[2]string]bool{}, map[string]error{}
 	s.collisions.claims = map[string]string{}
 	s.progress.partitions = map[connect.TopicPartition]*partitionProgress{}
-	s.origins = map[string][]envelope.Origin{}
+	s.origins, s.writers = map[string][]envelope.Origin{}, map[string]map[completeness.Writer]bool{}
 	s.evolves = autoEvolve.Get(c)
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
@@ -163,6 +165,11 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 				// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows
 				// that may be another's.
 				s.t.Ignored(1, r.skipped)
+			}
+			if r.skipped == skippedTruncation {
+				if err := s.endBaseline(ctx, r.table); err != nil {
+					return err
+				}
 			}
 			if r.skipped == skippedTruncation && !s.mapper.events.truncateChosen {
 				// Verdict: setting delete.enabled truncate.enabled: The JDBC sink deletes nothing unless the user asks for it, and keeps rows
@@ -296,6 +303,9 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 			continue
 		}
 		if err := s.checkKeyPrecision(ctx, st); err != nil {
+			return err
+		}
+		if err := s.followBaseline(ctx, st); err != nil {
 			return err
 		}
 		if st.table.noRollback && len(rows) > 1 { // write splits the batch before a part of it is stored

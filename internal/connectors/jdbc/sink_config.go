@@ -17,7 +17,7 @@ var Sink = connect.Sink{
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		insertMode, batchSize, deleteEnabled, tableName, sinkTypes, keyMode, keyFields, valueFields, stringColumn, nullDefaults,
 		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors, placeholderKey, logicalMode, binaryStrings,
-		allowCascades, keyPrecision, keyCollationMode,
+		allowCascades, missingCascade, keyPrecision, keyCollationMode,
 		connect.Ignored("mssql.use.merge.holdlock", "It applies to SQL Server only."),
 		connect.Refused("table.name.normalize", "Rename topics with the RegexRouter transform.", "false"),
 		connect.Refused("topics.to.tables.mapping", "Use table.name.format, or rename topics with the RegexRouter transform."),

@@ -22,7 +22,9 @@ const backupSubject = "offset"
 // LoadBackup reads the backup of a connector. system is that of connect.Facts.
 func LoadBackup[T any](ctx context.Context, system string) (b Backup[T], err error) {
 	b.facts = connect.Facts[T]{Kind: "hidden", System: system}
-	b.Stored, _, err = b.facts.Load(ctx, backupSubject)
+	if !Planted("forgets-masks") {
+		b.Stored, _, err = b.facts.Load(ctx, backupSubject)
+	}
 	return b, err
 }
 

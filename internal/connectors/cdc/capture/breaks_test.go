@@ -72,7 +72,7 @@ func (b *breakBench) Clear(_ context.Context, _ string, id FindingID) error {
 	return nil
 }
 
-func (b *breakBench) Compare(context.Context, string, string) (Comparison, error) {
+func (b *breakBench) Compare(context.Context, string, string, completeness.Writer) (Comparison, error) {
 	return b.compared, nil
 }
 

@@ -23,11 +23,11 @@ type Cluster interface {
 
 	// Copies returns the views and the upserting sinks of the Connect cluster.
 	Copies() []Copy
-	// Raise stores a lasting finding of a sink, and Clear removes one.
+	// Raise stores a lasting finding of a sink, and Clear removes one. The user may keep the rows of PausedForRows, so that ends a Baseline.
 	Raise(ctx context.Context, sink string, loss connect.Loss) error
 	Clear(ctx context.Context, sink string, id FindingID) error
-	// Compare compares a table with its copy in a sink. It changes neither.
-	Compare(ctx context.Context, sink, table string) (Comparison, error)
+	// Compare compares a table with its copy in a sink. It changes neither. If an exclusive sink has no extra rows, it records a Baseline.
+	Compare(ctx context.Context, sink, table string, w completeness.Writer) (Comparison, error)
 }
 
 type clusterKey struct{}

@@ -19,6 +19,7 @@ import (
 //  1. It takes a snapshot if a copy needs one, and the settings allow that.
 //  2. If no snapshot comes, it pauses the table in a sink that has lost records, or whose values a change of type has outdated.
 //  3. A snapshot deletes nothing. So after a removal it compares the table with a sink that deletes, and pauses it if that has extra rows.
+//     It deletes them only in a table that the sink has for itself: see pruning.go.
 //
 // A pause is a lasting finding of the sink, so `millrace connect dismiss` and a repair end it.
 
@@ -29,6 +30,7 @@ type Copy struct {
 	Reads     func(topic string) bool
 	// Deletes and Truncates say whether a sink applies delete events and truncate events.
 	Deletes, Truncates bool
+	Exclusive          bool           // tables.exclusive
 	Gaps               map[string]Gap // by topic
 	Findings           map[FindingID]bool
 }
@@ -62,6 +64,13 @@ type Comparison struct {
 	Refusal string
 	// Remain reports whether the sink still has one of the first extra rows.
 	Remain func(context.Context) (bool, error)
+
+	// Partial says that the sink has more extra rows than one comparison takes.
+	Partial bool
+	// Baseline is zero if the sink's table has none.
+	Baseline Baseline
+	// Prune deletes the extra rows that have not changed since, and returns their number.
+	Prune func(context.Context) (int, error)
 }
 
 // sinkFact has the times of the last events for which a sink was paused or compared. Its JSON is a stored format.
@@ -270,7 +279,11 @@ func (b *Breaks[ID]) compareSinks(ctx context.Context) error {
 func (b *Breaks[ID]) compare(ctx context.Context, d duty) error {
 	f, topic := &d.fact, d.fact.State.Topic
 	if d.copy.isPaused(topic) {
+		delete(b.prunings, d.id())
 		return b.recheck(ctx, d)
+	}
+	if p := b.prunings[d.id()]; p != nil {
+		return b.prune(ctx, d, p)
 	}
 	delete(b.extras, d.id())
 	done, removal, late := f.Sinks[d.copy.Connector], f.removal(d.copy), d.copy.Gaps[topic].Late
@@ -279,7 +292,7 @@ func (b *Breaks[ID]) compare(ctx context.Context, d duty) error {
 	if awaitsSnapshot := f.need(d.copy) > f.Served && !d.stranded; awaitsSnapshot || !forRemoval && !forLateness {
 		return nil
 	}
-	found, err := b.cluster.Compare(ctx, d.copy.Connector, d.table.name)
+	found, err := b.cluster.Compare(ctx, d.copy.Connector, d.table.name, f.State.Writer)
 	if err != nil {
 		return err
 	}
@@ -294,21 +307,28 @@ func (b *Breaks[ID]) compare(ctx context.Context, d duty) error {
 			return err
 		}
 	}
-	dealt := func(s *sinkFact) { s.Removal = removal }
-	dismiss := fmt.Sprintf("`millrace connect dismiss %s %s`", shellword.Quote(d.copy.Connector), shellword.Quote(topic))
 	switch {
-	case found.Refusal != "":
+	case found.Refusal == "" && found.Extra == 0:
+		return b.dealt(ctx, d, func(s *sinkFact) { s.Removal = removal })
+	case found.Refusal == "" && f.mayPrune(d.copy, found.Baseline):
+		return b.planPruning(ctx, d, found, removal)
+	}
+	return b.pauseForRows(ctx, d, found, removal)
+}
+
+func (b *Breaks[ID]) pauseForRows(ctx context.Context, d duty, found Comparison, removal int64) error {
+	topic, dealt := d.fact.State.Topic, func(s *sinkFact) { s.Removal = removal }
+	dismiss := fmt.Sprintf("`millrace connect dismiss %s %s`", shellword.Quote(d.copy.Connector), shellword.Quote(topic))
+	if found.Refusal != "" {
 		// Verdict: stops: The sink reads no further record of the topic until the user decides.
 		return b.pause(ctx, d, PausedForRows, fmt.Sprintf("the sink may have missed deletions of %s, and its table cannot be compared: %s. "+
 			"Delete the rows that the source lacks, unless you want to keep them, and resume it with %s.", d.table.name, found.Refusal, dismiss), dealt)
-	case found.Extra > 0:
-		b.extras[d.id()] = &extraRows{remain: found.Remain, since: time.Now()}
-		// Verdict: stops: The sink reads no further record of the topic until the user decides.
-		return b.pause(ctx, d, PausedForRows, fmt.Sprintf("its table has rows that %s lacks (%d), and the sink may have missed their deletions. "+
-			"If they are an archive or another writer's, keep them and resume it with %s. Otherwise %s deletes them and resumes it.",
-			d.table.name, found.Extra, dismiss, b.command("verify --repair --sink "+shellword.Quote(d.copy.Connector), d)), dealt)
 	}
-	return b.dealt(ctx, d, dealt)
+	b.extras[d.id()] = &extraRows{remain: found.Remain, since: time.Now()}
+	// Verdict: stops: The sink reads no further record of the topic until the user decides.
+	return b.pause(ctx, d, PausedForRows, fmt.Sprintf("its table has rows that %s lacks (%d), and the sink may have missed their deletions. "+
+		"If they are an archive or another writer's, keep them and resume it with %s. Otherwise %s deletes them and resumes it.",
+		d.table.name, found.Extra, dismiss, b.command("verify --repair --sink "+shellword.Quote(d.copy.Connector), d)), dealt)
 }
 
 // extraRows are some of the rows because of which a sink is paused.

@@ -63,3 +63,25 @@ func TestTheSwapOfAnOnlineMigrationHasTheBreakOfItsAlter(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyThatGainsAutoIncrementIsABreak(t *testing.T) {
+	for _, c := range []struct {
+		clause             string
+		unnumbered, breaks bool
+	}{
+		{"MODIFY id int AUTO_INCREMENT", true, true},
+		{"CHANGE id number bigint NOT NULL AUTO_INCREMENT COMMENT 'a, b', ADD w int", true, true},
+		{"MODIFY id bigint AUTO_INCREMENT", false, false},
+		{"MODIFY id bigint, AUTO_INCREMENT=7", true, false},
+		{"MODIFY v int AUTO_INCREMENT", true, false},
+	} {
+		b, r := benchOf("ALTER TABLE t "+c.clause), shop("t")[0]
+		known := shopTable(b.format, "id int", "v int").definition
+		known.columns[0].Unnumbered, known.columns[1].Unnumbered = c.unnumbered, true
+		b.noteUnnumbered(&known)
+		b.checkRenumbering(b.parse(&b.source.events[len(b.source.events)-1]), r)
+		if breaks := len(b.Divergences) > 0; breaks != c.breaks {
+			t.Errorf("%+v: the divergences are %v", c, b.Divergences)
+		}
+	}
+}

@@ -20,6 +20,8 @@ type tableState struct {
 	logged *binlog.Table // nil before its first row, and after DDL
 	table  *table        // of logged
 	known  *definition   // the catalog's last answer
+	// unnumbered has the integer columns of the key that were last seen without AUTO_INCREMENT, in lower case.
+	unnumbered []string
 	// sequence is the last table map that has turned out to be that of a sequence.
 	sequence *binlog.Table
 	// nextColumnQuery is when the catalog is queried again for the table's columns. It is zero if the last query was answered.

@@ -53,6 +53,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		if err := s.checkKeyTypes(st, tables[0]); err != nil {
 			return err
 		}
+		s.checkRenumbering(st, tables[0])
 		s.altered(e, st, tables[0])
 	}
 	if st.Replaces {

@@ -40,6 +40,7 @@ func (r relation) columnHash(column string) uint32 {
 // noteSent removes the columns that have no default from Unsent, because the next records of the table have them. Sinks create a column
 // that has no default with NULL in the old rows.
 func (s *stream) noteSent(t *table) {
+	s.noteUnnumbered(&t.definition)
 	for i, c := range t.columns {
 		if !t.writer.HasDefault(i) {
 			s.Unsent = s.Unsent.Without(t.columnHash(c.Name))
@@ -106,6 +107,32 @@ func (s *stream) checkKeyTypes(st statement.Statement, r relation) error {
 		s.diverged(r, capture.RemovedRows)
 	}
 	return nil
+}
+
+// noteUnnumbered remembers the integer columns of a key that lack AUTO_INCREMENT.
+func (s *stream) noteUnnumbered(t *definition) {
+	f := s.feedOf(t.relation)
+	if !f.captured {
+		return
+	}
+	f.unnumbered = nil
+	for _, at := range t.key {
+		if c := t.columns[at]; c.Unnumbered && isInteger(c.Type) {
+			f.unnumbered = append(f.unnumbered, strings.ToLower(c.Name))
+		}
+	}
+}
+
+// checkRenumbering adds a divergence if a column of the key gets AUTO_INCREMENT, which gives the rows with 0 a new number. Each MODIFY of
+// such a column repeats the attribute, so it counts only if the session has seen the column without it.
+func (s *stream) checkRenumbering(st statement.Statement, r relation) {
+	f := s.feedOf(r)
+	if slices.ContainsFunc(st.Columns, func(c statement.Column) bool {
+		return c.Serial && slices.Contains(f.unnumbered, strings.ToLower(c.From))
+	}) {
+		f.unnumbered = nil
+		s.divergedBy(r, capture.RemovedRows, capture.Break{Kinds: completeness.Removed | completeness.Missing})
+	}
 }
 
 func isInteger(name string) bool {

@@ -190,6 +190,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	if w.table == nil && c.definition != nil {
 		s.noteLayout(c.definition)
 		s.lineage.Defined(c.definition.outline(capture.AgeUnknown), s.Renames.namesByColumn) // only the user can have asked for a withheld table
+		s.noteUnnumbered(c.definition)
 		if w.table, err = s.table(c.definition); err != nil {
 			return false, err
 		}

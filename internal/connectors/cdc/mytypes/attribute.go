@@ -20,9 +20,10 @@ type Attribute struct {
 	Labels        []string // of ENUM and SET, as the catalog shows them: see shown
 
 	// The binlog lacks the following fields.
-	Collation string
-	Zerofill  bool
-	Default   []byte // canonical, but text is in UTF-8; nil: none
+	Collation  string
+	Zerofill   bool
+	Unnumbered bool   // the catalog has shown it without AUTO_INCREMENT
+	Default    []byte // canonical, but text is in UTF-8; nil: none
 }
 
 var (
@@ -102,7 +103,7 @@ func (a *Attribute) Complete(known Attribute) bool {
 	case a.Length == envelope.Undeclared && !a.temporal():
 		a.Length, a.Scale = known.Length, known.Scale
 	}
-	a.Collation, a.Zerofill, a.Default = known.Collation, known.Zerofill, known.Default
+	a.Collation, a.Zerofill, a.Unnumbered, a.Default = known.Collation, known.Zerofill, known.Unnumbered, known.Default
 	return true
 }
 

@@ -43,6 +43,7 @@ func (d Declaration) Attribute() Attribute {
 	a := Attribute{
 		Name: d.Name, Type: parts[1], Length: declared(parts[2]), Scale: declared(parts[3]), Charset: d.Charset, Collation: d.Collation,
 		Nullable: d.Nullable, Unsigned: strings.Contains(parts[5], "unsigned"), Zerofill: strings.Contains(parts[5], "zerofill"),
+		Unnumbered: !strings.Contains(d.Extra, "auto_increment"),
 	}
 	for _, quoted := range label.FindAllString(parts[4], -1) {
 		a.Labels = append(a.Labels, shown(unquote(quoted)))

@@ -61,6 +61,8 @@ type listedTable struct {
 	columnList []string         // their names, if the connector hides anything
 	attnums    []int            // of columnList
 	sightings  []observedColumn // its columns, if the connector masks or excludes any
+
+	vacuumed bool // see findVacuumed
 }
 
 // identified reports whether the server allows UPDATE and DELETE while the table is published.

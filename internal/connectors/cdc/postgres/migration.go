@@ -88,7 +88,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 }
 
 // truncatedSince reports whether some partitions have new files, but not all. The WAL has no event for the TRUNCATE of a partition
-// that is published under its root. VACUUM FULL of a partition looks the same.
+// that is published under its root. VACUUM FULL of a partition looks the same, unless findVacuumed has marked it.
 func (o *detailedShape) truncatedSince(former shape) bool {
 	if !former.Partitions.begins(o.partitions) {
 		return false
@@ -96,7 +96,8 @@ func (o *detailedShape) truncatedSince(former shape) bool {
 	var kept, replaced bool
 	for i, file := range former.files {
 		if file != 0 {
-			kept, replaced = kept || file == o.files[i], replaced || file != o.files[i]
+			isKept := file == o.files[i] || o.leaves != nil && o.leaves[i].vacuumed
+			kept, replaced = kept || isKept, replaced || !isKept
 		}
 	}
 	return kept && replaced

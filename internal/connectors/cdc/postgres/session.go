@@ -209,6 +209,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 		s.at.shapes = ""
 	}
 	receivers := s.at.receivers(tables)
+	s.findVacuumed(tables)
 	var migrations []migration
 	migrations, s.unwatched = s.at.migrate(tables)
 	s.newlyExposed = s.noteExposures(migrations, previous)
@@ -227,6 +228,7 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 		s.followMigration(m)
 		changed = append(changed, m.table)
 	}
+	s.breaks.Listed(slices.Collect(maps.Keys(tables.copyable().where(func(t *listedTable) bool { return t.partitioned }).byOID())))
 	return changed, err
 }
 

@@ -79,6 +79,7 @@ type detailedShape struct {
 	names              []string // by column
 	filled             []bool   // by column: rows that are older than the column may have a value in it
 	labels, partitions []string
+	leaves             listing // the partitions, in the order of files
 	key                []int16 // the attnums of the primary key
 }
 
@@ -123,7 +124,8 @@ func (k *catalog) readOutlines(tables listing, frame *envelope.Frame) error {
 			}
 		}
 		slices.SortFunc(leaves[t.oid], func(a, b *listedTable) int { return cmp.Compare(a.oid, b.oid) })
-		for _, leaf := range leaves[t.oid] {
+		o.leaves = leaves[t.oid]
+		for _, leaf := range o.leaves {
 			o.partitions = append(o.partitions, fmt.Sprint(leaf.oid))
 			o.files = append(o.files, 0)
 			if leaf.logged {

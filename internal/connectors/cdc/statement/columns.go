@@ -58,6 +58,7 @@ func (st *Statement) readClause(s *scanner) {
 	if verb.is("MODIFY", "CHANGE") {
 		c.Type = strings.Clone(strings.ToLower(s.text))
 		c.Length, c.Scale = typeSizes(*s)
+		c.Serial = isSerial(*s)
 	}
 	st.Columns = append(st.Columns, c)
 }
@@ -72,6 +73,14 @@ func typeSizes(s scanner) (length, scale int) {
 		scale, _ = strconv.Atoi(s.text)
 	}
 	return length, scale
+}
+
+// isSerial reports whether the rest of a clause has AUTO_INCREMENT. It advances its own copy of the scanner.
+func isSerial(s scanner) bool {
+	for s.class != end && !s.is(",", "AUTO_INCREMENT", "SERIAL") {
+		s.skip()
+	}
+	return s.is("AUTO_INCREMENT", "SERIAL")
 }
 
 // atOtherObject reports whether ADD or DROP is followed by something else than a column.

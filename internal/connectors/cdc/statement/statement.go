@@ -93,6 +93,7 @@ type Column struct {
 	From, To string // its names before and after; "" if it is added or dropped
 	Type     string // the first word of its type after MODIFY or CHANGE, in lower case
 	Null     bool   // it is added, and is NULL in all existing rows
+	Serial   bool   // MODIFY or CHANGE gives it AUTO_INCREMENT, which it may have had
 	// Length and Scale are the numbers in the parentheses after Type, or 0.
 	Length, Scale int
 }
