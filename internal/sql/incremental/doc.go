@@ -15,7 +15,7 @@
 //	changing_groups.go  groups over changes, with a tree of states
 //	sessions.go         session_start, fused with the groups above it
 //	first.go            distinct over inserts, and distinct on without order by
-//	ranking.go          top-N, distinct on, and window functions
+//	ranking.go          top-N, distinct on, and window functions; top.go makes one of each clause
 //	output.go           the check of the key, and the net changes
 //
 // # Errors

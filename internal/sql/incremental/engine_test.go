@@ -205,7 +205,7 @@ func TestLanesKeepTheOrderOfRecordsAndStopAtABadOne(t *testing.T) {
 	}
 }
 
-// TestLargeGroupsAndPartitions reaches the splits of trees, blocks and buckets.
+// TestLargeGroupsAndPartitions reaches the splits of trees, blocks and buckets, and the overflow of a top-N.
 func TestLargeGroupsAndPartitions(t *testing.T) {
 	w := newWorld(t)
 	w.many("t", 1500)
@@ -215,13 +215,16 @@ func TestLargeGroupsAndPartitions(t *testing.T) {
 	for _, statement := range []string{
 		"select count(distinct k), min(id), sum(id), percentile_cont(0.5) within group (order by k) from table(t)",
 		"select id from table(t) order by k desc limit 300 offset 200",
+		"select id from table(t) order by id * 643 % 1500 limit 3", // the order of the deletions
+		"select id from (select id, rank() over (partition by id % 2 order by k % 7) as n from table(t)) a where n <= 2",
+		"select k, count(*) from table(t) group by k order by 2 desc limit 10",
 		"select a.id, b.n from table(t) a left join (select v, count(*) as n from table(t) group by v) b on a.id % 3 = b.v",
 	} {
 		v := w.follow(statement, incremental.Output{})
 		v.step()
 		atStart := v.OperatorMemory()
 		for v.next < len(w.history) {
-			v.push(v.next + 750)
+			v.push(v.next + 250)
 			v.stepAndCompare()
 		}
 		if v.step(); v.OperatorMemory() != atStart || v.Memory() > atStart {

@@ -21,7 +21,7 @@ type first struct {
 
 	windows   map[string]int64  // by key
 	spellings map[string]string // the packed values of the keys with a collation
-	unsaved   []string
+	unsaved   []expiring
 
 	values     Row    // reused
 	key, bytes []byte // reused
@@ -87,7 +87,7 @@ func (o *first) take(row Row, _ int) error {
 		spelled = o.values
 	}
 	if o.remember(key, window, spelled); o.isKept() {
-		o.unsaved = append(o.unsaved, key)
+		o.unsaved = append(o.unsaved, expiring{window, key})
 	}
 	return nil
 }
@@ -128,13 +128,12 @@ func (o *first) closeWindows() {
 	if !o.window.closes() {
 		return
 	}
-	o.unsaved = slices.DeleteFunc(o.unsaved, func(key string) bool {
-		window := o.windows[key]
-		if o.window.isClosed(window) {
+	o.unsaved = slices.DeleteFunc(o.unsaved, func(e expiring) bool {
+		if o.window.isClosed(e.window) {
 			o.hasClosed = true
-			o.drop(expiring{window, key}, false)
+			o.drop(e, false)
 		}
-		return o.window.isClosed(window)
+		return o.window.isClosed(e.window)
 	})
 	for _, e := range o.window.closed() {
 		o.hasClosed = true
@@ -143,8 +142,8 @@ func (o *first) closeWindows() {
 }
 
 func (o *first) save() {
-	for _, key := range o.unsaved {
-		o.put(key, "", o.packed(key, o.windows[key]), digest{})
+	for _, e := range o.unsaved {
+		o.put(e.key, "", o.packed(e.key, e.window), digest{})
 	}
 	o.unsaved = emptied(o.unsaved)
 }

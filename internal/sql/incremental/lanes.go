@@ -129,8 +129,10 @@ func (l *lane) prepareRecord(c *chunk, input int, r *scan.Record) {
 			c.err = err
 			return
 		}
+		us := int64(never)
 		if s.Lateness != nil {
-			c.times = append(c.times, s.eventTime(has))
+			us = s.eventTime(has)
+			c.times = append(c.times, us)
 		}
 		if !has {
 			continue
@@ -144,7 +146,9 @@ func (l *lane) prepareRecord(c *chunk, input int, r *scan.Record) {
 			return
 		}
 		if s.windowSlot >= 0 && len(c.rows) > rows {
-			us, _ := plan.TimeIn(s.row[s.windowSlot])
+			if us == never || s.windowSlot != s.Lateness.Slot {
+				us, _ = plan.TimeIn(s.row[s.windowSlot])
+			}
 			windowMs = max(windowMs, us/1000)
 		}
 	}

@@ -2,7 +2,6 @@ package incremental
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
@@ -12,8 +11,6 @@ import (
 )
 
 // ranking keeps the rows of each partition in order, and emits the first of them. Over inserts it keeps only those.
-//
-// The owner of a row's entry is the key of its partition, and the part is a number. The values are its count, and then the row.
 type ranking struct {
 	*core
 	ledger
@@ -46,6 +43,9 @@ type partition struct {
 	last    *rankedRow
 	trimmed int // the length after the last trim
 
+	overflow  *overflow // nil for none; only over changes
+	minSorted int       // rows that do not go there
+
 	// misfits counts the packed rows that could not be compared with the others. They wait until they, or those, are retracted.
 	misfits map[string]int
 
@@ -58,7 +58,7 @@ type partition struct {
 	isChanged, isUnsaved, isRemoved bool
 }
 
-const partitionSize = 208
+const partitionSize = 224
 
 func (o *ranking) take(row Row, weight int) error {
 	o.keyOf(row)
@@ -74,6 +74,9 @@ func (o *ranking) take(row Row, weight int) error {
 	}
 	if p == nil {
 		p = o.create(window)
+	}
+	if o.takeOverflow(p, row, weight) {
+		return nil
 	}
 	isBeyond := p.last != nil && o.isAfter(row, p.last)
 	if isBeyond && o.onlyInserts {
@@ -92,7 +95,9 @@ func (o *ranking) take(row Row, weight int) error {
 	} else {
 		o.countMisfit(p, string(plan.AppendValues(nil, row...)), weight)
 	}
-	if o.onlyInserts && p.rows.length > 2*p.trimmed {
+	if !o.onlyInserts {
+		o.spill(p, row)
+	} else if p.rows.length > 2*p.trimmed {
 		o.trim(p)
 	}
 	if !p.isUnsaved && o.isKept() {
@@ -125,7 +130,7 @@ func (o *ranking) checkInsertion(p *partition, row Row) error {
 		return nil
 	}
 	if o.sorter.Reset(); o.isTrial {
-		p.rows.find(row, o.sorter)
+		p.rows.find(row, nil, o.sorter)
 	}
 	return cmp.Or(o.sorter.Err(), o.plan.Merged(o.spellingOf(p.rows.blocks[0][0].values), o.spellingOf(row)))
 }
@@ -148,9 +153,9 @@ func (o *ranking) create(window int64) *partition {
 // count adds a weight to a row of a partition. It returns nil and changes nothing if the row is a misfit.
 func (o *ranking) count(p *partition, row Row, weight int) (*rankedRow, error) {
 	o.sorter.Reset()
-	at, r := p.rows.find(row, o.sorter)
+	o.bytes = plan.AppendValues(o.bytes[:0], row...)
+	at, r := p.rows.find(row, o.bytes, o.sorter)
 	if err := o.sorter.Err(); err != nil || p.misfits != nil || r == nil && weight < 0 {
-		o.bytes = plan.AppendValues(o.bytes[:0], row...)
 		if weight > 0 && err != nil || p.misfits[string(o.bytes)] > 0 {
 			return nil, err
 		}
@@ -159,7 +164,6 @@ func (o *ranking) count(p *partition, row Row, weight int) (*rankedRow, error) {
 		}
 	}
 	if r == nil {
-		o.bytes = plan.AppendValues(o.bytes[:0], row...)
 		r = &rankedRow{packed: string(o.bytes)}
 		r.values = plan.UnpackString(make(Row, 0, len(row)), r.packed)
 		p.rows.insert(at, r)
@@ -181,13 +185,7 @@ func (o *ranking) countMisfit(p *partition, packed string, weight int) {
 	if p.misfits == nil {
 		p.misfits = make(map[string]int)
 	}
-	if p.misfits[packed] == 0 {
-		o.keep(entrySize + plan.Allocated(len(packed)))
-	}
-	if p.misfits[packed] += weight; p.misfits[packed] == 0 {
-		delete(p.misfits, packed)
-		o.keep(-entrySize - plan.Allocated(len(packed)))
-	}
+	o.countPacked(p.misfits, packed, weight)
 	if o.touch(p); len(p.misfits) == 0 {
 		p.misfits = nil
 	}
@@ -248,6 +246,11 @@ func (o *ranking) dropLast(p *partition) {
 
 // compute returns the packed rows that a partition emits.
 func (o *ranking) compute(p *partition) (packed []string, err error) {
+	if p.overflow != nil {
+		if o.visit(p, func(*rankedRow, int) {}); p.last == nil || p.misfits != nil {
+			o.sortOverflow(p)
+		}
+	}
 	if o.onlyInserts {
 		o.trim(p)
 	} else if err := cmp.Or(o.retryMisfits(p), o.checkSpellings(p)); err != nil {
@@ -374,79 +377,13 @@ func (o *ranking) drop(p *partition) {
 	for p.rows.length > 0 {
 		o.dropLast(p)
 	}
+	if p.overflow != nil {
+		for packed, count := range p.overflow.rows {
+			o.countPacked(p.overflow.rows, packed, -count)
+		}
+	}
 	o.removeDropped(p)
 	delete(o.byKey, p.key)
 	o.keep(o.window.unwatch(p.window, p.key) - entrySize - partitionSize - plan.Allocated(len(p.key)) - o.shownSize(p.shown))
 	p.isRemoved = true
-}
-
-func (r *rankedRow) part() string { return string(binary.AppendUvarint(nil, r.number)) }
-
-func (o *ranking) removeDropped(p *partition) {
-	for _, r := range p.dropped {
-		o.remove(p.key, r.part(), r.saved)
-	}
-	p.dropped = nil
-}
-
-func (o *ranking) save() {
-	for _, p := range o.unsaved {
-		p.isUnsaved = false
-		for r := range p.rows.all() {
-			if r.isUnsaved {
-				o.saveRow(p, r)
-			}
-		}
-		o.removeDropped(p)
-	}
-	o.unsaved = emptied(o.unsaved)
-}
-
-// saveRow gives a new row the entry of a dropped one, which then needs no tombstone.
-func (o *ranking) saveRow(p *partition, r *rankedRow) {
-	if last := len(p.dropped) - 1; r.number == 0 && last >= 0 {
-		r.number, r.saved, p.dropped = p.dropped[last].number, p.dropped[last].saved, p.dropped[:last]
-	} else if r.number == 0 {
-		p.numbered++
-		r.number = p.numbered
-	}
-	o.bytes = append(plan.AppendValues(o.bytes[:0], plan.IntegerOf(int64(r.count))), r.packed...)
-	r.saved, r.isUnsaved = o.put(p.key, r.part(), o.bytes, r.saved), false
-}
-
-func (o *ranking) load(owner, part string, values Row, sum digest) error {
-	width := len(o.plan.Outputs)
-	if o.functions != nil {
-		width = o.plan.WindowWidth
-	}
-	number, size := binary.Uvarint([]byte(part))
-	if size != len(part) || number == 0 || len(values) != 1+width || !isInteger(values[0]) || values[0].Int64() <= 0 || values[0].Int64() > math.MaxInt32 {
-		return errDamaged
-	}
-	row := values[1:]
-	if o.keyOf(row); string(o.key) != owner {
-		return errDamaged
-	}
-	p := o.byKey[owner]
-	if p == nil {
-		p = o.create(o.windowOf(row))
-	}
-	r, err := o.count(p, row, int(values[0].Int64()))
-	if err != nil {
-		return err
-	}
-	r.number, r.saved, p.numbered = number, sum, max(p.numbered, number)
-	o.touch(p)
-	return nil
-}
-
-func (o *ranking) forget(matches func(string) bool) (removed int) {
-	for key, p := range o.byKey {
-		if matches(key) {
-			o.show(p, nil, nil)
-			o.drop(p)
-			removed++
-		}
-	}
-	return removed
 }

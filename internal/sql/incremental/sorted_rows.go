@@ -1,6 +1,7 @@
 package incremental
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 	"sort"
@@ -38,13 +39,19 @@ const maxBlock = 256
 // place is where a row is, or belongs.
 type place struct{ block, index int }
 
-// find returns the place of some values, and the row that has them, or nil.
-func (s *sortedRows) find(values Row, sorter *plan.Sorter) (place, *rankedRow) {
+// find returns the place of some values, and the row that has them, or nil. Their packed form decides between rows that look the same.
+func (s *sortedRows) find(values Row, packed []byte, sorter *plan.Sorter) (place, *rankedRow) {
 	if s.length == 0 {
 		return place{}, nil
 	}
-	block := sort.Search(len(s.blocks)-1, func(i int) bool { return sorter.Compare(s.blocks[i][len(s.blocks[i])-1].values, values) >= 0 })
-	index, isFound := slices.BinarySearchFunc(s.blocks[block], values, func(r *rankedRow, values Row) int { return sorter.Compare(r.values, values) })
+	compare := func(r *rankedRow, values Row) int {
+		if order := sorter.Compare(r.values, values); order != 0 {
+			return order
+		}
+		return bytes.Compare(plan.BytesOf(r.packed), packed)
+	}
+	block := sort.Search(len(s.blocks)-1, func(i int) bool { return compare(s.blocks[i][len(s.blocks[i])-1], values) >= 0 })
+	index, isFound := slices.BinarySearchFunc(s.blocks[block], values, compare)
 	if !isFound {
 		return place{block, index}, nil
 	}
@@ -78,6 +85,16 @@ func (s *sortedRows) remove(at place) {
 	if s.blocks[at.block] = slices.Delete(s.blocks[at.block], at.index, at.index+1); len(s.blocks[at.block]) == 0 {
 		s.blocks = slices.Delete(s.blocks, at.block, at.block+1)
 	}
+}
+
+// at returns the row at an index. It counts from the end.
+func (s *sortedRows) at(index int) *rankedRow {
+	block, start := len(s.blocks), s.length
+	for start > index {
+		block--
+		start -= len(s.blocks[block])
+	}
+	return s.blocks[block][index-start]
 }
 
 // removeLast returns the row that it removes.
