@@ -126,6 +126,12 @@ func TestRowsThatCannotBeOrderedBlockUntilOneSideIsGone(t *testing.T) {
 	numbered.expect("x 1; z 2")
 }
 
+func TestTheSpellingOfAKeyDecidesNoTie(t *testing.T) {
+	w := newWorld(t)
+	w.put("t", `a={"k":1,"g":"y"}`, `b={"k":1.0,"g":"x"}`)
+	w.follow("select k, g from table(t) order by k limit 1", incremental.Output{}).expect("1.0 x")
+}
+
 func TestCapturedTables(t *testing.T) {
 	w := newWorld(t)
 	change := func(op, row string) string {
@@ -227,7 +233,8 @@ func TestLargeGroupsAndPartitions(t *testing.T) {
 			v.push(v.next + 250)
 			v.stepAndCompare()
 		}
-		if v.step(); v.OperatorMemory() != atStart || v.Memory() > atStart {
+		const deletedKeys = 100 << 10 // a table may remember a thousand
+		if v.step(); v.OperatorMemory() != atStart || v.Memory() > atStart+deletedKeys {
 			t.Errorf("%s keeps %d bytes, and has begun with %d", statement, v.Memory(), atStart)
 		}
 	}

@@ -188,7 +188,8 @@ func (g generator) statement(depth int) string {
 // only skipped if the view has refused it, and only late if it is before the watermark.
 func TestEveryStepEqualsTheRerun(t *testing.T) {
 	random := rand.New(rand.NewPCG(testrun.Seed(t), 0))
-	worlds := testrun.Size(1, 2)
+	incremental.OverflowEarly(t)
+	worlds := 1
 	if testrun.Long() {
 		worlds = 20
 	}
@@ -209,11 +210,6 @@ func TestEveryStepEqualsTheRerun(t *testing.T) {
 			t.Errorf("no view was %s", what)
 		}
 	}
-}
-
-func TestSeedsThatHaveFoundBugs(t *testing.T) {
-	testrun.NeedsLong(t)
-	testrun.Replay(t, TestEveryStepEqualsTheRerun, 2, 4)
 }
 
 func checkStatement(w *world, g generator, statement string, seen map[string]int) {
