@@ -1,6 +1,7 @@
 package incremental_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,8 +14,10 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/kafka/record"
 	"github.com/millrace-io/millrace/internal/sql/incremental"
+	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/values/envelope"
 	"github.com/millrace-io/millrace/internal/values/unavailable"
+	"github.com/millrace-io/millrace/registry/format"
 )
 
 // put adds records to the first partition of a topic. A record is KEY=VALUE, or a value alone.
@@ -130,6 +133,78 @@ func TestTheSpellingOfAKeyDecidesNoTie(t *testing.T) {
 	w := newWorld(t)
 	w.put("t", `a={"k":1,"g":"y"}`, `b={"k":1.0,"g":"x"}`)
 	w.follow("select k, g from table(t) order by k limit 1", incremental.Output{}).expect("1.0 x")
+}
+
+func TestKeysWithACollation(t *testing.T) {
+	w := newWorld(t)
+	name := func(key, text string) string {
+		const schema = `{"type":"struct","fields":[{"field":"name","type":"string","parameters":{"io.millrace.collation":"utf8mb4_0900_ai_ci"}}]}`
+		return fmt.Sprintf(`%s={"schema":%s,"payload":{"name":%q}}`, key, schema, text)
+	}
+	var streams, tables []*view
+	w.put("t", name("1", "Rene"), name("2", "RENE"))
+	for _, statement := range []string{
+		"select count(*) from (select name from %s group by name) a",
+		"select count(distinct name) from %s",
+		"select count(*) from (select distinct name from %s) a",
+		"select count(*) from (select distinct on (name) name from %s order by name) a",
+	} {
+		streams = append(streams, w.follow(fmt.Sprintf(statement, "t"), incremental.Output{}))
+		tables = append(tables, w.follow(fmt.Sprintf(statement, "table(t)"), incremental.Output{}))
+	}
+	for _, v := range streams {
+		v.expect("1")
+		v.restart()
+	}
+	w.put("t", name("2", "René"))
+	for i, v := range streams {
+		if v.expect("1"); len(v.skipped) != 1 {
+			v.fatalf("the skipped records are %v", v.skipped)
+		}
+		tables[i].expectBlocked("differ only in accents")
+	}
+	w.put("t", "1=")
+	for _, v := range tables {
+		v.expect("1")
+	}
+}
+
+func TestAnOutageOfTheRegistryMakesNoRecordBad(t *testing.T) {
+	w := newWorld(t)
+	w.put("s", `{"v":1}`)
+	v := w.follow("select v from s", incremental.Output{Append: true})
+	cfg, errDown := w.config(epoch), errors.New("down")
+	cfg.Schemas = func(context.Context, int) (format.Parsed, error) { return nil, errDown }
+	var err error
+	if v.query, err = query.Prepare(t.Context(), cfg, v.statement); err != nil {
+		t.Fatal(err)
+	}
+	v.start()
+	w.put("s", "\x00\x00\x00\x00\x07\x02")
+	taken, err := v.Push(0, w.recordsOf("s"))
+	if _, isBad := errors.AsType[*incremental.BadRecord](err); isBad || taken != 1 || !errors.Is(err, errDown) {
+		t.Error(taken, err)
+	}
+}
+
+func TestARecordWithTooManyRowsIsBad(t *testing.T) {
+	w := newWorld(t)
+	w.put("s", `{"n":70}`, `{"n":1}`)
+	v := w.follow("select count(distinct repeat('x', 1000000) || i) from s, generate_series(1, n::int) as i", incremental.Output{})
+	if v.expect("1"); len(v.skipped) != 1 || !strings.Contains(v.skipped[0].Error(), "64 MiB") {
+		t.Error(v.skipped)
+	}
+}
+
+func TestABoundThatMovesBackAsksForARestart(t *testing.T) {
+	w := newWorld(t)
+	w.put("s", `{"v":1}`)
+	v := w.follow("select v from s where rowtime > now() at time zone 'Europe/Berlin'", incremental.Output{})
+	v.now = time.Date(2026, 10, 25, 0, 59, 0, 0, time.UTC)
+	v.step()
+	if _, err := v.Step(v.now.Add(time.Minute), nil); !errors.Is(err, incremental.ErrRestart) {
+		t.Error(err)
+	}
 }
 
 func TestCapturedTables(t *testing.T) {

@@ -26,18 +26,22 @@ var storedStatement = strings.ReplaceAll(`select date_trunc('minute', rowtime) a
 	union all select m, g, v, 'top' from (select rowtime as m, g, v, rank() over (partition by g order by v desc) as n from S) a where n <= 2
 	union all (select distinct on (g) rowtime, g, v, 'best' from S order by g, v)
 	union all (select rowtime, g, v, 'limit' from S order by v limit 1)
+	union all select s.rowtime, s.g, sum(t.v), 'as of' from S join table(t) for system_time as of s.rowtime on t.g = s.g group by 1, 2
 	union all select null, null, count(*), 'first' from (select distinct on (g, rowtime) g from S) f`, "from S", "from s with (lateness = '10 seconds')")
 
 // storedWorld has two halves of a history.
 func storedWorld(t testing.TB) (_ *view, half int) {
 	w := newWorld(t)
 	w.topic("s", 1)
+	w.put("t", `1={"g":"a","v":1}`, `2={"g":"b","v":2}`)
+	w.add("t", 0, epoch.Add(72*time.Second), "1", `{"g":"a","v":3}`)
+	w.add("t", 0, epoch.Add(78*time.Second), "2", "")
 	for i, second := range []int{0, 1, 70, 75, 75, 80, 80, 66, 90, 75, 200, 30} {
 		w.add("s", 0, epoch.Add(time.Duration(second)*time.Second), "", fmt.Sprintf(`{"g":"%c","v":%s}`, 'a'+i%2, []string{"1", "2.50", "1e30"}[i%3]))
 	}
 	v := w.follow(storedStatement, incremental.Output{})
 	v.now = epoch.Add(time.Hour)
-	return v, 7
+	return v, 11
 }
 
 func TestTheStateOfFormat1Opens(t *testing.T) {
@@ -87,12 +91,13 @@ func FuzzLoad(f *testing.F) {
 		f.Add([]byte(key), value)
 		f.Add([]byte(key), value[:len(value)-1])
 	}
-	rest := v.recordsOf("s")[half:]
-	feed, err := v.query.Feed(f.Context(), 0)
-	if err != nil {
-		f.Fatal(err)
-	}
+	versions := v.recordsOf("t")
+	rest := v.recordsOf("s")[half-len(versions):]
 	f.Fuzz(func(t *testing.T, key, value []byte) {
+		feed, err := v.query.Feed(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
 		e, err := incremental.New(feed, v.options)
 		if err != nil {
 			t.Fatal(err)
@@ -108,6 +113,7 @@ func FuzzLoad(f *testing.F) {
 		if e.Load(incremental.Entry{Key: key, Value: value}) != nil {
 			return
 		}
+		_, _ = e.Push(1, versions)
 		for _, count := range []int{0, len(rest)} {
 			_, _ = e.Push(0, rest[:count])
 			if step, err := e.Step(v.now, v.partitions()); err == nil {

@@ -170,9 +170,9 @@ func (g generator) statement(depth int) string {
 	case 14:
 		return "select k, g, v, ts from " + from + " where " + g.pick("v > 0", "g <> 'c' or k = 1", "k is not null")
 	case 15:
-		return "select k, g, " + g.pick("round(14 / (v - 7), 2)", "case when v = 3 then 'NaN'::numeric else v end", "v * 2") + " as v, ts from " + from
+		return "select k, g, " + g.pick("round(1.5 / (v - 7), 2)", "case when v = 3 then 'NaN'::numeric else v end", "v * 2") + " as v, ts from " + from
 	case 16:
-		return "select k, g, v * n as v, ts from " + from + ", generate_series(1, 2) as n where " + g.pick("true", "1 / (n * v - 10) < 5")
+		return "select k, g, v * n as v, ts from " + from + ", generate_series(1, 2) as n where " + g.pick("true", "1.5 / (n * v - 10) < 5")
 	case 17, 18:
 		return fmt.Sprintf("select k, g, v, ts from %s order by %s %s", from, g.order(), g.pick("limit 1", "limit 3", "limit 4 offset 2", "offset 3"))
 	case 19, 20:
