@@ -14,14 +14,14 @@ type partitionKey struct {
 	values string
 }
 
-// partitionsOf returns the function that gives the partitions of a manifest their keys, or nil if its spec has an unknown transform.
-func partitionsOf(m *metadata.Table, f manifest.File) func(manifest.DataFile) partitionKey {
-	spec, _, err := table.BindSpec(m, f.SpecID)
+// partitionsOf returns the function that gives the partitions of a spec their keys, or nil if the spec has an unknown transform.
+func partitionsOf(m *metadata.Table, specID int) func(manifest.DataFile) partitionKey {
+	spec, _, err := table.BindSpec(m, specID)
 	if err != nil {
 		return nil
 	}
 	return func(file manifest.DataFile) partitionKey {
-		return partitionKey{f.SpecID, manifest.Widen(file.Partition, spec.Types).Key()}
+		return partitionKey{specID, manifest.Widen(file.Partition, spec.Types).Key()}
 	}
 }
 
@@ -40,7 +40,7 @@ func (m *Maintainer) deletesOf(ctx context.Context, base *metadata.Table, manife
 			continue
 		}
 		spec, _ := base.SpecByID(f.SpecID)
-		keyOf := partitionsOf(base, f)
+		keyOf := partitionsOf(base, f.SpecID)
 		err := m.table.Entries(ctx, f, func(e manifest.Entry) error {
 			switch {
 			case !e.IsLive():

@@ -23,7 +23,7 @@ const (
 	expiryInterval = time.Hour
 	// maxExpired bounds the snapshots that one commit removes.
 	maxExpired = 1000
-	// readers is the number of manifest lists that are read at once.
+	// readers is the number of manifests or lists that are read at once.
 	readers = 8
 )
 

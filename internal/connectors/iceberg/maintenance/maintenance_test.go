@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/connectors/iceberg/catalog"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/manifest"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/metadata"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/schema"
@@ -57,7 +58,10 @@ func filesByRegion(tbl *tabletest.Table) string {
 func TestAnHourOfCommitsLeavesFewFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const tasks, recordsPerSecond = 4, 1000
-		interval := testrun.Size(2*time.Minute, time.Minute)
+		interval := 2 * time.Minute
+		if testrun.Long() {
+			interval = 15 * time.Second
+		}
 		tbl := tabletest.Create(t, tabletest.Directory(t), nil)
 		var rewritten, written int64
 		// The files are not read, so only their descriptions have the sizes.
@@ -177,7 +181,7 @@ func TestFilesWithRowIDsAreNotMerged(t *testing.T) {
 	}
 }
 
-// Each case happens once before the merge is planned, and once while its file is written.
+// Each case happens before the merge is planned, while its file is written, and while its first commit is under way.
 func TestFilesThatAnotherWriterHasChangedAreNotMerged(t *testing.T) {
 	deletes := func(tbl *tabletest.Table, region string, content manifest.Content, referenced string) {
 		f := tbl.ForeignFile(region, "deleted")
@@ -203,23 +207,47 @@ func TestFilesThatAnotherWriterHasChangedAreNotMerged(t *testing.T) {
 			tbl.ForeignCommit(func(f manifest.DataFile) bool { return f.Path != dropped.Path })
 		}, "map[eu:4]"},
 	} {
-		for _, meanwhile := range []bool{false, true} {
+		for _, moment := range []string{"before", "writing", "committing"} {
 			tbl := tabletest.Create(t, tabletest.Directory(t), nil)
 			files := fill(tbl, "eu", 5)
-			m := maintainerOf(tbl)
-			if meanwhile {
+			commits := &overtaken{Catalog: tbl.Catalog, manifests: map[string]bool{}, reader: tbl}
+			m := maintainerOf(tabletest.Create(t, commits, nil))
+			switch moment {
+			case "committing":
+				commits.before = func() { c.change(tbl, files[2]) }
+			case "writing":
 				m.rewrite = func(ctx context.Context, s *schema.Schema, inputs []manifest.DataFile) (manifest.DataFile, error) {
 					c.change(tbl, files[2])
 					return tbl.Rewrite(ctx, s, inputs)
 				}
-			} else {
+			default:
 				c.change(tbl, files[2])
 			}
 			if err := m.Run(t.Context()); err != nil || filesByRegion(tbl) != c.want || len(tbl.Unused()) > 0 {
-				t.Errorf("%s (meanwhile: %t): %v; the files are %s, want %s; unused: %v", name, meanwhile, err, filesByRegion(tbl), c.want, tbl.Unused())
+				t.Errorf("%s, %s: %v; the files are %s, want %s; unused: %v", name, moment, err, filesByRegion(tbl), c.want, tbl.Unused())
+			}
+			if len(commits.manifests) > 1 {
+				t.Errorf("%s, %s: the second attempt has written its manifest again", name, moment)
 			}
 		}
 	}
+}
+
+// overtaken is a catalog in which something happens just before the next commit.
+type overtaken struct {
+	catalog.Catalog
+	before    func()
+	manifests map[string]bool // the newest one of each snapshot that was sent
+	reader    *tabletest.Table
+}
+
+func (o *overtaken) Commit(ctx context.Context, name string, base catalog.Version, c metadata.Change) (catalog.Version, error) {
+	o.manifests[must(o.reader.Manifests(ctx, c.Snapshot))[0].Path] = true
+	if before := o.before; before != nil {
+		o.before = nil
+		before()
+	}
+	return o.Catalog.Commit(ctx, name, base, c)
 }
 
 func TestFilesThatAreNewerThanTheDeletesAreMerged(t *testing.T) {

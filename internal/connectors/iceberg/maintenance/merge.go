@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/manifest"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/metadata"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/table"
+	"github.com/millrace-io/millrace/internal/system/parallel"
 )
 
 const (
@@ -26,11 +27,6 @@ const (
 	mergesPerCommit = 50
 	// minManifests is the number of small manifests that is worth a commit.
 	minManifests = 16
-)
-
-var (
-	errInputsChanged = errors.New("another writer has changed the files")
-	errNothingToDo   = errors.New("nothing is to be merged")
 )
 
 // group is the files that can be merged with each other.
@@ -91,7 +87,7 @@ func (m *Maintainer) merge(ctx context.Context) error {
 
 // ownManifests returns the manifests of data files that may be rewritten, the newest first.
 func (m *Maintainer) ownManifests(base *metadata.Table, manifests []manifest.File) []manifest.File {
-	own := slices.DeleteFunc(slices.Clone(manifests), func(f manifest.File) bool { return !m.table.Owns(f.Path) || partitionsOf(base, f) == nil })
+	own := slices.DeleteFunc(slices.Clone(manifests), func(f manifest.File) bool { return !m.table.Owns(f.Path) || partitionsOf(base, f.SpecID) == nil })
 	slices.SortStableFunc(own, func(a, b manifest.File) int { return cmp.Compare(b.SequenceNumber, a.SequenceNumber) })
 	return own
 }
@@ -117,6 +113,25 @@ func (m *Maintainer) smallManifests(base *metadata.Table, manifests []manifest.F
 	return limited(slices.DeleteFunc(small, func(f manifest.File) bool { return bySpec[f.SpecID] < minManifests }))
 }
 
+// readOwn calls use with the live entries of each of our manifests, in their order.
+func (m *Maintainer) readOwn(ctx context.Context, manifests []manifest.File, use func(manifest.File, []manifest.Entry)) error {
+	read := func(ctx context.Context, f manifest.File) (live []manifest.Entry, err error) {
+		err = m.table.Entries(ctx, f, func(e manifest.Entry) error {
+			if e.IsLive() {
+				live = append(live, e)
+			}
+			return nil
+		})
+		return live, err
+	}
+	return parallel.Ahead(ctx, manifests, readers, read, func(f manifest.File, live []manifest.Entry, err error) error {
+		if err == nil {
+			use(f, live)
+		}
+		return err
+	})
+}
+
 func (m *Maintainer) findMerges(ctx context.Context, base *metadata.Table, manifests []manifest.File, p *plan) error {
 	deleted, err := m.deletesOf(ctx, base, manifests)
 	if err != nil {
@@ -124,13 +139,13 @@ func (m *Maintainer) findMerges(ctx context.Context, base *metadata.Table, manif
 	}
 	var groups []group
 	files, active := map[group][]manifest.DataFile{}, map[group]bool{}
-	for _, f := range limited(m.ownManifests(base, manifests)) {
-		keyOf := partitionsOf(base, f)
-		err := m.table.Entries(ctx, f, func(e manifest.Entry) error {
+	err = m.readOwn(ctx, limited(m.ownManifests(base, manifests)), func(f manifest.File, live []manifest.Entry) {
+		keyOf := partitionsOf(base, f.SpecID)
+		for _, e := range live {
 			schemaID, own := m.table.SchemaOf(e.File.Path)
 			g := group{keyOf(e.File), schemaID}
-			if !own || !e.IsLive() || base.SchemaByID(schemaID) == nil || deleted.mayApplyTo(e, g.partition) {
-				return nil
+			if !own || base.SchemaByID(schemaID) == nil || deleted.mayApplyTo(e, g.partition) {
+				continue
 			}
 			if files[g] == nil {
 				groups = append(groups, g)
@@ -139,11 +154,10 @@ func (m *Maintainer) findMerges(ctx context.Context, base *metadata.Table, manif
 			active[g] = active[g] || added != nil && time.Since(time.UnixMilli(added.TimestampMs)) < quietTime
 			e.File.Columns = nil // most of an entry's memory
 			files[g], p.holders[e.File.Path] = append(files[g], e.File), f.Path
-			return nil
-		})
-		if err != nil {
-			return err
 		}
+	})
+	if err != nil {
+		return err
 	}
 	target := min(base.Number("write.target-file-size-bytes", defaultTargetBytes), maxTargetBytes)
 	for _, g := range groups {
@@ -171,93 +185,4 @@ func (m *Maintainer) write(ctx context.Context, base *metadata.Table, merge *fil
 	output.SpecID, output.Partition = merge.inputs[0].SpecID, merge.inputs[0].Partition
 	merge.output = output
 	return nil
-}
-
-// commit replaces the inputs of merges with their outputs, and merges the small manifests.
-func (m *Maintainer) commit(ctx context.Context, p *plan, merges []fileMerge) error {
-	inputs := map[string]bool{}
-	var outputs []manifest.DataFile
-	var locations []string
-	for _, merge := range merges {
-		for _, f := range merge.inputs {
-			inputs[f.Path] = true
-		}
-		outputs, locations = append(outputs, merge.output), append(locations, merge.output.Path)
-	}
-	proposal := &table.Proposal{Branch: m.branch, Operation: "replace"}
-	err := m.table.Commit(ctx, proposal, func(d *table.Draft) error {
-		entries, err := m.takeEntries(ctx, d, p, inputs)
-		if err != nil {
-			return err
-		}
-		d.RepeatOffsets()
-		return d.Write(ctx, append(entries, table.AddedEntries(outputs)...))
-	})
-	if err == nil {
-		m.log.Info("merged the table's small files and manifests", "files.before", len(inputs), "files.after", len(outputs))
-		return nil
-	}
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // a task that stops still removes what it can
-	defer cancel()
-	m.table.Abandon(cleanup, proposal, locations)
-	if errors.Is(err, errInputsChanged) || errors.Is(err, errNothingToDo) {
-		return nil
-	}
-	return err
-}
-
-// takeEntries removes from a draft the manifests that list inputs, and those that are due to be merged. It returns their live entries,
-// with the inputs marked as deleted. Other writers look for those marks before they commit deletes for a file.
-func (m *Maintainer) takeEntries(ctx context.Context, d *table.Draft, p *plan, inputs map[string]bool) (entries []manifest.Entry, err error) {
-	if d.Base.Head(m.branch) == nil {
-		return nil, errInputsChanged
-	}
-	deleted, err := m.deletesOf(ctx, d.Base, d.Manifests)
-	if err != nil {
-		return nil, err
-	}
-	taken, holders := map[string]bool{}, map[string]bool{}
-	for _, f := range m.smallManifests(d.Base, d.Manifests) {
-		taken[f.Path] = true
-	}
-	for input := range inputs {
-		holders[p.holders[input]] = true
-	}
-	found := 0
-	for _, f := range m.ownManifests(d.Base, d.Manifests) {
-		isRewritten := f.SequenceNumber > p.sequenceNumber && f.ExistingFiles > 0 // since the plan, so inputs may have moved into it
-		if !taken[f.Path] && !holders[f.Path] && !isRewritten {
-			continue
-		}
-		keyOf, before := partitionsOf(d.Base, f), len(entries)
-		err := m.table.Entries(ctx, f, func(e manifest.Entry) error {
-			switch {
-			case !e.IsLive():
-				return nil
-			case !inputs[e.File.Path]:
-				e.Status = manifest.Existing
-			case deleted.mayApplyTo(e, keyOf(e.File)):
-				return errInputsChanged
-			default:
-				e.Status, taken[f.Path] = manifest.Deleted, true
-				found++
-			}
-			entries = append(entries, e)
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-		if !taken[f.Path] {
-			entries = entries[:before]
-		}
-	}
-	switch {
-	case found != len(inputs):
-		return nil, errInputsChanged
-	case len(taken) == 0:
-		return nil, errNothingToDo
-	}
-	d.Manifests = slices.DeleteFunc(d.Manifests, func(f manifest.File) bool { return taken[f.Path] })
-	return entries, nil
 }

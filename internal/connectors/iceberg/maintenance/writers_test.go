@@ -179,8 +179,11 @@ func (w *world) check() {
 }
 
 func TestEachOffsetAppearsOnceWhateverHappensToCommits(t *testing.T) {
-	seed := testrun.Seed(t)
-	for round := range testrun.Size[uint64](2, 4) {
+	seed, rounds := testrun.Seed(t), uint64(2)
+	if testrun.Long() {
+		rounds = 24
+	}
+	for round := range rounds {
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{Catalog: tabletest.Directory(t), t: t, dice: rand.New(rand.NewPCG(seed, round)), tags: map[string][]string{}}
 			// Snapshots and metadata files end so soon that they do while a commit is under way.

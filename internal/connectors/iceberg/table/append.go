@@ -55,7 +55,7 @@ func (t *Table) Append(ctx context.Context, b *Batch) error {
 		if err == nil {
 			err = d.record(b.Stream, offsets)
 		}
-		if err != nil {
+		if err != nil || d.Prepared() {
 			return err
 		}
 		return d.Write(ctx, AddedEntries(b.Files))

@@ -23,14 +23,29 @@ type Draft struct {
 	Base      *metadata.Table
 	Manifests []manifest.File // those of the parent that the snapshot keeps
 
-	table          *Table
-	parent         *metadata.Snapshot // may be nil
-	snapshot       *metadata.Snapshot
-	properties     map[string]string // that the commit sets
-	newManifests   []manifest.File
-	written        []string // the locations of the new manifests and of the list
+	table      *Table
+	parent     *metadata.Snapshot // may be nil
+	snapshot   *metadata.Snapshot
+	properties map[string]string // that the commit sets
+	prepared   bool
+	changes
+}
+
+// changes are the new manifests of a snapshot. They do not depend on its parent, so all attempts share them.
+type changes struct {
+	written        []manifest.File
 	added, removed totals
 }
+
+func (c *changes) locations() (all []string) {
+	for _, f := range c.written {
+		all = append(all, f.Path)
+	}
+	return all
+}
+
+// Prepared reports whether the draft has the manifests that an earlier attempt has written.
+func (d *Draft) Prepared() bool { return d.prepared }
 
 type totals struct{ files, records, bytes int64 }
 
@@ -53,6 +68,9 @@ func (t *Table) newDraft(ctx context.Context, m *metadata.Table, p *Proposal) (d
 		ID: p.snapshotID, SequenceNumber: m.LastSequenceNumber + 1, SchemaID: &m.CurrentSchemaID,
 		Summary: map[string]string{"operation": p.Operation, "engine-name": "millrace"},
 	}}
+	if p.changes != nil {
+		d.prepared, d.changes = true, *p.changes
+	}
 	if d.parent != nil {
 		d.snapshot.ParentID = &d.parent.ID
 	}
@@ -78,7 +96,7 @@ func BindSpec(m *metadata.Table, id int) (*partition.Bound, *schema.Schema, erro
 	return nil, nil, err
 }
 
-// Write adds manifests with entries to the snapshot.
+// Write adds manifests with entries to a draft that is not prepared.
 func (d *Draft) Write(ctx context.Context, entries []manifest.Entry) error {
 	bySpec := map[int][]manifest.Entry{}
 	for _, e := range entries {
@@ -103,26 +121,27 @@ func (d *Draft) Write(ctx context.Context, entries []manifest.Entry) error {
 			if err != nil {
 				return err
 			}
-			if described.Path, err = d.store(ctx, "manifest", content); err != nil {
+			described.Path = d.table.newMetadataLocation("manifest")
+			d.written = append(d.written, described)
+			if err := d.table.Store().Write(ctx, described.Path, content); err != nil {
 				return err
 			}
-			d.newManifests = append(d.newManifests, described)
 		}
 	}
 	return nil
 }
 
-func (d *Draft) store(ctx context.Context, kind string, content []byte) (location string, err error) {
-	location = d.table.newMetadataLocation(kind)
-	d.written = append(d.written, location)
-	return location, d.table.Store().Write(ctx, location, content)
-}
-
 // finish writes the manifest list, and returns the change that commits it.
 func (d *Draft) finish(ctx context.Context, branch string) (*metadata.Change, error) {
 	// A manifest with nothing but deleted entries matters only to the snapshot that wrote it.
-	manifests := slices.Concat(d.newManifests, slices.DeleteFunc(slices.Clone(d.Manifests), func(f manifest.File) bool { return f.LiveFiles() == 0 }))
+	manifests := slices.Concat(d.written, slices.DeleteFunc(slices.Clone(d.Manifests), func(f manifest.File) bool { return f.LiveFiles() == 0 }))
 	s := d.snapshot
+	for i, f := range d.written { // their added entries inherit the number of this attempt
+		manifests[i].SequenceNumber = s.SequenceNumber
+		if f.ExistingFiles == 0 {
+			manifests[i].MinSequenceNumber = s.SequenceNumber
+		}
+	}
 	if d.Base.FormatVersion >= 3 {
 		s.FirstRowID, s.AddedRows = d.Base.NextRowID, new(assignRowIDs(manifests, *d.Base.NextRowID))
 	}
@@ -131,7 +150,8 @@ func (d *Draft) finish(ctx context.Context, branch string) (*metadata.Change, er
 	if err != nil {
 		return nil, err
 	}
-	if s.ManifestList, err = d.store(ctx, "snapshot", content); err != nil {
+	s.ManifestList = d.table.newMetadataLocation("snapshot")
+	if err := d.table.Store().Write(ctx, s.ManifestList, content); err != nil {
 		return nil, err
 	}
 	s.TimestampMs = max(time.Now().UnixMilli(), d.Base.LastUpdatedMs) // another writer's clock may be ahead

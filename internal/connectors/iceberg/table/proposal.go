@@ -18,6 +18,10 @@ type Proposal struct {
 
 	snapshotID int64 // the same in all attempts, so that at most one of them lands
 	landed     bool
+	deleted    bool // its files are gone, so it must never land
+	// changes is nil until a draft is complete. Without it: 1. a merge takes long to write its manifests, 2. an append gets in first,
+	// 3. the next attempt takes as long, 4. the backlog grows, and no merge ever lands.
+	changes *changes
 	// attempts are the commits that were sent, and have not provably failed. Without them: 1. a commit lands, 2. its response is lost,
 	// 3. the next owner of the partitions commits, 4. the offsets are at neither end of the batch, 5. its files are deleted from the table.
 	attempts []attempt
@@ -26,7 +30,6 @@ type Proposal struct {
 type attempt struct {
 	sequenceNumber int64
 	manifestList   string
-	files          []string // the manifest list and the new manifests
 	refused        bool
 }
 
@@ -44,7 +47,7 @@ func (t *Table) settle(ctx context.Context, p *Proposal, m *metadata.Table) {
 	p.landed = p.landed || p.snapshotID != 0 && m.Snapshot(p.snapshotID) != nil
 	p.attempts = slices.DeleteFunc(p.attempts, func(a attempt) bool {
 		if a.failed(m) {
-			_ = t.DeleteOwn(ctx, a.files)
+			_ = t.DeleteOwn(ctx, []string{a.manifestList})
 		}
 		return a.failed(m)
 	})
@@ -57,24 +60,28 @@ func (t *Table) Commit(ctx context.Context, p *Proposal, build func(*Draft) erro
 		p.snapshotID = 1 + rand.Int64N(math.MaxInt64)
 	}
 	var d *Draft
-	plan := func(m *metadata.Table) (change *metadata.Change, err error) {
+	plan := func(m *metadata.Table) (_ *metadata.Change, err error) {
 		if t.settle(ctx, p, m); p.landed {
 			return nil, nil
 		}
 		if d, err = t.newDraft(ctx, m, p); err != nil {
 			return nil, err
 		}
-		if err = build(d); err == nil {
-			change, err = d.finish(ctx, p.Branch)
+		if err = build(d); err == nil && p.deleted {
+			err = errors.New("the files of the commit were discarded")
 		}
 		if err != nil {
-			_ = t.DeleteOwn(ctx, d.written)
+			if !d.prepared {
+				_ = t.DeleteOwn(ctx, d.locations())
+			}
+			return nil, err
 		}
-		return change, err
+		p.changes = &d.changes
+		return d.finish(ctx, p.Branch)
 	}
 	m, err := t.update(ctx, plan, func(err error) {
 		p.landed = err == nil
-		p.attempts = append(p.attempts, attempt{d.snapshot.SequenceNumber, d.snapshot.ManifestList, d.written, errors.Is(err, catalog.ErrRefused)})
+		p.attempts = append(p.attempts, attempt{d.snapshot.SequenceNumber, d.snapshot.ManifestList, errors.Is(err, catalog.ErrRefused)})
 	})
 	if err != nil || d == nil {
 		return err
@@ -87,7 +94,7 @@ func (t *Table) Commit(ctx context.Context, p *Proposal, build func(*Draft) erro
 	return nil
 }
 
-// Abandon deletes the data files of a proposal, unless a commit that names them has landed or may land.
+// Abandon ends a proposal. It deletes its manifests and these data files, unless a commit that names them has landed or may land.
 func (t *Table) Abandon(ctx context.Context, p *Proposal, files []string) {
 	if len(p.attempts) > 0 && !p.landed {
 		if m, err := t.Refresh(ctx); err == nil {
@@ -95,6 +102,10 @@ func (t *Table) Abandon(ctx context.Context, p *Proposal, files []string) {
 		}
 	}
 	if len(p.attempts) == 0 && !p.landed {
+		p.deleted = true
+		if p.changes != nil {
+			files = append(p.changes.locations(), files...)
+		}
 		_ = t.DeleteOwn(ctx, files)
 	}
 }

@@ -156,7 +156,7 @@ func (t *Table) Update(ctx context.Context, plan func(*metadata.Table) (*metadat
 
 // update is Update, and tells sent the outcome of each commit.
 func (t *Table) update(ctx context.Context, plan func(*metadata.Table) (*metadata.Change, error), sent func(error)) (*metadata.Table, error) {
-	deadline, backoff := time.Now().Add(retryTime), retry.Between(20*time.Millisecond, 5*time.Second)
+	deadline, backoff := time.Now().Add(retryTime), retry.Between(20*time.Millisecond, 2*time.Second)
 	var failure error // of the last commit, unless it is temporary
 	var failedOn catalog.Version
 	for {

@@ -167,6 +167,10 @@ func TestALastingRefusalEndsAtOnce(t *testing.T) {
 	if tbl.Discard(t.Context(), batch); len(tbl.Unused()) > 0 {
 		t.Errorf("the refused commit has left %v", tbl.Unused())
 	}
+	h.hook = nil
+	if err := tbl.Append(t.Context(), batch); err == nil {
+		t.Error("a batch was committed after its files were deleted")
+	}
 }
 
 func TestAConflictThatIsReportedAsAnInvalidRequestIsRetried(t *testing.T) {
@@ -178,6 +182,9 @@ func TestAConflictThatIsReportedAsAnInvalidRequestIsRetried(t *testing.T) {
 	}
 	tbl.Add("eu", "a")
 	wantRows(t, tbl, "a", "x")
+	if f := must(tbl.Manifests(t.Context(), tbl.Head()))[0]; f.SequenceNumber != 2 || f.MinSequenceNumber != 2 {
+		t.Errorf("the manifest has the numbers of the first attempt: %+v", f)
+	}
 }
 
 func TestACatalogThatDropsThePropertyIsRefused(t *testing.T) {
