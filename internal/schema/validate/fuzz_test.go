@@ -116,7 +116,7 @@ func FuzzPattern(f *testing.F) {
 		if err != nil || len(p.program.Inst) > 1000 {
 			return
 		}
-		if got, want := p.run([]byte(text), new(work.Account)), regexp.MustCompile(expression).MatchString(text); got != want {
+		if got, want := new(matcher).run(p, []byte(text), new(work.Account)), regexp.MustCompile(expression).MatchString(text); got != want {
 			t.Errorf("the match is %v, want %v", got, want)
 		}
 	})

@@ -163,6 +163,7 @@ func (d *document) close(container int32, account *work.Account) {
 		slices.SortFunc(names, func(a, b int32) int { return cmp.Or(bytes.Compare(d.content(a), d.content(b)), cmp.Compare(a, b)) })
 		reach = 1
 	}
+	account.Step(reach * len(names))
 	for i, name := range names {
 		size := d.tokens[name].size
 		for _, later := range names[i+1 : min(i+1+reach, len(names))] {

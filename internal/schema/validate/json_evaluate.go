@@ -11,6 +11,7 @@ import (
 // not, leave the reason in failure. Once the account has run out or tooDeep is set, their results mean nothing, and they return quickly.
 type jsonEvaluator struct {
 	document
+	matcher
 	account *work.Account
 	depth   int
 	tooDeep bool
@@ -172,10 +173,10 @@ func (e *jsonEvaluator) validSize(r *sizeRange, at int32, size int) bool {
 
 func (e *jsonEvaluator) validString(r *stringRules, at int32) bool {
 	text := e.content(at)
-	if !e.account.Step(len(text)/4) || !r.size.unbounded() && !e.validSize(&r.size, at, utf8.RuneCount(text)) {
+	if !e.account.Step(len(text)/2) || !r.size.unbounded() && !e.validSize(&r.size, at, utf8.RuneCount(text)) {
 		return false
 	}
-	if r.pattern != nil && !r.pattern.matches(text, e.account) {
+	if r.pattern != nil && !e.matches(r.pattern, text, e.account) {
 		return e.fail(at, r.pattern.reason)
 	}
 	return r.format == nil || e.hasFormat(r, text) || e.fail(at, r.formatReason)
@@ -187,14 +188,10 @@ func (e *jsonEvaluator) hasFormat(r *stringRules, text []byte) bool {
 		return false
 	}
 	defer e.account.Give(copies * len(text))
-	if r.format.Name != regexFormat {
-		return r.format.Validate(string(text)) == nil
+	if r.format.Name == regexFormat {
+		return isRegexp(text, e.account)
 	}
-	before := e.account.Used()
-	_, _, err := e.account.Regexp(string(text))
-	taken := int(e.account.Used() - before)
-	e.account.Give(taken)
-	return e.account.Step(taken) && err == nil
+	return r.format.Validate(string(text)) == nil
 }
 
 func (e *jsonEvaluator) validObject(r *objectRules, at int32, seen evaluated) bool {
@@ -219,7 +216,7 @@ func (e *jsonEvaluator) validObject(r *objectRules, at int32, seen evaluated) bo
 			return false
 		}
 		for _, p := range r.patterns {
-			if p.pattern.matches(text, e.account) {
+			if e.matches(p.pattern, text, e.account) {
 				if applied = true; !e.valid(p.part, name+1, nil) {
 					return false
 				}

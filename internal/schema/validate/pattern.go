@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"bytes"
 	"regexp"
 	"regexp/syntax"
 	"unicode/utf8"
@@ -20,7 +21,7 @@ type pattern struct {
 }
 
 // smallMatch is the greatest product of instructions and bytes that is charged in advance.
-const smallMatch = 1 << 11
+const smallMatch = 1 << 10
 
 func compilePattern(text string) (*pattern, error) {
 	tree, err := syntax.Parse(text, syntax.Perl)
@@ -34,24 +35,36 @@ func compilePattern(text string) (*pattern, error) {
 	return p, err
 }
 
-// matches reports whether the pattern occurs in a text. It reports false if the account runs out.
-func (p *pattern) matches(text []byte, account *work.Account) bool {
+// matcher has the memory for running patterns.
+type matcher struct {
+	reached       []int32 // for each instruction, the last position at which it has run, plus 1
+	pending, next []uint32
+}
+
+// keptInstructions bounds the memory that a matcher keeps between matches.
+const keptInstructions = 1 << 12
+
+// matches reports whether a pattern occurs in a text. It reports false if the account runs out.
+func (m *matcher) matches(p *pattern, text []byte, account *work.Account) bool {
 	if worst := int64(len(p.program.Inst)) * int64(len(text)+1); worst <= smallMatch {
-		return account.Step(int(worst)/2) && p.re.Match(text)
+		return account.Step(int(worst)) && p.re.Match(text)
 	}
-	return p.run(text, account)
+	return m.run(p, text, account)
 }
 
 // run simulates the automaton, as in Thompson's construction.
-func (p *pattern) run(text []byte, account *work.Account) bool {
+func (m *matcher) run(p *pattern, text []byte, account *work.Account) bool {
 	const instructionBytes = 32
 	instructions := p.program.Inst
 	if !account.Take(instructionBytes*len(instructions)) || !account.Step(len(instructions)/8) {
 		return false
 	}
-	defer account.Give(instructionBytes * len(instructions))
-	reached := make([]int32, len(instructions)) // the last position at which an instruction has run, plus 1
-	var pending, next []uint32
+	reached, pending, next := append(m.reached[:0], make([]int32, len(instructions))...), m.pending[:0], m.next[:0]
+	defer func() {
+		if account.Give(instructionBytes * len(instructions)); len(instructions) <= keptInstructions {
+			*m = matcher{reached, pending, next}
+		}
+	}()
 	anchored := p.program.StartCond()&syntax.EmptyBeginText != 0
 	for at, before := 0, rune(-1); ; {
 		r, size := rune(-1), 0
@@ -91,4 +104,18 @@ func (p *pattern) run(text []byte, account *work.Account) bool {
 		}
 		pending, next, before, at = next, pending, r, at+size
 	}
+}
+
+// flagGroup finds the flags in a regular expression, such as (?i).
+var flagGroup = regexp.MustCompile(`\(\?[imsU-]+[:)]`)
+
+// isRegexp checks a value of the format "regex".
+func isRegexp(text []byte, account *work.Account) bool {
+	// Ignoring case takes milliseconds for one wide range of characters, and does not affect whether an expression is valid.
+	text = flagGroup.ReplaceAllFunc(text, func(flags []byte) []byte { return bytes.ReplaceAll(flags, []byte("i"), []byte("s")) })
+	before := account.Used()
+	_, _, err := account.Regexp(string(text))
+	taken := int(account.Used() - before)
+	account.Give(taken)
+	return account.Step(taken/2+32*len(text)) && err == nil
 }

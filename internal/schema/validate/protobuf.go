@@ -136,7 +136,7 @@ func (f *protobufFile) messagesAt(index []int) (found [2]*protoread.Message) {
 
 func (v *Validator) protobufMessage(file *protobufFile, m *protoread.Message, value protoread.Value) {
 	r := &v.reader
-	v.account.Step(stepsPerValue + len(value.Bytes)/4) // if that fails, so does Open
+	v.account.Step(4*stepsPerValue + len(value.Bytes)/2) // if that fails, so does Open
 	o := r.Open(m, value)
 	checked := file.checked[m.Index]
 	for i := 0; i < len(checked) && !r.Failed(); i++ {
@@ -172,7 +172,7 @@ func (v *Validator) hasSymbol(o *protoread.Opened, f *protobufField) bool {
 // protobufItems checks each occurrence of a field.
 func (v *Validator) protobufItems(file *protobufFile, o *protoread.Opened, f *protobufField) {
 	r, index := &v.reader, 0
-	for items := r.Items(o, f.Field); r.Next(&items); index++ {
+	for items := r.Items(o, f.Field); r.Next(&items) && v.account.Step(stepsPerValue); index++ {
 		if f.Message != nil {
 			v.protobufMessage(file, f.Message, items.Value)
 		} else if f.utf8 && !utf8.Valid(items.Value.Bytes) {

@@ -234,6 +234,7 @@ func TestCostlyRecordsEndAtTheLimits(t *testing.T) {
 		{format.JSON, `{"pattern":"(a?){500}b"}`, `"` + strings.Repeat("a", 5000) + `"`, steps},
 		{format.JSON, `{"format":"regex"}`, `"` + strings.Repeat("a{1000}", 100) + `"`, steps},
 		// These only look costly.
+		{format.JSON, `{"format":"regex"}`, `"(?i:[a-z])"`, ""},
 		{format.JSON, `{"pattern":"^.{1,1000}$"}`, `"` + strings.Repeat("a", 1000) + `"`, ""},
 		{format.JSON, `{"uniqueItems":true}`, "[" + ids.String() + "0]", ""},
 		{format.JSON, `{"minimum":0}`, "1e999999999", ""},

@@ -183,12 +183,12 @@ func withHeader(r record.Record, guid string) record.Record {
 	return r
 }
 
-// expect checks a batch for the topic t, and compares the beginning of the error code with the messages of the records.
+// expect checks a batch for the topic t, and compares want with the beginning of its error code and its records' messages.
 func (r *rig) expect(want string, records ...record.Record) Verdict {
 	r.Helper()
 	verdict := r.Of("t").Check(batchOf(record.CodecNone, records...))
 	got := kafka.CodeOf(verdict.Err).String()
-	for _, e := range verdict.Records {
+	for _, e := range verdict.Records[:min(10, len(verdict.Records))] {
 		got += fmt.Sprintf("; %d: %s", e.Index, e.Message)
 	}
 	if !strings.HasPrefix(got, cmp.Or(want, "NONE")) {
