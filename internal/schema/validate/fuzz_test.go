@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -90,7 +91,8 @@ func FuzzJSON(f *testing.F) {
 			}
 			return
 		}
-		if strings.Contains(schema, "draft-04") { // the library takes 1.0 for an integer in that draft too
+		// The library departs from the specification: it takes 1.0 for an integer in draft 4, and applies a const beside a $ref in all drafts.
+		if tree, _ := format.ParseJSON(schema); strings.Contains(schema, "draft-04") || hasConstBesideRef(tree) {
 			return
 		}
 		var value any
@@ -102,6 +104,10 @@ func FuzzJSON(f *testing.F) {
 			t.Errorf("the verdict is %v, and the library's %v", found, want)
 		}
 	})
+}
+
+func hasConstBesideRef(n *format.Node) bool {
+	return n.Get("const") != nil && n.Get("$ref") != nil || slices.ContainsFunc(n.Items, hasConstBesideRef)
 }
 
 // FuzzPattern compares the metered automaton with package regexp.
