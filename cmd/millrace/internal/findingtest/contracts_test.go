@@ -11,7 +11,7 @@ import (
 func init() {
 	add(
 		scenario{code: finding.TopicInvalidRecords, waits: 10 * time.Minute, play: func(s *scene) {
-			s.cluster.CreateTopic("payments", 1, "confluent.value.schema.validation=true")
+			s.cluster.CreateTopic("payments", 1, "confluent.value.schema.validation", "true")
 			if s.writer.ProduceSync(s.Context(), &kgo.Record{Topic: "payments", Value: []byte("no id")}).FirstErr() == nil {
 				s.Fatal("the record is stored")
 			}
@@ -21,7 +21,7 @@ func init() {
 		scenario{
 			code: finding.TopicContractUnavailable, properties: settings{"confluent.schema.registry.url": "no URL\x7f"},
 			play: func(s *scene) {
-				s.cluster.CreateTopic("payments", 1, "contract.mode=report")
+				s.cluster.CreateTopic("payments", 1, "contract.mode", "report")
 				s.seeSaying("topic/payments/node/1", "cannot load the subject payments-value")
 				s.byHand("remove the cause", func() { s.millrace("config", "set", "topic", "payments", "contract.mode=none") })
 			},
