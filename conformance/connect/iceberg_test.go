@@ -9,13 +9,24 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/files"
-	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
-// The recipe of docs/connect/iceberg.md: PyIceberg reads each record once, also after a restart of `up`.
+const apacheSinkConfig = `{"connector.class": "org.apache.iceberg.connect.IcebergSinkConnector", "topics": "orders", "iceberg.tables": "shop.orders",
+ "iceberg.tables.auto-create-enabled": "true", "iceberg.tables.evolve-schema-enabled": "true",
+ "iceberg.catalog.type": "jdbc", "iceberg.catalog.uri": "jdbc:sqlite:/tmp/lake/catalog.db", "iceberg.catalog.jdbc.schema-version": "V1",
+ "iceberg.catalog.warehouse": "file:///tmp/lake", "iceberg.control.commit.interval-ms": "5000"}`
+
+const apacheSinkReader = `from pyiceberg.catalog.sql import SqlCatalog
+
+table = SqlCatalog("iceberg", uri="sqlite:////tmp/lake/catalog.db").load_table("shop.orders")
+for row in table.scan().to_arrow().sort_by("id").to_pylist():
+    print(row["id"], row["item"])
+`
+
+// Apache's sink stays on the Java worker, although the built-in one has its class. PyIceberg reads each record once, also after a restart.
 func TestIcebergUnderUp(t *testing.T) {
 	testrun.NeedsLong(t)
 	check := func(err error) {
@@ -24,18 +35,10 @@ func TestIcebergUnderUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile("../../docs/connect/iceberg.md")
-	check(err)
-	pom, err := os.ReadFile("../../docs/connect/iceberg.pom.xml")
-	check(err)
 	lake, data, plugins, python := t.TempDir(), t.TempDir(), t.TempDir(), files.PyIceberg(t)
-	block := func(language string) string {
-		_, rest, _ := strings.Cut(string(page), "```"+language+"\n")
-		text, _, _ := strings.Cut(rest, "```")
-		return strings.ReplaceAll(text, "/tmp/lake", lake)
-	}
+	inLake := strings.NewReplacer("/tmp/lake", lake).Replace
 	home, _ := kafkaWithPlugins(t)
-	check(os.Symlink(maven.Jars(t, "iceberg-sink", pom), filepath.Join(plugins, "iceberg")))
+	check(os.Symlink(files.ApacheIcebergSink(t), filepath.Join(plugins, "iceberg")))
 	java, broker := &worker{t: t, name: "Java's worker", addr: process.FreeAddr(t)}, process.FreeAddr(t)
 	up := func() {
 		cmd := exec.Command(node.Binary(t), "up", "--plugins", plugins, "--kafka-home", home, "--connect-java", java.addr, "--console", "off",
@@ -51,7 +54,7 @@ func TestIcebergUnderUp(t *testing.T) {
 	}
 	wantRows := func(want string) {
 		for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(5 * time.Second) { // the sink commits by its clock
-			got, said, _ := process.Run(time.Minute, python, "-c", block("python"))
+			got, said, _ := process.Run(time.Minute, python, "-c", inLake(apacheSinkReader))
 			if got == want {
 				return
 			}
@@ -66,7 +69,7 @@ func TestIcebergUnderUp(t *testing.T) {
 	millrace("", "topic", "create", "orders")
 	millrace("", "topic", "create", "control-iceberg")
 	config := filepath.Join(lake, "lake.json")
-	check(os.WriteFile(config, []byte(block("json")), 0o600))
+	check(os.WriteFile(config, []byte(inLake(apacheSinkConfig)), 0o600))
 	java.command("create", "lake", config)
 	millrace(`{"id": 1, "item": "tea"}`, "produce", "orders")
 	testrun.Await(t, 5*time.Minute, "the table, since the reader would race with the sink to create the catalog", func() bool {

@@ -140,6 +140,23 @@ func TestAConnectorWithAHistoryOfSchemasIsLeftToDebezium(t *testing.T) {
 	}
 }
 
+func TestAnIcebergSinkIsLeftToApaches(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	const class = "org.apache.iceberg.connect.IcebergSinkConnector"
+	log := new(keptLog)
+	n := start(t, kafkatest.Start(t), shared(), log.of)
+	for _, c := range [][2]string{{"moved", "true"}, {"lake", "false"}} {
+		n.put(c[0], map[string]string{"connector.class": class, "topics": "none", "tasks.max": "2", "iceberg.tables": "db.t",
+			"iceberg.catalog.warehouse": t.TempDir(), "iceberg.takeover": c[1]})
+	}
+	lacks := func(name string) bool { return log.has(name + ` class="` + class + " with a control topic") }
+	await(t, "the only worker to name the connector, and to run it", func() bool { return lacks("lake") && n.runsAll("lake") })
+	if lacks("moved") {
+		t.Error("the worker declines a connector that was moved to it")
+	}
+}
+
 // withEnv returns the settings of a worker that has the config provider env.
 func withEnv(more ...string) map[string]string {
 	return shared(append(more, "config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider")...)

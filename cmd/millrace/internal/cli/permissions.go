@@ -24,6 +24,7 @@ var permissions = map[string]struct{ cluster, topic, group string }{
 	"consume":         {topic: "Read", group: "Read"},
 	"group delete":    {group: "Delete"},
 	"group reset":     {topic: "Read", group: "Read"},
+	"iceberg create":  {topic: "Read"},
 	"produce":         {topic: "Write"},
 	"quota list":      {cluster: "DescribeConfigs"},
 	"quota remove":    {cluster: "AlterConfigs"},

@@ -65,6 +65,8 @@ var withProfile = map[string]string{
 	"group list":      "",
 	"group members":   "none-such",
 	"group reset":     "none-such --to earliest",
+	"iceberg create":  "none-such lake",
+	"iceberg status":  "none-such",
 	"link alter":      "none-such --topics x", "link back": "none-such --all --yes", "link create": "none-such --from 127.0.0.1:1",
 	"link delete": "none-such", "link pause": "none-such", "link promote": "none-such --all", "link restart": "none-such x",
 	"link resume": "none-such", "link status": "", "link verify": "none-such",

@@ -26,6 +26,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/doctor"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/group"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/iceberg"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
@@ -67,6 +68,7 @@ var commands = []func() *cobra.Command{
 	records.ResendCommand,
 	sql.Command,
 	view.Command,
+	iceberg.Command,
 	group.Command,
 	streams.Command,
 	txn.Command,

@@ -12,13 +12,15 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
-// Setup has the requests of the commands that write configurations for the user: logs add and capture add.
+// Setup has the requests of the commands that write configurations for the user: logs add, capture add and iceberg create.
 type Setup struct{ workerClient }
 
 // Flags adds the flags that name the worker.
 func (Setup) Flags(cmd *cobra.Command) {
 	cmd.Flags().String("url", "", command.WorkerService.Usage("the `URL` of a worker's REST API"))
-	new(command.PropertyFlags).Flags(cmd, cmd.Flags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
+	if cmd.Flags().Lookup("command-config") == nil { // a command that reaches a cluster has added it
+		new(command.PropertyFlags).Flags(cmd, cmd.Flags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
+	}
 }
 
 // get decodes an answer, and reports whether the worker has the path.

@@ -56,6 +56,9 @@ var rows = []row{
 	{name: "sink by pattern", class: "FileStreamSink", realTime: true,
 		start: sink(settings{"topics.regex": "ord.*", "consumer.override.metadata.max.age.ms": "10000"})},
 	{name: "S3 sink", class: "S3Sink", realTime: true, once: true, start: s3Sink},
+	{name: "Iceberg sink", class: "IcebergSink", realTime: true, once: true, start: icebergSink, spared: settings{
+		"created again": pausesAtNewTopic, "created again with fewer partitions": pausesAtNewTopic, "deleted for a while": pausesAtNewTopic,
+		"cluster replaced": pausesAtNewTopic}},
 	{name: "Elasticsearch sink", class: "ElasticsearchSink", realTime: true, once: true, start: elasticSink},
 	{name: "HTTP sink", class: "HttpSink", realTime: true, start: httpSink},
 	{name: "JDBC sink", class: "JdbcSink", realTime: true, heavy: true, once: true, start: jdbcSink("pk.mode")},

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/connectors/iceberg/icebergtest"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/internal/dev/testrun/elasticmock"
 	"github.com/millrace-io/millrace/internal/dev/testrun/s3mock"
@@ -189,6 +190,15 @@ func s3Sink(s *scene) flow {
 		_, content := bucket.List()
 		return wholeLines(content)
 	}}
+}
+
+const pausesAtNewTopic = "its table has the offsets of the former topic, so it pauses; its own tests check that"
+
+func icebergSink(s *scene) flow {
+	lake := s.TempDir()
+	s.connector(settings{"topics": topic, "iceberg.catalog.warehouse": lake, "iceberg.tables": "t", "iceberg.tables.auto-create-enabled": "true",
+		"iceberg.control.commit.interval-ms": "500", "iceberg.tables.maintenance-enabled": "false"}, nil)
+	return flow{received: func() []string { return icebergtest.Open(s.T, lake, "t").Column("value") }}
 }
 
 func elasticSink(s *scene) flow {
