@@ -151,8 +151,9 @@ func (g generator) statement(depth int) string {
 	case 5:
 		return g.pick("select distinct k, g, v, ts from ", "select distinct on (k, ts) k, 'a' as g, 1 as v, ts from ") + from
 	case 6, 7:
-		return fmt.Sprintf("select k, g, %s, ts from (select k, g, v, ts, %s() over (partition by %s order by %s) as n from %s) b where n %s", g.pick("v", "n as v"),
-			g.pick("row_number", "rank"), g.pick(g.key(), g.key(), g.window()), g.order(), from, g.pick("= 1", "<= 2", "< 4", "between 2 and 3"))
+		return fmt.Sprintf("select k, g, %s, ts from (select k, g, v, ts, %s() over (partition by %s order by %s) as n from %s) b where n %s",
+			g.pick("v", "n as v"), g.pick("row_number", "rank"), g.pick(g.key(), g.key(), g.window()), g.order(), from,
+			g.pick("= 1", "<= 2", "< 4", "between 2 and 3"))
 	case 8, 9:
 		return g.grouped(g.key(), from) + g.pick("", "", " having count(*) > 1")
 	case 10, 11:
