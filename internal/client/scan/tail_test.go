@@ -321,6 +321,30 @@ func TestATailReportsATruncation(t *testing.T) {
 	}
 }
 
+func TestReadSomeNoticesADivergenceBetweenItsCalls(t *testing.T) {
+	inBubble(t, "grown beyond the position", func(l log) {
+		cut, tail := l.truncatable(), l.tail(scan.Committed)
+		ctx, cancel := context.WithTimeout(l.Context(), 20*time.Minute)
+		defer cancel()
+		left := []scan.Range{{To: 3}}
+		step := func(p scan.Part) error {
+			if left[0].From = p.Next; p.Gaps {
+				l.Error("a part has gaps")
+			}
+			return nil
+		}
+		for left[0].From < left[0].To {
+			if err := tail.ReadSome(ctx, left, step); err != nil {
+				l.Fatal(err)
+			}
+		}
+		cut("w x y z")
+		if left[0].To = 4; !errors.Is(tail.ReadSome(ctx, left, step), scan.ErrTruncated) {
+			l.Error("the tail has read on in another log")
+		}
+	}, append(slices.Clone(twoBrokers), kafkatest.Property("default.replication.factor", "2"))...)
+}
+
 func TestReadNewBeginsAgainInAnotherLog(t *testing.T) {
 	options := append(slices.Clone(twoBrokers), kafkatest.Property("default.replication.factor", "2"))
 	for want, event := range map[string]func(l log, cut func(string)){

@@ -86,8 +86,9 @@ type output struct {
 	// differs is nil if the topic ends, for this shard, with the rows of the checkpoint. positions are then those of the checkpoint.
 	differs   error
 	positions state.Topic
-	// hasOthers says that a row has been written since by someone who is not a stored view. A tombstone is how a user erases a row.
-	hasOthers bool
+	// isAltered says that the first records were deleted since, or that someone who is not a stored view has written a row. A tombstone does
+	// not count, because that is how a user erases a row.
+	isAltered bool
 	aborted   map[string]bool // the keys of this shard's records whose transaction was aborted since
 }
 
@@ -100,7 +101,7 @@ func (s *shard) readOutput(ctx context.Context, old *state.Checkpoint) (*output,
 	}
 	o := &output{present: state.Topic{ID: tail.ID.String(), Count: len(ranges), Partitions: make(map[int32]state.Position)}, aborted: make(map[string]bool)}
 	for _, r := range ranges {
-		o.present.Partitions[r.Partition] = state.Position{Next: r.To}
+		o.present.Partitions[r.Partition] = state.Position{First: r.From, Next: r.To}
 	}
 	if o.positions = o.present; old == nil {
 		return o, nil
@@ -126,6 +127,8 @@ func (s *shard) checkOutput(ctx context.Context, tail *scan.Tail, ranges []scan.
 		if p.Next, err = check.resume(ctx, r, p); err != nil {
 			return err
 		}
+		o.isAltered = o.isAltered || r.From > p.First
+		p.First = r.From
 		o.positions.Partitions[r.Partition], ranges[i].From = p, max(r.From, p.Next)
 	}
 	isLater := func(r *kgo.Record) bool {
@@ -138,7 +141,7 @@ func (s *shard) checkOutput(ctx context.Context, tail *scan.Tail, ranges []scan.
 				return disagreement{fmt.Errorf("the record at offset %d of partition %d of %s is newer than the view's state", r.Offset, r.Partition, s.Name)}
 			}
 			_, _, has := stepOf(r)
-			o.hasOthers = o.hasOthers || !has && r.Value != nil
+			o.isAltered = o.isAltered || !has && r.Value != nil
 		}
 		return nil
 	})

@@ -146,7 +146,12 @@ func roundedFloat(f float64, scale int) (digits string, isClose bool) {
 
 func integerText(bits int) func(plan.Value) (string, bool) {
 	return func(v plan.Value) (string, bool) {
-		digits, exact := unscaled(v, 0)
+		digits, exact := "", true
+		if v.Kind == plan.Int {
+			digits = v.String()
+		} else {
+			digits, exact = unscaled(v, 0)
+		}
 		_, err := strconv.ParseInt(digits, 10, bits)
 		return digits, exact && err == nil
 	}

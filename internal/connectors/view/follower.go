@@ -92,24 +92,26 @@ func (f *follower) close() {
 
 // findEnds decides how far the view reads next. It asks for the tables last, so that an event finds the versions that were written before it.
 func (f *follower) findEnds(ctx context.Context) error {
-	waits := false
+	isAsOf := slices.ContainsFunc(f.inputs, func(in *input) bool { return in.Role == incremental.Versions })
+	var eventsAt time.Time // when the ends were found up to which the view has events to read
 	for _, streams := range []bool{true, false} {
+		if isAsOf && !eventsAt.IsZero() {
+			if err := retry.Sleep(ctx, asOfWait-time.Since(eventsAt)); err != nil {
+				return err
+			}
+		}
 		for _, in := range f.inputs {
 			if in.isStream() != streams {
 				continue
 			}
-			if waits && in.Role == incremental.Versions {
-				waits = false
-				if err := retry.Sleep(ctx, asOfWait); err != nil {
-					return err
-				}
-			}
-			if err := in.findEnds(ctx); err != nil {
+			if err := in.findEnds(ctx, isAsOf && streams && in.hasBacklog()); err != nil {
 				return pauseUnlessReplaced(err)
 			}
-			waits = waits || streams && in.hasBacklog()
 			if in.wasEmpty && in.hasBacklog() {
 				return errRestart
+			}
+			if in.hasBacklog() && in.endsAt.After(eventsAt) {
+				eventsAt = in.endsAt
 			}
 		}
 	}
@@ -342,7 +344,7 @@ func (f *follower) step(ctx context.Context, now time.Time) (*incremental.Step, 
 	for _, in := range f.inputs {
 		for partition, c := range in.cursors {
 			if in.Lateness {
-				partitions = append(partitions, incremental.Partition{Input: in.index, Number: partition, AtEnd: c.Next >= c.end})
+				partitions = append(partitions, incremental.Partition{Input: in.index, Number: partition, AtEnd: c.Next >= c.latest})
 			}
 		}
 	}

@@ -30,6 +30,8 @@ type input struct {
 	wasEmpty bool              // when the query was planned, so that the plan lacks its types
 	readAt   time.Time         // when it was last read to its end, or else opened
 
+	endsAt, latestAt time.Time // when the end and the latest offset of the cursors were found
+
 	// hasGaps says that compaction has removed versions which the view has yet to take into historyFrom. newest is the highest timestamp read.
 	hasGaps             bool
 	newest, historyFrom time.Time
@@ -38,7 +40,8 @@ type input struct {
 // cursor is the position of an input in a partition.
 type cursor struct {
 	state.Position
-	start, end int64 // of the log, when it was last asked
+	start, latest int64 // of the log, when it was last asked
+	end           int64 // up to which the view reads for now
 	// replayed is the offset up to which an earlier run has processed the partition.
 	replayed int64
 	// sampled is the end of the log when the types of the plan were last compared with its newest records.
@@ -62,6 +65,7 @@ func (v *View) openInputs(ctx context.Context, client *kgo.Client, shard int, pl
 		for _, c := range in.cursors {
 			c.First, c.Next = c.start, c.start
 		}
+		in.latestAt = time.Now()
 		inputs = append(inputs, in)
 	}
 	return inputs, nil
@@ -111,23 +115,32 @@ func (in *input) inspect(ctx context.Context, shard, shards int) error {
 			continue
 		}
 		if in.cursors[r.Partition] == nil {
-			in.cursors[r.Partition] = &cursor{end: r.To}
+			in.cursors[r.Partition] = &cursor{end: r.To, latest: r.To}
 		}
 		in.cursors[r.Partition].start = r.From
 	}
 	return nil
 }
 
-// findEnds makes the present ends of the log those that the input is read to.
-func (in *input) findEnds(ctx context.Context) error {
+// findEnds asks for the ends of the log. The input is then read to them, or with lagging to those of the call before, for which an as-of
+// join need not wait again.
+func (in *input) findEnds(ctx context.Context, lagging bool) error {
 	if len(in.cursors) == 0 {
 		return nil
 	}
 	ends, err := in.topic.Offsets(ctx, in.partitions(), scan.Latest)
-	for partition, end := range ends {
-		in.cursors[partition].end = end
+	if err != nil {
+		return err
 	}
-	return err
+	for partition, c := range in.cursors {
+		if c.end, c.latest = c.latest, ends[partition]; !lagging {
+			c.end = c.latest
+		}
+	}
+	if in.endsAt, in.latestAt = in.latestAt, time.Now(); !lagging {
+		in.endsAt = in.latestAt
+	}
+	return nil
 }
 
 func (in *input) hasBacklog() bool {

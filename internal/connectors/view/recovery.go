@@ -276,7 +276,7 @@ func (r *recovery) prepareCheckpoint(found situation) (err error) {
 		last = *r.old
 	}
 	last.Output = r.output.positions
-	last.Unfinished = last.Unfinished || !r.Append && (found.outputDiffers != nil || found.lost)
+	last.Unfinished = last.Unfinished || !r.Append && (found.outputDiffers != nil || found.lost || found.hasState && r.output.isAltered)
 	r.journal.last, r.next = last, last
 	r.next.Query, r.next.Columns, r.next.Operators, r.next.Unfinished = r.Query, r.mark(), r.class.Operators, false
 	r.next.Rebuilt = max(last.Rebuilt, r.start.request.id)
@@ -320,7 +320,7 @@ func (r *recovery) apply(ctx context.Context, found situation) error {
 	}
 	switch action {
 	case resume:
-		r.start.compares = !r.Append && (r.class.Compares || r.journal.last.Unfinished || r.output.hasOthers || !found.sameQuery || r.old.Columns != r.mark())
+		r.start.compares = !r.Append && (r.class.Compares || r.journal.last.Unfinished || !found.sameQuery || r.old.Columns != r.mark())
 		r.isDue = r.isDue || r.journal.last.Unfinished || r.old.Columns != r.mark()
 		if err := r.load(); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/admin/tenancy"
@@ -302,4 +303,17 @@ func TestAViewReadsWithItsOwnCredentials(t *testing.T) {
 	s.awaitRows("select count(*) from v", "[[0]]")
 	c.Allow(user, tenancy.OnTopic(acl.Read, "secret"))
 	s.awaitRows("select count(*) from v", "[[1]]")
+	if status := s.awaitCurrent(spec); status.Plan != view.PlanResident {
+		t.Errorf("with the permissions of release 0.10.0, the view has the plan %+v", status.Choice)
+	}
+
+	spec.Name, spec.Append = "a", true
+	for _, topic := range []string{"a", "a-state"} {
+		c.Allow(user, tenancy.OnTopic(acl.Read, topic), tenancy.OnTopic(acl.Write, topic), tenancy.OnTopic(acl.Create, topic),
+			tenancy.OnTopic(acl.DescribeConfigs, topic))
+	}
+	s.put(spec)
+	s.awaitBlocked(spec, `the permission Write on the transactional ids that begin with "millrace-view-a:"`)
+	c.Allow(user, tenancy.Permission{Operation: acl.Write, ResourceType: int8(kmsg.ACLResourceTypeTransactionalId), Name: spec.TransactionalID(0)})
+	s.awaitRows("select count(*) from a", "[[1]]")
 }

@@ -1,10 +1,14 @@
 package view_test
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/connectors/view"
@@ -135,5 +139,59 @@ func TestAViewThatBeginsWithAnEmptyTopicGetsItsTypesLater(t *testing.T) {
 			s.send("t", `{"at":"2026-01-05T08:00:00.5Z"}`, `{"at":"2026-01-05T08:00:00Z"}`)
 			s.awaitRows("select n, last from table(v)", "[[2 2026-01-05T08:00:00.5Z]]")
 		})
+	}
+}
+
+func TestAViewFollowsASchemaThatWidensAType(t *testing.T) {
+	for _, plan := range plans[1:] {
+		t.Run(plan, func(t *testing.T) {
+			s := newStage(t, nil)
+			s.cluster.CreateTopic("payments", 1)
+			pay := func(typeName string, cents []byte) {
+				id := s.register("payments", "AVRO", `{"type":"record","name":"P","fields":[{"name":"uid","type":"int"},{"name":"cents","type":"`+typeName+`"}]}`)
+				s.produce(&kgo.Record{Topic: "payments", Value: append(append(id, 2), cents...)})
+			}
+			pay("int", []byte{10})
+			spec := s.spend(plan)
+			spec.Columns[1].Type, spec.Rejects = "numeric(9,1)", map[bool]string{true: "bad"}[spec.Stored]
+			s.put(spec)
+			s.awaitRows(spendRows, "[[1 5.0]]")
+			s.awaitCurrent(spec)
+			if spec.Stored {
+				s.trim("payments", 1)
+			}
+			pay("long", []byte{2})
+			s.awaitRows(spendRows, "[[1 6.0]]")
+			pay("double", binary.LittleEndian.AppendUint64(nil, math.Float64bits(0.5)))
+			if spec.Stored { // a sum of integers cannot take that value, and its input has expired
+				s.awaitBlocked(spec, "the types of the query's sources have changed")
+				s.expect("select count(*) from stream(bad)", "[[0]]")
+				return
+			}
+			s.awaitRows(spendRows, "[[1 6.5]]")
+		})
+	}
+}
+
+// Such a worker has a transactional producer of its own for each task, with which it stores the offsets.
+func TestViewsRunOnAWorkerWithExactlyOnceSupport(t *testing.T) {
+	s := newStage(t, map[string]string{"offset.storage.file.filename": "", "group.id": "g", "exactly.once.source.support": "enabled",
+		"config.storage.topic": "configs", "offset.storage.topic": "offsets", "status.storage.topic": "statuses",
+		"offset.storage.partitions": "1", "status.storage.partitions": "1", "config.storage.replication.factor": "1",
+		"offset.storage.replication.factor": "1", "status.storage.replication.factor": "1"})
+	s.cluster.CreateTopic("payments", 1)
+	s.send("payments", payment(1, 5))
+	for _, plan := range plans {
+		spec := s.spend(plan)
+		spec.Name = plan
+		s.await("201 ", func() string {
+			status, answer := s.try(spec.Props())
+			return fmt.Sprint(status, " ", answer)
+		})
+		s.awaitCurrent(spec)
+	}
+	s.send("payments", payment(1, 1))
+	for _, plan := range plans {
+		s.awaitRows(fmt.Sprintf("select total from table(%q)", plan), "[[6]]")
 	}
 }

@@ -131,8 +131,8 @@ func TestARestoredViewContinuesIfItsTopicsAgreeAndElseBlocks(t *testing.T) {
 
 var isRecording = flag.Bool("record", false, "record the fixture of the present version of the state")
 
-// The fixture has the topics of a view as the first release with its version of the format has written them. The queries have each operator
-// that stores entries.
+// The fixture has the topics of a view as the first release with its version of the format has written them. The queries have groups,
+// top-N, deduplication and sessions.
 func TestTheStateOfEachVersionOpens(t *testing.T) {
 	event := func(uid, minute int) string {
 		return fmt.Sprintf(`{"uid":%d,"cents":%d,"at":"2026-01-01T10:%02d:00Z"}`, uid, minute+1, minute)
@@ -141,6 +141,8 @@ func TestTheStateOfEachVersionOpens(t *testing.T) {
 		"groups": {`select uid, sum(cents) + count(distinct cents) + max(cents) as total from stream("v-in") group by 1`, "[[1 15] [2 5]]"},
 		"top":    {`select cents as uid, uid as total from stream("v-in") order by cents desc limit 2`, "[[3 1] [4 1]]"},
 		"first":  {`select distinct on (uid) uid, cents as total from stream("v-in")`, "[[1 1] [2 2]]"},
+		"sessions": {`select uid, count(*) as total from (select uid, session_start(interval '30 minutes') over (partition by uid order by at) as began
+			from stream("v-in")) c group by uid, began`, "[[1 3] [2 1]]"},
 	} {
 		path := filepath.Join("testdata", fmt.Sprintf("state-v%d-%s.json", state.Version, name))
 		if *isRecording {

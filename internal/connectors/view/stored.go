@@ -333,19 +333,35 @@ func (s *stored) check(ctx context.Context, began time.Time) error {
 	if err := s.follower.check(ctx); err != nil {
 		return err
 	}
-	for topic, id := range map[string]string{s.Name: s.topicID, s.StateTopic(): s.stateID} {
-		detail, err := scan.Describe(ctx, s.client, topic)
-		if _, missing := errors.AsType[*scan.Missing](err); missing || err == nil && detail.ID.String() != id {
-			return errRestart
-		}
-		if err != nil {
-			return pause{err}
-		}
+	if err := s.checkOwnTopics(ctx); isMissing(err) {
+		return errRestart
+	} else if err != nil {
+		return pauseUnlessReplaced(err)
 	}
 	if err := s.checkSettings(ctx); err != nil {
 		return pause{err}
 	}
 	s.checkedAt = began
+	return nil
+}
+
+// checkOwnTopics returns errRestart if the state topic or the view's topic was replaced, or if rows of a keyed view were deleted.
+func (s *stored) checkOwnTopics(ctx context.Context) error {
+	detail, err := scan.Describe(ctx, s.client, s.StateTopic())
+	if err != nil {
+		return err
+	}
+	extent, _, err := extentOf(ctx, s.client, s.Name)
+	if err != nil {
+		return err
+	}
+	var start int64
+	for _, p := range s.journal.last.Output.Partitions {
+		start += p.First
+	}
+	if detail.ID.String() != s.stateID || extent.ID != s.topicID || !s.Append && extent.Start > start {
+		return errRestart
+	}
 	return nil
 }
 

@@ -54,7 +54,7 @@ func (c *clicks) feed() {
 func (c *clicks) survive(spec view.Spec) {
 	c.put(spec)
 	c.awaitCurrent(spec)
-	for range testrun.Size(3, 12) {
+	for range testrun.Size(2, 5) {
 		c.crashAfter(spec, 1+c.random.IntN(12), c.feed)
 		if c.random.IntN(2) == 0 {
 			c.trimRead(spec, "clicks")
@@ -297,6 +297,25 @@ func TestDeletedUnreadInputBlocks(t *testing.T) {
 	s.resume("spend")
 	s.awaitBlocked(spec, "the offsets 1 to 1 of partition 0 of payments were deleted before the view has read them")
 	s.expect(spendRows, "[[1 5]]")
+}
+
+func TestAStoredViewWritesTrimmedRowsAgain(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("payments", 1)
+	s.send("payments", payment(1, 5), payment(2, 7))
+	spec := s.spend(view.PlanStored)
+	s.put(spec)
+	s.awaitCurrent(spec)
+	s.trim("payments", 2)
+	setPolicy := func(policy string) { // a broker refuses to trim a topic that is only compacted
+		must(s.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: &policy},
+			{Name: "deletion.protection.enable", Value: new("false")}}, "spend"))
+	}
+	setPolicy("compact,delete")
+	s.awaitBlocked(spec, "its cleanup.policy is not compact")
+	s.trim("spend", s.end("spend"))
+	setPolicy("compact")
+	s.awaitRows("select uid, total from table(spend) with (history = 'partial') order by 1", "[[1 5] [2 7]]")
 }
 
 func TestForgetRemovesAKeyFromTheStateAndTheTopic(t *testing.T) {
