@@ -55,7 +55,8 @@ func TestAnAsOfJoinBlocksOnlyIfCompactionHasRemovedAVersionThatItLacks(t *testin
 	s.cluster.CreateTopic("payments", 1)
 	began := time.Now().Add(-time.Minute)
 	version := func(second, limit int) {
-		s.produce(&kgo.Record{Topic: "profiles", Key: []byte("1"), Value: fmt.Appendf(nil, `{"uid":1,"max":%d}`, limit), Timestamp: began.Add(time.Duration(second) * time.Second)})
+		s.produce(&kgo.Record{Topic: "profiles", Key: []byte("1"), Value: fmt.Appendf(nil, `{"uid":1,"max":%d}`, limit),
+			Timestamp: began.Add(time.Duration(second) * time.Second)})
 	}
 	pay := func(second int) {
 		s.produce(&kgo.Record{Topic: "payments", Value: []byte(payment(1, second)), Timestamp: began.Add(time.Duration(second) * time.Second)})
