@@ -34,6 +34,7 @@ var withoutRow = map[string]string{
 	"MariaDb":          "as Postgres",
 	"Datagen":          "it makes up its records at its own pace, so the ledger cannot number them",
 	"MaterializedView": "it writes results and copies no records; its own tests replace a source and stop a leader",
+	"StoredView":       "as MaterializedView; its own tests also crash it, and restore its topics to different moments",
 	"MirrorHeartbeat":  "it writes only the time, so the ledger cannot number its records",
 	"MirrorCheckpoint": "it moves offsets and no records; the tests of mirror judge them in topics that are created again",
 }
