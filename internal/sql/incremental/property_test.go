@@ -188,7 +188,8 @@ func (g generator) statement(depth int) string {
 // TestEveryStepEqualsTheRerun also restarts the views that can be stored, and gives a lateness to those that can have one. A record is
 // only skipped if the view has refused it, and only late if it is before the watermark.
 func TestEveryStepEqualsTheRerun(t *testing.T) {
-	random := rand.New(rand.NewPCG(testrun.Seed(t), 0))
+	seed := testrun.Seed(t)
+	random := rand.New(rand.NewPCG(seed, 0))
 	incremental.OverflowEarly(t)
 	worlds := 1
 	if testrun.Long() {
@@ -207,7 +208,7 @@ func TestEveryStepEqualsTheRerun(t *testing.T) {
 	}
 	t.Log(seen)
 	for _, what := range []string{"resident", "stored", "restarted", "closed", "late", "bad", "blocked", "emptied"} {
-		if seen[what] == 0 {
+		if seen[what] == 0 && (seed == 1 || testrun.Long()) { // the one history of another seed may lack a case
 			t.Errorf("no view was %s", what)
 		}
 	}
