@@ -28,7 +28,8 @@ public class Catalog extends HttpServlet {
     var conf = new Configuration();
     conf.set("fs.file.impl", "org.apache.hadoop.fs.RawLocalFileSystem");
     rest.setConf(conf);
-    rest.initialize("rest", Map.of("uri", "jdbc:sqlite:" + args[1] + "/catalog.db", "warehouse", args[1] + "/rest", "clients", "1", "jdbc.strict-mode", "true"));
+    rest.initialize("rest", Map.of("uri", "jdbc:sqlite:" + args[1] + "/catalog.db", "warehouse", args[1] + "/rest",
+        "clients", "1", "jdbc.strict-mode", "true"));
     hadoop = new HadoopCatalog(conf, args[1] + "/hadoop");
     var context = new ServletContextHandler();
     context.addServlet(new ServletHolder(new RESTCatalogServlet(new RESTCatalogAdapter(rest))), "/*");

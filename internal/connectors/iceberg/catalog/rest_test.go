@@ -152,10 +152,14 @@ func TestOnlySomeResponsesAreClearRefusals(t *testing.T) {
 func TestACommitRequiresWhatItDependsOn(t *testing.T) {
 	base := &metadata.Table{UUID: "u", Refs: map[string]metadata.Ref{"main": {SnapshotID: 5, Type: "branch", MinSnapshots: new(int64(2))}}}
 	for want, c := range map[string]metadata.Change{
-		`{"type":"assert-ref-snapshot-id","ref":"new","snapshot-id":null}]`:                                         {Snapshot: &metadata.Snapshot{ID: 6}, Branch: "new"},
-		`{"action":"set-snapshot-ref","ref-name":"main","snapshot-id":6,"type":"branch","min-snapshots-to-keep":2}`: {Snapshot: &metadata.Snapshot{ID: 6}, Branch: "main"},
-		`"ref":"main","snapshot-id":5}],"updates":[{"action":"remove-snapshots","snapshot-ids":[4]}]`:               {RemoveSnapshots: []int64{4}},
-		`"current-schema-id":0},{"type":"assert-last-assigned-field-id","last-assigned-field-id":0}]`:               {Schema: definition(nil).Schema},
+		`{"type":"assert-ref-snapshot-id","ref":"new","snapshot-id":null}]`: {
+			Snapshot: &metadata.Snapshot{ID: 6}, Branch: "new",
+		},
+		`{"action":"set-snapshot-ref","ref-name":"main","snapshot-id":6,"type":"branch","min-snapshots-to-keep":2}`: {
+			Snapshot: &metadata.Snapshot{ID: 6}, Branch: "main",
+		},
+		`"ref":"main","snapshot-id":5}],"updates":[{"action":"remove-snapshots","snapshot-ids":[4]}]`: {RemoveSnapshots: []int64{4}},
+		`"current-schema-id":0},{"type":"assert-last-assigned-field-id","last-assigned-field-id":0}]`: {Schema: definition(nil).Schema},
 	} {
 		got := string(must(json.Marshal(commitRequestOf(address{}, base, c))))
 		if !strings.Contains(got, `"requirements":[{"type":"assert-table-uuid","uuid":"u"},`) || !strings.Contains(got, want) {

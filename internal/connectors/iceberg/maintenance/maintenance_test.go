@@ -167,7 +167,8 @@ func TestManifestsAreMergedAndKeepTheirNumbers(t *testing.T) {
 		}
 		before := describe()
 		maintain(t, tbl)
-		if manifests := must(tbl.Manifests(t.Context(), tbl.Head())); len(manifests) != 1 || manifests[0].MinSequenceNumber != 1 || !slices.Equal(describe(), before) {
+		manifests := must(tbl.Manifests(t.Context(), tbl.Head()))
+		if len(manifests) != 1 || manifests[0].MinSequenceNumber != 1 || !slices.Equal(describe(), before) {
 			t.Errorf("version %s: the manifests %+v have\n%v, want\n%v", version, manifests, describe(), before)
 		}
 	}

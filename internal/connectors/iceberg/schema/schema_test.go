@@ -46,9 +46,12 @@ func TestUnion(t *testing.T) {
 		foldCase    bool
 		result      string // "": no change
 	}{
-		"equal":        {have: fields("a:int! b:string"), want: fields("b:string a:int!")},
-		"added":        {have: fields("a:int"), want: fields("b:long!"), result: "1.a:int 11.b:long"},
-		"widened":      {have: fields("a:int! b:float c:decimal(4,2)"), want: fields("a:long! b:double c:decimal(9,2)"), result: "1.a:long! 2.b:double 3.c:decimal(9, 2)"},
+		"equal": {have: fields("a:int! b:string"), want: fields("b:string a:int!")},
+		"added": {have: fields("a:int"), want: fields("b:long!"), result: "1.a:int 11.b:long"},
+		"widened": {
+			have: fields("a:int! b:float c:decimal(4,2)"), want: fields("a:long! b:double c:decimal(9,2)"),
+			result: "1.a:long! 2.b:double 3.c:decimal(9, 2)",
+		},
 		"narrower":     {have: fields("a:long b:double c:decimal(9,2)"), want: fields("a:int b:float c:decimal(4,2)")},
 		"incompatible": {have: fields("a:int b:decimal(4,2) c:variant"), want: fields("a:double b:decimal(9,3) c:string")},
 		"vanished":     {have: fields("a:int! b:int!"), want: fields("b:int"), result: "1.a:int 2.b:int"},
@@ -60,7 +63,10 @@ func TestUnion(t *testing.T) {
 			want:   nested("l", List, nested("", Struct, append(fields("a:long"), nested("m", Map, fields("k:int v:int!")...)...)...)...),
 			result: "1.l:<2.element:<3.a:long 11.m:<12.key:int! 13.value:int!>>>",
 		},
-		"the key of a map": {have: nested("m", Map, fields("k:int v:int")...), want: nested("m", Map, fields("k:long v:long")...), result: "1.m:<2.key:int! 3.value:long>"},
+		"the key of a map": {
+			have: nested("m", Map, fields("k:int v:int")...), want: nested("m", Map, fields("k:long v:long")...),
+			result: "1.m:<2.key:int! 3.value:long>",
+		},
 	} {
 		s := &Schema{Fields: new(evolution).numbered(c.have), IdentifierFieldIDs: c.identifiers}
 		before := describe(s.Fields)
