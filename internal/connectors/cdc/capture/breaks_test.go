@@ -36,7 +36,8 @@ type breakBench struct {
 }
 
 func newBreakBench(t *testing.T, settings ...string) *breakBench {
-	b := &breakBench{T: t, ctx: connect.WithFactStore(t.Context(), &connecttest.Facts{}), config: connect.Config{}.With(settings...).With("topic.prefix", "shop"), topicID: "1"}
+	b := &breakBench{T: t, ctx: connect.WithFactStore(t.Context(), &connecttest.Facts{}), topicID: "1",
+		config: connect.Config{}.With(settings...).With("topic.prefix", "shop")}
 	b.sink = Copy{Connector: "sink", Reads: func(string) bool { return true }, Gaps: map[string]Gap{}, Findings: map[FindingID]bool{}}
 	b.job.Table, b.database = "t", Upstream{ID: "7", Address: "db:5432"}
 	b.restart()
