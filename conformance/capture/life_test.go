@@ -398,7 +398,7 @@ func withoutPlaceholder(r rig) {
 	var got []string
 	for _, record := range r.c.records(r.name() + ".public.a") {
 		for _, h := range record.Headers {
-			if name, own := strings.CutPrefix(h.Key, "__millrace."); own {
+			if name, own := strings.CutPrefix(h.Key, "__millrace."); own && name != "writer" {
 				got = append(got, fmt.Sprintf("%s %s=%s", record.Key, name, h.Value))
 			}
 		}
