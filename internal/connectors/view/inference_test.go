@@ -87,7 +87,7 @@ func TestAViewWithoutInferredTypesKeepsRunningAtALaterRecordOfAnotherType(t *tes
 		}
 		return answer
 	}
-	ok(s.call("PUT", "/connectors/v/stop", ""))
+	s.stop("v") // a task that is still stopping would store its offset again
 	withoutTypes := regexp.MustCompile(`"types":"(\\.|[^"\\])*",?`).ReplaceAllString(ok(s.call("GET", "/connectors/v/offsets", "")), "")
 	ok(s.call("PATCH", "/connectors/v/offsets", withoutTypes))
 	ok(s.call("PUT", "/connectors/v/resume", ""))

@@ -37,6 +37,7 @@ var harmlessClients = []string{
 var transactionalClients = []string{
 	"connect/worker/exact.go",
 	"connect/worker/leader.go",
+	"connect/worker/views.go", // a resident view has no transactions, but also needs the offsets of its records, and starts again after an error
 }
 
 // services are the directories of the programs that are clients.
