@@ -30,7 +30,7 @@ for job, answer in answers.items():
     types = {name: "timestamptz" if name in ("began", "ended", "clicked") else "text" if name in ("page", "country") else "bigint" for name in names}
     columns = ", ".join(f"epoch_ms({name})" if types[name] == "timestamptz" else name for name in names)
     db.execute(f"create or replace table got as select {columns} from read_json('{job}.json', format = 'newline_delimited', columns = {types})")
-    rows = db.sql("select count(*) from want").fetchone()[0]
+    rows = db.sql("select count(*) from want").fetchall()[0][0]
     print(job, "has", rows, "rows")
     wrong |= rows == 0
     for label, first, second in ("lacks", "want", "got"), ("must not have", "got", "want"):
