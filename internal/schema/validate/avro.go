@@ -22,6 +22,7 @@ const (
 	avroTime
 	avroFixed // also a float and a double
 	avroBytes
+	avroRaw // the whole schema is bytes, which Confluent's serializers write without their length
 	avroString
 	avroUUID
 	avroEnum
@@ -59,6 +60,9 @@ func compileAvro(text string, references []format.Source) (_ *avroType, expansio
 	parsed, err := avro.Parse(text, references, avro.Options{})
 	if err != nil {
 		return nil, 0, err
+	}
+	if parsed.Root().Kind() == "bytes" {
+		return &avroType{kind: avroRaw}, 0, nil
 	}
 	return avroTypes{}.compile(parsed.Root()), parsed.Expansion(), nil
 }
@@ -112,6 +116,9 @@ func (t *avroType) addMeaning(from avro.Type) {
 }
 
 func (v *Validator) validateAvro(t *avroType, payload []byte) *Violation {
+	if t.kind == avroRaw {
+		return nil
+	}
 	v.cursor.Reset(payload)
 	v.avroValue(t)
 	if err := v.cursor.Finish(); err != nil {

@@ -26,7 +26,7 @@ func FuzzAvro(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, schema, payload string) {
 		s, err := Compile(format.Avro, schema, nil)
-		if err != nil || verdict(s, payload) != "" {
+		if err != nil || s.avro.kind == avroRaw || verdict(s, payload) != "" {
 			return
 		}
 		parsed, _ := avro.Parse(schema, nil, avro.Options{})

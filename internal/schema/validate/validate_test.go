@@ -70,6 +70,9 @@ var avroCases = [][2]string{
 
 func TestAvro(t *testing.T) {
 	expect(t, compiled(t, format.Avro, avroOrder), avroCases)
+	for _, bytes := range []string{`"bytes"`, `{"type":"bytes","logicalType":"decimal","precision":9}`} {
+		expect(t, compiled(t, format.Avro, bytes), [][2]string{{"without a length", ""}, {"", ""}})
+	}
 	ofDatabase := `{"type":"int","logicalType":"time-millis","connect.name":"org.apache.kafka.connect.data.Time"}`
 	expect(t, compiled(t, format.Avro, ofDatabase), [][2]string{{string(binary.AppendVarint(nil, 86_400_000)), ""}})
 }
