@@ -10,7 +10,7 @@ import (
 
 // checkSchemas applies a topic's contract and schema validation to an entry, and counts its invalid records.
 func (c *produceCall) checkSchemas(validation *schemacheck.Topic, e *replica.AppendEntry, image *metadata.Image) {
-	verdict := validation.Check(e.Records)
+	verdict := validation.Check(e.Records, c.r.Received)
 	switch {
 	case verdict.Err != nil:
 		if e.Err = c.afterSent(e, image, verdict.Err); !errors.Is(e.Err, verdict.Err) {

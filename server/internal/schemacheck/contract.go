@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
@@ -34,13 +35,13 @@ const (
 )
 
 // enforce returns the verdict of a contract that rejects. No record is refused for lack of a version before the registry has been asked again.
-func (t *Topic) enforce(batch record.Batch) Verdict {
+func (t *Topic) enforce(batch record.Batch, received time.Time) Verdict {
 	in := t.subject.versions.Load()
 	s := t.scan(batch, in)
 	if s.outdated {
 		err := t.v.registry.broken
 		if err == nil {
-			err = t.subject.refresh()
+			err = t.subject.refresh(received)
 		}
 		if now := t.subject.versions.Load(); now != in {
 			s = t.scan(batch, now)

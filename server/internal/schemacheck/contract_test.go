@@ -203,7 +203,7 @@ func TestLargeRecordsAreCheckedOnceWithMoreMemory(t *testing.T) {
 		r.fake.register("t-value", format.JSON, `{"items":{"type":"integer"}}`)
 		large := "[" + strings.Repeat("1,", 50_000)
 		for _, codec := range []record.Codec{record.CodecNone, record.CodecLz4} {
-			v := r.Of("t").Check(batchOf(codec, prefixed(1, "{}"), prefixed(2, large+"1]"), prefixed(2, large+"1.5]")))
+			v := r.Of("t").Check(batchOf(codec, prefixed(1, "{}"), prefixed(2, large+"1]"), prefixed(2, large+"1.5]")), time.Now())
 			if v.invalid != 2 || v.Records[1].Index != 2 || !strings.Contains(v.Records[1].Message, "field [50000]") {
 				r.Errorf("with %v, the verdict is %+v", codec, v)
 			}
@@ -239,4 +239,22 @@ func TestTheUsersOfATopicAreBounded(t *testing.T) {
 			r.Errorf("the counts are %+v", users)
 		}
 	})
+}
+
+func TestTheBatchesOfARequestWaitForTheRegistryOnce(t *testing.T) {
+	for status, limit := range map[int]time.Duration{0: loadSpacing, http.StatusInternalServerError: loadSpacing, hanging: registryTimeout} {
+		inMode(t, contract.Reject, func(r *rig) {
+			r.fake.answerWith(status)
+			received := time.Now()
+			time.Sleep(time.Millisecond)
+			for range 50 {
+				if v := r.Of("t").Check(batchOf(record.CodecNone, plain(`{}`)), received); kafka.CodeOf(v.Err) != kafka.InvalidRecord {
+					r.Fatalf("with the status %d, the error is %v", status, v.Err)
+				}
+			}
+			if waited := time.Since(received); waited > limit {
+				r.Errorf("with the status %d, the request has waited for %v", status, waited)
+			}
+		})
+	}
 }

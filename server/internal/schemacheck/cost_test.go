@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -77,10 +78,10 @@ func BenchmarkContract(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/%v/records=%d", order.language, shape.codec, shape.records), func(b *testing.B) {
 				batch := batchOf(shape.codec, slices.Repeat([]record.Record{one}, shape.records)...)
 				b.ReportAllocs()
-				r.Of("t").Check(batch) // loads the schema
+				r.Of("t").Check(batch, time.Now()) // loads the schema
 				start := testrun.CPU()
 				for b.Loop() {
-					if verdict := r.Of("t").Check(batch); verdict.Err != nil {
+					if verdict := r.Of("t").Check(batch, time.Now()); verdict.Err != nil {
 						b.Fatal(verdict.Err)
 					}
 				}

@@ -34,7 +34,7 @@ func TestAnIDEndsWithItsPermanentDeletion(t *testing.T) {
 		withIDs(t, func(r *rig, _ string) {
 			producesFor := func(span time.Duration) {
 				for start := time.Now(); time.Since(start) < span; time.Sleep(pause) {
-					r.Of("t").Check(batchOf(0, prefixed(1, "")))
+					r.Of("t").Check(batchOf(0, prefixed(1, "")), time.Now())
 				}
 			}
 			r.fake.delete("t-value", 1, false)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/kafka"
 	"github.com/millrace-io/millrace/internal/kafka/record"
@@ -186,7 +187,7 @@ func withHeader(r record.Record, guid string) record.Record {
 // expect checks a batch for the topic t, and compares want with the beginning of its error code and its records' messages.
 func (r *rig) expect(want string, records ...record.Record) Verdict {
 	r.Helper()
-	verdict := r.Of("t").Check(batchOf(record.CodecNone, records...))
+	verdict := r.Of("t").Check(batchOf(record.CodecNone, records...), time.Now())
 	got := kafka.CodeOf(verdict.Err).String()
 	for _, e := range verdict.Records[:min(10, len(verdict.Records))] {
 		got += fmt.Sprintf("; %d: %s", e.Index, e.Message)

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/kafka"
@@ -207,8 +208,8 @@ type Verdict struct {
 const maxRecordErrors = 10_000
 
 // Check validates what a client has sent for one partition. It may wait for the registry, unless the topic has only a contract that reports.
-// Bytes that are no batch, and further batches, are left to the log, which refuses them.
-func (t *Topic) Check(records []byte) Verdict {
+// Bytes that are no batch, and further batches, are left to the log, which refuses them. received is when the request arrived.
+func (t *Topic) Check(records []byte, received time.Time) Verdict {
 	batch, _, err := record.Next(records)
 	if err != nil || batch == nil {
 		return Verdict{}
@@ -222,7 +223,7 @@ func (t *Topic) Check(records []byte) Verdict {
 	case contract.Report:
 		return t.report(batch)
 	case contract.Reject:
-		return t.enforce(batch)
+		return t.enforce(batch, received)
 	}
 	return Verdict{}
 }

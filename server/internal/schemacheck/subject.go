@@ -23,20 +23,21 @@ type subject struct {
 	versions atomic.Pointer[versions] // never nil. A load that finds no change keeps the pointer
 
 	mu    sync.Mutex
-	next  *load     // has not begun
-	last  *load     // has ended; nil before the first
-	began time.Time // of the latest load
-	// begun counts the loads, and loaded is the count at the beginning of the last successful one.
-	begun, loaded int
-	// unknown has the value of begun at which a reporting contract first met each id that the versions lack. Without it: 1. a producer
+	next  *load // has not begun
+	last  *load // has ended; nil before the first
+	begun *load // has begun last, and may have ended; nil before the first
+	// loads counts those that have begun, and loaded is the count at the beginning of the last successful one.
+	loads, loaded int
+	// unknown has the value of loads at which a reporting contract first met each id that the versions lack. Without it: 1. a producer
 	// registers a schema and uses it at once, 2. the broker does not wait for the registry, 3. valid records count as violations.
 	unknown map[validate.ID]int
 }
 
 // load is one attempt to bring the versions up to date.
 type load struct {
-	done chan struct{}
-	err  error // is set before done is closed
+	began time.Time
+	done  chan struct{}
+	err   error // is set before done is closed
 }
 
 const (
@@ -90,8 +91,8 @@ func (s *subject) run(ctx context.Context, l *loader, hosted func() bool) {
 func (s *subject) loadWith(ctx context.Context, l *loader) error {
 	s.mu.Lock()
 	current := s.next
-	s.next, s.began = &load{done: make(chan struct{})}, time.Now()
-	s.begun++
+	s.next, s.begun, current.began = &load{done: make(chan struct{})}, current, time.Now()
+	s.loads++
 	select {
 	case <-s.wake: // this load serves those who have asked so far
 	default:
@@ -104,7 +105,7 @@ func (s *subject) loadWith(ctx context.Context, l *loader) error {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.versions.Store(found)
-		s.loaded = s.begun
+		s.loaded = s.loads
 	}
 	s.last, current.err = current, err
 	close(current.done)
@@ -120,10 +121,20 @@ func (s *subject) request() *load {
 	return s.next
 }
 
-// refresh waits for a load that begins after the call. So its versions include each that was registered before a batch was sent.
-func (s *subject) refresh() error {
+// beganAfter reports whether a load has begun after a time. The caller holds mu.
+func (s *subject) beganAfter(t time.Time) bool { return s.begun != nil && s.begun.began.After(t) }
+
+// refresh waits for a load that has begun after a request was received. So its versions include each that was registered before the request
+// was sent. The batches of a request share that load and the timeout, so the wait does not grow with the number of partitions.
+func (s *subject) refresh(received time.Time) error {
 	s.mu.Lock()
-	next, timeout := s.request(), registryTimeout
+	next, timeout := s.begun, registryTimeout
+	if !s.beganAfter(received) {
+		next = s.request()
+	} else if next == s.last {
+		s.mu.Unlock()
+		return next.err
+	}
 	if s.last != nil && s.last.err != nil { // the connection's other batches wait too
 		timeout = shortWait
 	}
@@ -131,7 +142,7 @@ func (s *subject) refresh() error {
 	select {
 	case <-next.done:
 		return next.err
-	case <-time.After(timeout):
+	case <-time.After(timeout - time.Since(received)):
 		return errSlowRegistry
 	case <-s.stopped: // the contract has changed, so the client sends the batch again
 		return context.Canceled
@@ -142,7 +153,7 @@ func (s *subject) refresh() error {
 func (s *subject) refreshSoon() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.began) >= reportSpacing {
+	if !s.beganAfter(time.Now().Add(-reportSpacing)) {
 		s.request()
 	}
 }
@@ -158,8 +169,8 @@ func (s *subject) confirmedAbsent(id validate.ID, in *versions) bool {
 	if s.unknown == nil || len(s.unknown) == maxUnknown {
 		s.unknown = make(map[validate.ID]int)
 	}
-	s.unknown[id] = s.begun
-	if time.Since(s.began) >= reportSpacing || len(s.unknown) < maxUnknown/64 { // a flood of ids must not become one of requests
+	s.unknown[id] = s.loads
+	if !s.beganAfter(time.Now().Add(-reportSpacing)) || len(s.unknown) < maxUnknown/64 { // a flood of ids must not become one of requests
 		s.request()
 	}
 	return false
