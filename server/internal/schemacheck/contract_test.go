@@ -258,3 +258,16 @@ func TestTheBatchesOfARequestWaitForTheRegistryOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAnInstanceThatHangsDelaysOneRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.registry.urls, r.fake.hangingPort = []string{"http://127.0.0.1:1", "http://127.0.0.1:2"}, "1"
+		for i := range 20 {
+			r.fake.register("t-value", format.JSON, fmt.Sprintf(`{"const":%d}`, i))
+		}
+		r.set("t", contract.ModeKey, "reject")
+		time.Sleep(registryTimeout + time.Second)
+		r.takesNoTime(func() { r.expect("", prefixed(1, "0")) })
+	})
+}

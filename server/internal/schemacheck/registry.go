@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
@@ -34,6 +35,8 @@ type registry struct {
 	login    string        // NAME:PASSWORD; "" for none
 	broken   error         // why no request can be sent
 	requests chan struct{} // has a token for each request in progress
+	// first is the index of the URL that has answered last. Otherwise each request would wait for an instance that hangs.
+	first atomic.Int32
 }
 
 func newRegistry(setting func(key string) (value string, set bool)) *registry {
@@ -75,12 +78,15 @@ func (r *registry) get[T any](ctx context.Context, path string) (answer T, found
 		return answer, false, ctx.Err()
 	}
 	var all []error
-	for _, base := range r.urls {
-		body, err := r.fetch(ctx, base+path)
+	first := int(r.first.Load())
+	for i := range r.urls {
+		index := (first + i) % len(r.urls)
+		body, err := r.fetch(ctx, r.urls[index]+path)
 		if err == nil && body != nil {
 			err = json.Unmarshal(body, &answer)
 		}
 		if err == nil {
+			r.first.Store(int32(index))
 			return answer, body != nil, nil
 		}
 		all = append(all, err)

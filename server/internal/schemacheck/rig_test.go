@@ -25,11 +25,12 @@ import (
 
 // fakeRegistry answers requests without a socket, so that tests can use a fake clock. It shows a soft-deleted version only on request.
 type fakeRegistry struct {
-	mu       sync.Mutex
-	subjects map[string]map[int]fakeVersion
-	lastID   int32
-	requests int
-	status   int // of every response, if it is not 0; hanging never responds
+	mu          sync.Mutex
+	subjects    map[string]map[int]fakeVersion
+	lastID      int32
+	requests    int
+	status      int    // of every response, if it is not 0; hanging never responds
+	hangingPort string // never responds, if it is not empty
 }
 
 type fakeVersion struct {
@@ -79,6 +80,9 @@ func (f *fakeRegistry) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	f.requests++
 	status, answer := f.status, f.answer(r.URL.Path, r.URL.Query().Get("deleted") == "true")
+	if f.hangingPort != "" && r.URL.Port() == f.hangingPort {
+		status = hanging
+	}
 	f.mu.Unlock()
 	w := httptest.NewRecorder()
 	switch {
