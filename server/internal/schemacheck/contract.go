@@ -169,6 +169,9 @@ func (s *scan) validate(index int32, r record.Record, limits validate.Limits) (n
 	if hasID {
 		v = s.versions.byID[id]
 	}
+	if v != nil {
+		v.markNeeded()
+	}
 	if v == nil || v.schema == nil {
 		s.withoutSchema(index, v, id, hasID)
 		return 0, nil, 0, nil

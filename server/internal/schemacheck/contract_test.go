@@ -271,3 +271,28 @@ func TestAnInstanceThatHangsDelaysOneRequest(t *testing.T) {
 		r.takesNoTime(func() { r.expect("", prefixed(1, "0")) })
 	})
 }
+
+func TestVersionsThatNoRecordNeedsGiveUpTheirMemory(t *testing.T) {
+	inMode(t, contract.Reject, func(r *rig) {
+		register := func(i int) int32 { // three of these fit
+			return r.fake.register("t-value", format.Avro, fmt.Sprintf(`{"type":"fixed","name":"F","size":0,"doc":"%d%s"}`, i, strings.Repeat("x", 50_000))).ID
+		}
+		passesSoon := func(id int32) {
+			r.Helper()
+			for range 3 {
+				r.Of("t").Check(batchOf(record.CodecNone, prefixed(id, "")), time.Now())
+			}
+			r.expect("", prefixed(id, ""))
+		}
+		oldest := register(0)
+		passesSoon(oldest)
+		for i := range 6 {
+			passesSoon(register(1 + i))
+			for range 3 {
+				time.Sleep(reloadEvery)
+				r.takesNoTime(func() { r.expect("", prefixed(oldest, "")) })
+			}
+		}
+		passesSoon(oldest + 1) // a producer is rolled back
+	})
+}

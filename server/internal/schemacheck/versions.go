@@ -31,6 +31,37 @@ type version struct {
 	schema *validate.Schema // nil if there is a problem
 	// problem says why the schema cannot be used. If it is errNoMemory, a later load tries again.
 	problem error
+	// needed is set by each record with the version's id, and cleared at each complete comparison, which moves it to neededBefore.
+	needed       atomic.Bool
+	neededBefore bool // only the loader uses it
+}
+
+func (v *version) markNeeded() {
+	if !v.needed.Load() { // a write for each record would make the cores contend
+		v.needed.Store(true)
+	}
+}
+
+// starves reports whether records need the version, and it has got no memory.
+func (v *version) starves() bool { return v.needed.Load() && errors.Is(v.problem, errNoMemory) }
+
+func (v *version) unusable(cause error) *version {
+	return &version{identity: v.identity, isJSON: v.isJSON, problem: fmt.Errorf("version %d cannot be used: %w", v.Version, cause)}
+}
+
+// makeRoom drops the schema of the oldest version that no record has needed for reloadEvery, if another version starves. The next load
+// gives the memory to that one. Otherwise a subject's history would keep its current version out. A JSON Schema stays, since it judges
+// plain JSON too.
+func makeRoom(all []*version) {
+	if !slices.ContainsFunc(all, (*version).starves) {
+		return
+	}
+	for i := len(all) - 1; i > 0; i-- { // each load would compile the newest version again
+		if v := all[i]; v.schema != nil && !v.isJSON && !v.needed.Load() && !v.neededBefore {
+			all[i] = v.unusable(errNoMemory)
+			return
+		}
+	}
 }
 
 // identity tells a version from an earlier one with its number, which was permanently deleted.
@@ -119,7 +150,7 @@ func (l *loader) load(ctx context.Context, before *versions) (after *versions, e
 	var all []*version
 	for _, number := range slices.Backward(numbers) {
 		v := known[number]
-		if v == nil || !trusted {
+		if v == nil || !trusted || v.starves() {
 			found, exists, err := l.fetch(ctx, l.subject, number)
 			if err != nil {
 				return nil, err
@@ -129,15 +160,21 @@ func (l *loader) load(ctx context.Context, before *versions) (after *versions, e
 			}
 			unchanged := v != nil && v.identity == found.identity
 			if trusted = trusted || unchanged && !complete; !unchanged || errors.Is(v.problem, errNoMemory) || complete && v.problem != nil {
+				needed := unchanged && v.needed.Load()
 				if v, err = l.compile(ctx, found); err != nil {
 					return nil, err
 				}
+				v.needed.Store(needed)
 			}
 		}
 		all = append(all, v)
 	}
+	makeRoom(all)
 	if complete {
 		l.reloaded = time.Now()
+		for _, v := range all {
+			v.neededBefore = v.needed.Swap(false)
+		}
 	}
 	if before.loaded && slices.Equal(all, before.all) {
 		return before, nil
@@ -187,8 +224,7 @@ func (l *loader) compile(ctx context.Context, found registered) (*version, error
 		}
 		r.problem = errNoMemory
 	}
-	v.schema, v.problem = nil, fmt.Errorf("version %d cannot be used: %w", v.Version, r.problem)
-	return v, nil
+	return v.unusable(r.problem), nil
 }
 
 // resolution collects the texts behind the references of one schema. They come only from the registry.
