@@ -106,9 +106,13 @@ func RefusedAsTooLarge(err error) (topic string, size int32, is bool) {
 	return refused.topic, refused.size, true
 }
 
-// withRemedy adds the key and the settings to the error of a task that has failed for a large record.
+// withRemedy adds the key and the settings to the error of a task that has failed for a large record. For an invalid record, it says
+// where to find the cause, since kgo drops the broker's message.
 func (s *Spec) withRemedy(err error) error {
 	refused, is := errors.AsType[*writeError](err)
+	if is && errors.Is(refused, kerr.InvalidRecord) {
+		return fmt.Errorf("%w If the topic has a contract, `millrace doctor` names the field that violates it", err)
+	}
 	if !is || !tooLarge(refused) {
 		return err
 	}

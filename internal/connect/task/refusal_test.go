@@ -60,6 +60,22 @@ func TestARecordThatIsTooLargeIsNamedAndNoLaterOneIsWritten(t *testing.T) {
 	})
 }
 
+func TestTheErrorOfAnInvalidRecordSaysWhereToFindTheCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		if _, err := kadm.NewClient(c.Client()).CreateTopic(t.Context(), 1, 1, map[string]*string{"contract.mode": new("reject")}, "refunds"); err != nil {
+			t.Fatal(err)
+		}
+		class := pollFunc(func(context.Context) ([]connect.SourceRecord, error) {
+			return []connect.SourceRecord{{Record: connect.Record{Topic: "refunds", Value: connect.String("a")}}}, io.EOF
+		}).class()
+		s := &task.Source{Spec: spec(), Producer: writer(t, c), Offsets: positions{}, Class: class}
+		if err := s.Run(t.Context(), task.NewControl(false)); !strings.Contains(fmt.Sprint(err), "`millrace doctor` names the field") {
+			t.Errorf("the task has failed with %v", err)
+		}
+	})
+}
+
 func TestAPollThatHangsIsAStallUnlessItMayWait(t *testing.T) {
 	for _, neverWaits := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
