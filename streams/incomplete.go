@@ -36,7 +36,7 @@ func (a *App) Incomplete() []string {
 type gaps struct {
 	mu      sync.Mutex
 	reasons map[gapOf]string
-	warn    func(input, reason string) // may be nil
+	notify  func(input, reason string) // may be nil
 }
 
 type gapOf struct {
@@ -51,8 +51,8 @@ func (g *gaps) set(of gapOf, reason string) {
 		delete(g.reasons, of)
 		return
 	}
-	if g.warn != nil && !slices.Contains(slices.Collect(maps.Values(g.reasons)), reason) {
-		g.warn(of.input, reason)
+	if g.notify != nil && !slices.Contains(slices.Collect(maps.Values(g.reasons)), reason) {
+		g.notify(of.input, reason)
 	}
 	if g.reasons == nil {
 		g.reasons = map[gapOf]string{}

@@ -37,7 +37,7 @@ type App struct {
 // New makes an application, which does nothing before Run.
 func New(define func(*Builder), c Config) *App {
 	a := &App{define: define, config: c}
-	a.gaps.warn = a.warnIncomplete
+	a.gaps.notify = a.warnIncomplete
 	return a
 }
 
