@@ -60,6 +60,15 @@ func newOutput(q *Query, emit func(Row) error) *output {
 	return o
 }
 
+// Candidates reports whether the statement has distinct on without order by, limit or offset, so that any row of each key is right. If so,
+// the run calls each with all those rows and their keys, which it must not keep.
+func (q *Query) Candidates(each func(key []byte, row Row)) bool {
+	if p := q.plan; p.DistinctOn != nil && len(p.Order) == 0 && p.Limit < 0 && p.Offset == 0 {
+		q.candidate = each
+	}
+	return q.candidate != nil
+}
+
 func (o *output) add(row Row) (err error) {
 	for i, eval := range o.plan.Outputs {
 		if err = o.compute(eval, row, &o.row[i]); err != nil {
@@ -74,6 +83,9 @@ func (o *output) add(row Row) (err error) {
 		var spelling uint64
 		for _, i := range o.distinct {
 			o.key, spelling = o.row[i].AppendKey(o.key), 31*spelling+plan.Spelling(o.row[i])
+		}
+		if o.candidate != nil {
+			o.candidate(o.key, o.row[:len(o.plan.Columns)])
 		}
 		if first, seen := o.seen[string(o.key)]; seen {
 			if err := o.plan.Merged(first.spelling, spelling); err != nil {

@@ -131,7 +131,8 @@ type Query struct {
 	describe   bool
 	inputs     []*input
 	subqueries []*subquery
-	perRow     bool // the steps run for a row of an outer select, within the time that this row has
+	perRow     bool                      // the steps run for a row of an outer select, within the time that this row has
+	candidate  func(key []byte, row Row) // see Candidates; may be nil
 }
 
 // progress is what all selects of a statement share.
