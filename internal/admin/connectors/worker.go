@@ -105,6 +105,11 @@ func (w *Worker) Config(ctx context.Context, name string) (map[string]string, er
 	return p.Config, err
 }
 
+// Stop stops a connector, and waits until its tasks have ended.
+func (w *Worker) Stop(ctx context.Context, name string) error {
+	return (&deployment{on: w, name: name}).stop(ctx)
+}
+
 // deployment is a connector on one worker, as it was when it was read.
 type deployment struct {
 	on     *Worker

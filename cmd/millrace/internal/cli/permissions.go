@@ -39,7 +39,9 @@ var permissions = map[string]struct{ cluster, topic, group string }{
 	"user list":       {cluster: "Describe"},
 	"user remove":     {cluster: "Alter"},
 	"view create":     {topic: "Read on the sources"},
-	"view verify":     {topic: "Read and DescribeConfigs on the sources, and Read on the view"},
+	"view delete":     {topic: "Read, DescribeConfigs, AlterConfigs and Delete on the state topic, with --discard"},
+	"view explain":    {topic: "Read on the sources"},
+	"view verify":     {topic: "Read and DescribeConfigs on the sources, and Read on the view's topics"},
 }
 
 // withPermission adds the ACL that a command needs to an authorization error, and returns other errors unchanged.

@@ -142,8 +142,9 @@ func (s *stage) find(line string) *cobra.Command {
 }
 
 // command runs a line with the address of each service that it takes. Its input is the line 1.
-func (s *stage) command(line string) (code int, stdout, stderr string) {
-	args, c := strings.Fields("millrace "+s.places.Replace(line)), s.find(line)
+// The further arguments may have spaces.
+func (s *stage) command(line string, more ...string) (code int, stdout, stderr string) {
+	args, c := append(strings.Fields("millrace "+s.places.Replace(line)), more...), s.find(line)
 	for flag, address := range map[string]string{"bootstrap-server": s.cluster.Addrs()[0], "registry": s.url, "url": s.worker} {
 		if flag == "registry" && c.Name() == "assess" { // only an upgrade needs it
 			continue

@@ -20,9 +20,11 @@ import (
 func (c workerClient) skip() *cobra.Command {
 	var yes command.YesFlag
 	cmd := &cobra.Command{
-		Use: "skip NAME", Short: "Show the record that has failed a sink, and skip it",
+		Use: "skip NAME", Short: "Show the record that has failed a sink or blocks a view, and skip it",
 		Long: `Skip shows the record on which each failed task of a sink has stopped, and restarts the task without that one record.
-The record goes to the dead-letter queue if the sink has one, and it stays in its topic. A finding reports the skip until you dismiss it.`,
+The record goes to the dead-letter queue if the sink has one, and it stays in its topic. A finding reports the skip until you dismiss it.
+
+For a blocked view, it shows the record that the view cannot process. The view leaves it out from then on, and "view status" counts it.`,
 		Example: `  millrace connect skip search --dry-run
   millrace connect skip search`,
 		Args: command.Arguments(1, 1, "the name of a connector"),

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,12 +14,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
-	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/connectors/view"
 	"github.com/millrace-io/millrace/internal/sql/query"
 	"github.com/millrace-io/millrace/internal/system/amount"
 	"github.com/millrace-io/millrace/internal/system/redact"
-	"github.com/millrace-io/millrace/internal/system/retry"
 )
 
 // creator is the command view create.
@@ -36,15 +33,19 @@ type creator struct {
 func createCommand() *cobra.Command {
 	var c creator
 	cmd := &cobra.Command{
-		Use: "create NAME --key COLUMN,… QUERY", Short: "Run a query, propose the types of its columns, and create a view of it",
-		Long: `Create runs the query with your credentials, to propose a type for each column that --column does not declare. Then it creates the
-view, and waits for its first refresh. With --dry-run it prints the view as a manifest for "millrace apply" instead.
+		Use: "create NAME {--key COLUMN,… | --append} QUERY", Short: "Create a view of a query, with a proposed plan and types",
+		Long: `Create reads the query's topics with your credentials, to propose a type for each column that --column does not declare. Then it
+creates the view, and waits until it has caught up. With --dry-run it prints the view as a manifest for "millrace apply" instead.
+
+The view is stored if its query allows that: it keeps its state in the topic NAME-state, so that its streams may expire.
+With --key, its topic is compacted and has the last record of each row. With --append, it gets one record for each new row.
 
 The query reads each topic as stream(TOPIC) for all records, table(TOPIC) for the last record of each key, or captured(TOPIC) for the rows
 of a table under change data capture. The view itself reads and writes with the credentials of a connector, which --set can give it.
 
 To change a view, apply its manifest. "millrace apply --export --kinds MaterializedView" prints it.`,
 		Example: `  millrace view create revenue --key region "select region, sum(amount) as total from stream(orders) group by 1"
+  millrace view create large --append --rejects large-rejects "select id, amount from stream(orders) where amount > 1000"
   millrace view create paid --key id --every 10s --column 'amount=numeric(12,2)' --dry-run "select id, amount from table(orders)"`,
 		Args: command.Arguments(2, 2, "a name and a query in quotes"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: withWorker(c.run),
@@ -55,14 +56,19 @@ To change a view, apply its manifest. "millrace apply --export --kinds Materiali
 	workerFlag(cmd)
 	command.DryRunFlag(cmd)
 	f := cmd.Flags()
-	f.StringSliceVar(&c.spec.Key, "key", nil, "the `COLUMNS` that identify a row")
+	f.StringSliceVar(&c.spec.Key, "key", nil, "the `COLUMNS` that identify a row; with --append they only choose the partition")
+	f.BoolVar(&c.spec.Append, "append", false, "write each new row once, for a query that never changes a row")
+	f.BoolVar(&c.spec.Stored, "stored", false, "keep the state in a topic; --stored=false declines that (default: if the query allows it)")
+	f.StringVar(&c.spec.Rejects, "rejects", "", "the `TOPIC` for bad and late records, which otherwise block a stored view")
+	f.IntVar(&c.spec.Shards, "shards", 1, "the `NUMBER` of parts of a stored view that can run on different workers; it cannot change")
+	f.StringVar(&c.spec.Partitioner, "partitioner", "", "with --shards, the `NAME` in librdkafka of the sources' partitioner (default that of Java)")
 	f.StringArrayVar(&c.types, "column", nil, "the type of a column as `NAME=TYPE`, in place of the proposed one; may be repeated")
-	command.DurationFlag(f, &c.spec.Every, "every", view.DefaultEvery, "the interval of refreshes")
+	command.DurationFlag(f, &c.spec.Every, "every", 0, "the time between writes (default 250ms, or 1m for a query that is rerun)")
 	f.StringVar(&c.spec.Format, "format", view.JSON, "the `FORMAT` of the records: json, with a schema in each record, or avro")
 	f.StringArrayVar(&c.settings, "set", nil, "a setting of the connector as `KEY=VALUE`, such as refresh.timeout.ms=600000")
-	f.BoolVar(&c.noWait, "no-wait", false, "do not wait for the first refresh")
+	f.BoolVar(&c.noWait, "no-wait", false, "do not wait until the view has caught up")
 	cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{view.JSON, view.Avro}, cobra.ShellCompDirectiveNoFileComp))
-	for _, flag := range []string{"key", "column", "set"} {
+	for _, flag := range []string{"key", "column", "set", "rejects", "shards", "partitioner"} {
 		cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
 	return cmd
@@ -108,7 +114,11 @@ func (c *creator) run(cmd *cobra.Command, w worker, args []string) error {
 	for _, column := range v.Columns {
 		columns = append(columns, column.Name+" "+column.Type)
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "Created the view %s (%s).\n", v.Name, strings.Join(columns, ", "))
+	kind := "view"
+	if v.Stored {
+		kind = "stored view"
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "Created the %s %s (%s).\n", kind, v.Name, strings.Join(columns, ", "))
 	if c.noWait {
 		return nil
 	}
@@ -118,11 +128,17 @@ func (c *creator) run(cmd *cobra.Command, w worker, args []string) error {
 // declare reads the flags and the query's columns, and asks no cluster.
 func (c *creator) declare(cmd *cobra.Command) (err error) {
 	switch {
-	case len(c.spec.Key) == 0:
-		return command.Usagef("%s needs --key with the columns that identify a row", cmd.CommandPath())
+	case len(c.spec.Key) == 0 && !c.spec.Append:
+		return command.Usagef("%s needs --key with the columns that identify a row, or --append if no row ever changes", cmd.CommandPath())
+	case c.spec.Shards < 1:
+		return command.Usagef("--shards is %d; it is at least 1", c.spec.Shards)
+	case c.spec.Partitioner != "" && c.spec.Shards == 1:
+		return command.Usagef("--partitioner needs --shards")
+	case c.storedFlag() != "" && !c.spec.Stored && cmd.Flags().Changed("stored"):
+		return command.Usagef("%s needs a stored view, but --stored is false", c.storedFlag())
 	case c.spec.Format != view.JSON && c.spec.Format != view.Avro:
 		return command.Usagef("--format is %q; it is json or avro", c.spec.Format)
-	case c.spec.Every < 100*time.Millisecond:
+	case cmd.Flags().Changed("every") && c.spec.Every < 100*time.Millisecond:
 		return command.Usagef("--every is %v; it is at least 100ms", c.spec.Every)
 	}
 	outline, err := query.Check(c.spec.Query)
@@ -139,11 +155,26 @@ func (c *creator) declare(cmd *cobra.Command) (err error) {
 	}
 	props := c.spec.Props()
 	for _, key := range command.SortedKeys(c.spec.Config) {
-		if props[key] != c.spec.Config[key] {
+		if props[key] != c.spec.Config[key] || key == "refresh.interval.ms" {
 			return command.Usagef("--set has %s, which the command sets itself", key)
 		}
 	}
 	return nil
+}
+
+// storedFlag returns one of the given flags that only a stored view takes, or "".
+func (c *creator) storedFlag() string {
+	switch {
+	case c.spec.Append:
+		return "--append"
+	case c.spec.Rejects != "":
+		return "--rejects"
+	case c.spec.Shards > 1:
+		return "--shards"
+	case c.spec.Stored:
+		return "--stored"
+	}
+	return ""
 }
 
 // declareColumns takes the columns of the query, and gives them the types of the flags.
@@ -164,81 +195,24 @@ func (c *creator) declareColumns(names []string) error {
 	return nil
 }
 
-// propose runs the query, and fills in the types that are not declared.
-func (c *creator) propose(cmd *cobra.Command) error {
-	cfg, err := c.memory.config()
-	if err != nil {
-		return err
-	}
-	if err := c.registry.Lookups(&cfg); err != nil {
-		return err
-	}
-	cl, err := c.Open(cmd, nil)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	cfg.Client, cfg.Strict = cl.Client, true
-	q, err := query.Prepare(cmd.Context(), cfg, c.spec.Query)
-	if missing, is := errors.AsType[*scan.Missing](err); is {
-		if _, unknown := cl.Topic(cmd.Context(), missing.Topic); unknown != nil {
-			return unknown
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if err := c.declareColumns(q.Columns()); err != nil {
-		return err
-	}
-	var proposals []view.Proposal
-	for _, t := range q.Types() {
-		proposals = append(proposals, view.Proposal{Of: t.ID})
-	}
-	a, err := q.Stream(cmd.Context(), func(row query.Row) error {
-		for i := range proposals {
-			proposals[i].Observe(row[i])
-		}
-		return nil
-	}, nil)
-	if err != nil {
-		return err
-	}
-	if len(a.Incomplete) > 0 {
-		return errors.New("the answer of the query is incomplete. " + strings.Join(a.Incomplete, " "))
-	}
-	for i, column := range c.spec.Columns {
-		if column.Type != "" {
-			continue
-		}
-		if c.spec.Columns[i].Type = proposals[i].Type(); c.spec.Columns[i].Type == "" {
-			return fmt.Errorf("no row has a value for the column %s, so its type is unknown; declare it with --column %[1]s=TYPE", column.Name)
-		}
-	}
-	return nil
-}
-
-// awaitRefresh waits until a view has completed a refresh, or says why it has not.
+// awaitRefresh waits until a view has caught up with its sources, or says why it has not.
 func awaitRefresh(cmd *cobra.Command, w worker, v *view.View) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), v.Timeout+time.Minute)
-	defer cancel()
-	for backoff := retry.Between(50*time.Millisecond, time.Second); backoff.Wait(ctx) == nil; {
-		s, err := v.Status(ctx, w.get)
-		switch {
-		case err != nil:
-			return err
-		case s.State == "blocked" || s.State == "failed":
-			return fmt.Errorf("the view has no result yet, and keeps trying. %s", strings.Join(s.Problems, " "))
-		case s.Current:
-			for _, note := range s.Notes {
-				cmd.PrintErrln(note)
-			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "The topic %s has %s.\n", v.Name, amount.Of(s.Refresh.Rows, "row"))
-			return err
+	s, err := awaitStatus(cmd, w, v, func(s view.Status) bool { return s.Current })
+	if problems, is := errors.AsType[blocked](err); is {
+		if slices.ContainsFunc(problems, isAboutPermissions) {
+			problems = append(problems, v.Permissions())
 		}
+		return fmt.Errorf("the view has no result yet, and keeps trying. %w", problems)
 	}
-	if err := cmd.Context().Err(); err != nil {
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("the view has not completed a refresh yet; `millrace view status %s` shows its state", v.Name)
+	for _, note := range s.Notes {
+		cmd.PrintErrln(note)
+	}
+	if s.Refresh.Rejected > 0 {
+		cmd.PrintErrf("The view has rejected %s; see the topic %s.\n", amount.Of(s.Refresh.Rejected, "record"), v.Rejects)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "The topic %s has %s.\n", v.Name, amount.Of(s.Refresh.Rows, "row"))
+	return err
 }

@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
+	"github.com/millrace-io/millrace/internal/admin/connectors"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/connectors/view"
@@ -23,8 +24,8 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "view", GroupID: command.ClientGroup, Short: "Keep the result of a SQL query current in a topic",
-		Long: `A materialized view runs a query again at an interval, in a Connect worker, and writes the rows that have changed to a
-compacted topic with the view's name. A refresh that cannot be complete writes nothing, and "view status" says why.
+		Long: `A materialized view follows the topics of a query, in a Connect worker, and writes the rows that change to a topic with the
+view's name. A view that cannot be right writes nothing, and "view status" says why.
 
 A view is a connector, so "millrace connect" pauses, resumes and restarts it. "millrace apply" declares it in a file.`,
 		Example: `  millrace view create revenue --key region "select region, sum(amount) as total from stream(orders) group by 1"
@@ -32,7 +33,7 @@ A view is a connector, so "millrace connect" pauses, resumes and restarts it. "m
   millrace sql "select * from table(revenue)"`,
 		Args: cobra.ArbitraryArgs, RunE: command.Parent,
 	}
-	cmd.AddCommand(createCommand(), listCommand(), statusCommand(), verifyCommand(), deleteCommand())
+	cmd.AddCommand(createCommand(), explainCommand(), listCommand(), statusCommand(), verifyCommand(), rebuildCommand(), deleteCommand())
 	return cmd
 }
 
@@ -110,15 +111,34 @@ func (w worker) view(ctx context.Context, name string) (*view.View, error) {
 }
 
 // configs returns the configurations of all views, in the order of their names.
-func (w worker) configs(ctx context.Context) (all []map[string]string, _ error) {
-	var connectors map[string]struct {
-		Info struct{ Config map[string]string }
+func (w worker) configs(ctx context.Context) ([]map[string]string, error) {
+	return view.Configs(ctx, func(ctx context.Context, path string, into any) error {
+		return w.call(ctx, http.MethodGet, path, nil, into)
+	})
+}
+
+// stop returns once the tasks of a view have ended.
+func (w worker) stop(ctx context.Context, name string) error {
+	cluster, err := connectors.Dial(ctx, w.Service)
+	if err != nil {
+		return err
 	}
-	err := w.call(ctx, http.MethodGet, "/connectors?expand=info", nil, &connectors)
-	for _, name := range command.SortedKeys(connectors) {
-		all = append(all, connectors[name].Info.Config)
+	return cluster.Stop(ctx, name)
+}
+
+func (w worker) resume(ctx context.Context, name string) error {
+	return w.call(ctx, http.MethodPut, pathOf(name)+"/resume", nil, nil)
+}
+
+// deleteWithOffsets deletes a view, and what the worker remembers of it.
+func (w worker) deleteWithOffsets(ctx context.Context, name string) error {
+	if err := w.stop(ctx, name); err != nil {
+		return err
 	}
-	return slices.DeleteFunc(all, func(props map[string]string) bool { return !view.Is(props) }), err
+	if err := w.call(ctx, http.MethodDelete, pathOf(name)+"/offsets", nil, nil); err != nil {
+		return err
+	}
+	return w.call(ctx, http.MethodDelete, pathOf(name), nil, nil)
 }
 
 var completeNames = command.CompleteFrom(1, func(cmd *cobra.Command) (names []string) {
@@ -133,11 +153,13 @@ var completeNames = command.CompleteFrom(1, func(cmd *cobra.Command) (names []st
 	return names
 })
 
+const defaultMemory = "1GiB"
+
 // memoryFlag bounds the memory of a query that the command runs itself.
 type memoryFlag struct{ text string }
 
 func (m *memoryFlag) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.text, "memory", "1GiB", "the `SIZE` of the memory that the query may take in this command")
+	cmd.Flags().StringVar(&m.text, "memory", defaultMemory, "the `SIZE` of the memory that the query may take in this command")
 	cmd.RegisterFlagCompletionFunc("memory", cobra.NoFileCompletions)
 }
 
@@ -146,33 +168,19 @@ func (m *memoryFlag) config() (query.Config, error) {
 	return query.Config{Budget: scan.Budget{Memory: bytes}, LeaderTimeout: 15 * time.Second}, err // Kafka notices a lost broker after 9 s
 }
 
-func deleteCommand() *cobra.Command {
-	var yes command.YesFlag
-	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a view, but keep its topic",
-		Long: `Delete removes the view's connector. The topic stays with the rows of the last refresh, and "millrace topic delete" removes it.
-It asks for confirmation on a terminal, but not in a script.`,
-		Example: "  millrace view delete revenue",
-		Args:    command.Arguments(1, 1, "the name of a view"), ValidArgsFunction: completeNames,
-		RunE: withWorker(func(cmd *cobra.Command, w worker, args []string) error {
-			name := args[0]
-			if _, err := w.config(cmd.Context(), name); err != nil {
-				return err
-			}
-			if !command.DryRun(cmd) {
-				if err := yes.Confirm(cmd, "Delete the view %s?", name); err != nil {
-					return err
-				}
-				if err := w.call(cmd.Context(), http.MethodDelete, pathOf(name), nil, nil); err != nil {
-					return err
-				}
-			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s the view %s. Its topic stays.\n", command.Did(cmd, "Deleted", "Would delete"), name)
-			return err
-		}),
+// openQuery reaches the cluster and the schema registry for a query that the command runs itself. The caller closes the cluster.
+func openQuery(cmd *cobra.Command, to *command.Connection, registry *schema.RegistryFlag, memory memoryFlag) (query.Config, *command.Cluster, error) {
+	cfg, err := memory.config()
+	if err != nil {
+		return cfg, nil, err
 	}
-	workerFlag(cmd)
-	command.DryRunFlag(cmd)
-	yes.Flag(cmd)
-	return cmd
+	if err := registry.Lookups(&cfg); err != nil {
+		return cfg, nil, err
+	}
+	cl, err := to.Open(cmd, nil)
+	if err != nil {
+		return cfg, nil, err
+	}
+	cfg.Client, cfg.Strict = cl.Client, true
+	return cfg, cl, nil
 }
