@@ -104,7 +104,7 @@ func TestNoFrontEndGivesUpTotalsUnlessItIsTold(t *testing.T) {
 	s.says(1, "was not rebuilt, and runs as before", "view rebuild daily -f", s.dailyManifest(true, doubled))
 	s.says(1, "was not rebuilt, and runs as before", "view rebuild daily --since 2026-03-02T00:00Z")
 	s.says(1, "deletion.protection.enable", "topic delete daily-state")
-	s.says(1, "compact", "topic trim daily-state --before end")
+	s.says(1, "daily-state", "topic trim daily-state --before end")
 	s.says(0, "", "connect stop daily")
 	s.comesToSay("stopped", "view status daily")
 	s.says(0, "", "connect reset daily")
@@ -138,7 +138,7 @@ func TestVerifyTellsWrongRowsFromUnknownOnes(t *testing.T) {
 	s.comesToSay("paused", "view status daily")
 	s.sell("5 bob 1", "6 bob 1") // beyond the view's offsets
 	s.says(3, `"missing":0,"changed":0,"extra":0,"unknown":2`, "view verify daily -o json")
-	s.says(0, "", "topic alter daily --config cleanup.policy=compact,delete")
+	s.says(0, "", "topic alter daily --config cleanup.policy=compact,delete --config deletion.protection.enable=false")
 	s.says(0, "", "topic trim daily --before end")
 	s.says(1, "1 missing, 0 changed, 0 extra", "view verify daily")
 }

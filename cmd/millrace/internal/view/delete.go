@@ -29,7 +29,8 @@ func deleteCommand() *cobra.Command {
 		Long: `Delete removes the view's connector. The topic stays with its rows, and "millrace topic delete" removes it.
 
 A stored view also leaves its state in the topic NAME-state, and a new view with the same name continues from there. --discard deletes
-that state, also of a view that is deleted already. Totals whose input has expired cannot be computed again afterwards.
+that state, also of a view that is deleted already. Totals whose input has expired cannot be computed again afterwards, so the
+topic of a stored view has deletion.protection.enable=true.
 It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace view delete revenue
   millrace view delete revenue --discard`,
