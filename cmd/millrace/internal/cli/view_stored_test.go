@@ -217,6 +217,9 @@ func TestAMirroredViewIsBlockedUntilItIsRebuilt(t *testing.T) {
 	text := fmt.Sprintf("clusters=A,B\nA.bootstrap.servers=%s\nB.bootstrap.servers=%s\nA->B.enabled=true\nA->B.topics=sales,daily,daily-state\n"+
 		"replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy\nreplication.factor=1\n",
 		source.cluster.Addrs()[0], s.cluster.Addrs()[0])
+	for _, topic := range []string{"checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "config.storage", "offset.storage", "status.storage"} {
+		text += topic + ".replication.factor=1\n"
+	}
 	root, out := cli.Root(), commandtest.NewOutput()
 	root.SetOut(out)
 	root.SetErr(out)
@@ -225,6 +228,7 @@ func TestAMirroredViewIsBlockedUntilItIsRebuilt(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- root.ExecuteContext(ctx) }()
+	t.Cleanup(func() { t.Log(out) })
 	for _, topic := range []string{"sales", "daily", "daily-state"} {
 		count := fmt.Sprintf("select count(*) as n from %q", topic)
 		_, want, _ := source.command("sql -o json", count)

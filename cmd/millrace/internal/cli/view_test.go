@@ -13,7 +13,7 @@ func TestViewCommands(t *testing.T) {
 	s := newStage(t)
 	s.cluster.CreateTopic("sales", 1)
 	s.run(`{"region":"eu","amount":1.50}`+"\n"+`{"region":"us","amount":2,"note":null}`, "produce", "sales")
-	const create = `view create revenue --key region --every 1h --format avro ` +
+	const create = `view create revenue --key region --every 1h --format avro --stored=false ` +
 		`select(region),sum(amount)"total",max(note)"note"from/**/stream(sales)group/**/by(1)`
 	says := func(line string, code int, texts ...string) {
 		t.Helper()

@@ -176,12 +176,13 @@ func (r *rebuilder) await(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("the rebuild is not complete, and the view keeps trying. %w", err)
 	}
+	// The request may name a person, and the view would repeat it after a restore of its earlier state.
+	if err := r.removeRequest(whole, nil); err != nil {
+		return fmt.Errorf("the view is rebuilt, but may be stopped, and its offsets still have the request; run the command again: %w", err)
+	}
 	if r.request.Forget == nil {
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Rebuilt the view %s, which has %s.\n", r.name, amount.Of(s.Refresh.Rows, "row"))
 		return err
-	}
-	if err := r.removeRequest(whole, nil); err != nil {
-		return fmt.Errorf("the view has removed the values, but its offsets still name them; run the command again: %w", err)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "The view %s has %s left. Its topics keep the older records until they are compacted.\n",
 		r.name, amount.Of(s.Refresh.Rows, "row"))
