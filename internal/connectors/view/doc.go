@@ -49,4 +49,7 @@
 //	state                  the format of the state topic
 //
 //	propose.go, verify.go  what `millrace view create` and `millrace view verify` compute
+//	verify_doubts.go       why a row may be right although the rerun has another
+//	find.go, readers.go    the views of a worker or a cluster, and what the removal of a topic's records means for them
+//	observe.go             what the commands check beside the status
 package view

@@ -25,7 +25,7 @@ var (
 		group explain, group list, group members, link status, link verify, log check, log dump, logs recipes, logs show, mirror plan,
 		mirror status, mirror verify, plan, profile list, quota list, schema check, schema diff, schema export, schema list, schema show,
 		simulate, sql, storage info, capture verify, storage random-uuid, topic describe, topic list, txn describe, txn list, user list,
-		version, assess, streams types, iceberg status, view list, view status, view verify`)
+		version, assess, streams types, iceberg status, view explain, view list, view status, view verify`)
 	// serving commands run a process, or are a step of an image or a package.
 	serving = listed(`backup run, backup serve, cluster test, connect worker, console, container configure, container launch, man,
 		mirror run, registry, rest-proxy, server`)
@@ -36,7 +36,7 @@ var (
 		capture dismiss, log accept-loss, log strays, profile create, profile use, up start-node, up stop-node, user import`)
 	// notInTheConsole are the other operations that only a command has.
 	notInTheConsole = listed(`cluster balance, cluster drain, cluster forget, cluster recopy, link alter, schema import, topic compact,
-		connect dismiss, connect set, streams reset, topic erase, txn abort, view create, view delete`)
+		connect dismiss, connect set, streams reset, topic erase, txn abort, view create, view delete, view rebuild`)
 )
 
 func listed(text string) []string { return regexp.MustCompile(`,\s+`).Split(text, -1) }

@@ -211,6 +211,7 @@ var operations = []operation{
 	{"streams reset none --execute", "", "", "", refusal("no application"), ""},
 	{`view create v --key n select(1)"m"from"log"`, "", "", "", refusal("has no column n"), ""},
 	{"view delete none", "", "", "", refusal("no view none"), ""},
+	{"view rebuild none", "", "", "", refusal("no view none"), ""},
 	{"txn abort log/0 0", "", "", "", refusal("no transaction"), ""},
 	{"cluster balance --mode off", "", "", "", success(""), "balance=off"},
 }

@@ -111,7 +111,9 @@ var withProfile = map[string]string{
 	"user remove":     "none-such",
 	"view create":     "none-such --key n select(1)n",
 	"view delete":     "none-such",
+	"view explain":    "select(1)n",
 	"view list":       "",
+	"view rebuild":    "none-such",
 	"view status":     "none-such",
 	"view verify":     "none-such",
 }
