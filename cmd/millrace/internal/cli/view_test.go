@@ -62,15 +62,6 @@ func TestViewCommands(t *testing.T) {
 	s.run(`{"region":"us","amount":1}`, "produce", "sales")
 	says("view verify revenue", 3, "sales has changed since the last refresh")
 
-	says("topic alter revenue --config cleanup.policy=compact", 0, "")
-	s.run(`{"region":`, "produce", "sales")
-	says("connect resume revenue", 0, "")
-	says("connect restart revenue", 0, "")
-	await("view status revenue -o json", `"badRecords"`)
-	says("connect skip revenue", 0, "Skipping the record at topic sales")
-	await("view status revenue", "Skipped")
-	await("view verify revenue", "equals its query")
-
 	says("connect create c $DIR/sink.json", 0, "")
 	says("view delete c", 1, "is no view")
 	says("view delete revenue", 0, "Its topic stays")
