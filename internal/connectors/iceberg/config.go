@@ -83,7 +83,8 @@ var (
 		connect.Family("iceberg.table.*.partition-by", "The partitions of this table, if the sink creates it."),
 		connect.Family("iceberg.table.*.commit-branch", "The branch of this table that gets the commits."),
 		connect.Family(createPrefix+"*", "The properties of a new table."),
-		connect.Family(writePrefix+codecProperty+", "+writePrefix+fileSizeProperty+", "+writePrefix+metricsPrefix+"default, "+writePrefix+metricsPrefix+"column.*",
+		connect.Family(writePrefix+codecProperty+", "+writePrefix+fileSizeProperty+", "+
+			writePrefix+metricsPrefix+"default, "+writePrefix+metricsPrefix+"column.*",
 			"These take the place of the table's properties when the sink writes files."),
 
 		connect.Refused(writePrefix+"*", "Remove the key."),

@@ -26,9 +26,12 @@ const (
 var errNoRow = errors.New("a tombstone has no row")
 
 // convert encodes the first of the records for a table, which it creates or changes if necessary. The other records are the sample for
-// new columns. An error of the record has the class connect.ErrPoison.
+// new columns. An error of the record is a badRecord.
 func (s *sink) convert(ctx context.Context, t *target, records []connect.SinkRecord) error {
 	r := &records[0]
+	if r.Value.IsNull() { // the schema of a tombstone must not count as one that the table has got
+		r.Value.Schema = nil
+	}
 	if t.table == nil {
 		if err := s.create(ctx, t, records); err != nil {
 			return err
@@ -60,10 +63,10 @@ func (s *sink) convert(ctx context.Context, t *target, records []connect.SinkRec
 	case err == nil, errors.Is(err, context.Canceled):
 		return err
 	case !errors.Is(err, rows.ErrNoColumn):
-		return connect.Poison(fmt.Errorf("in the table %s, %w", t.name, err))
+		return badRecord{fmt.Errorf("in the table %s, %w", t.name, err)}
 	case s.mayEvolve(t):
-		return connect.Poison(fmt.Errorf("%s: %w, and plain JSON adds at most %d columns; nest the fields whose names vary, and declare that "+
-			"column as json in %s", t.name, err, MaxInferredColumns, Columns.Info().Name))
+		return badRecord{fmt.Errorf("%s: %w, and plain JSON adds at most %d columns; nest the fields whose names vary, and declare that "+
+			"column as json in %s", t.name, err, MaxInferredColumns, Columns.Info().Name)}
 	}
 	// All later records may have the field too, so errors.tolerance must not apply.
 	return fmt.Errorf("the record %s does not fit %s: %w. Set %s to true to add columns, or to false to leave such fields out",
@@ -110,8 +113,8 @@ func (s *sink) create(ctx context.Context, t *target, records []connect.SinkReco
 			fields = s.wanted(t, records[:1], value)
 		}
 		if count := rows.Count(fields); count == 0 || value.Schema == nil && count > MaxInferredColumns {
-			return connect.Poison(fmt.Errorf("the record would give the new table %s %d columns; declare its columns in %s", t.name, count,
-				Columns.Info().Name))
+			return badRecord{fmt.Errorf("the record would give the new table %s %d columns; declare its columns in %s", t.name, count,
+				Columns.Info().Name)}
 		}
 		t.table, err = table.Create(ctx, s.catalog, t.name, table.Definition{
 			Fields: fields, Properties: s.config.Under(createPrefix),

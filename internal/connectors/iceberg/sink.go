@@ -104,11 +104,15 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 	return nil
 }
 
+// badRecord is the error of one record. With connect.Poison, the worker would reject it again after Reject has failed the task.
+type badRecord struct{ error }
+
 // take adds the first of the records to all of its tables that lack it, or rejects it.
 func (s *sink) take(ctx context.Context, p *part, records []connect.SinkRecord) error {
 	r := &records[0]
-	if err := s.choose(ctx, records); errors.Is(err, connect.ErrPoison) {
-		if err := s.t.Reject(r.Mark, err); err != nil {
+	err := s.choose(ctx, records)
+	if bad, is := errors.AsType[badRecord](err); is {
+		if err := s.t.Reject(r.Mark, bad.error); err != nil {
 			return err
 		}
 		s.chosen = s.chosen[:0]
@@ -135,7 +139,7 @@ func (s *sink) choose(ctx context.Context, records []connect.SinkRecord) error {
 	s.topic, s.chosen = r.Mark.TopicPartition().Topic, s.chosen[:0]
 	names, err := s.router.route(r.Value.Value)
 	if err != nil {
-		return connect.Poison(err)
+		return badRecord{err}
 	}
 	if len(names) == 0 {
 		// Verdict: setting iceberg.tables.route-field: The user has chosen which records each table gets.

@@ -163,7 +163,9 @@ func TestASchemaWidensItsTable(t *testing.T) {
 	narrow := record(connect.Field{Name: "id", Schema: connect.Int32Schema}, connect.Field{Name: "old", Schema: connect.StringSchema})
 	wide := record(connect.Field{Name: "id", Schema: connect.Int64Schema}, connect.Field{Name: "new", Schema: connect.StringSchema})
 	r := newRig(t, t.TempDir(), "tables.default-partition-by=id")
-	r.Put(narrow, wide, narrow)
+	tombstone := wide
+	tombstone.Value.Value = connect.Value{}
+	r.Put(narrow, tombstone, wide, narrow)
 	r.write()
 	if got := r.columns(); got != "id long, old string, new string" || r.Rejected() != nil {
 		t.Error(got, r.Rejected())
@@ -195,6 +197,14 @@ func TestChangeEventsGetTheirOrder(t *testing.T) {
 	r.has("db.t", "_kafka_tombstone", "false false true")
 }
 
+func TestABadRecordIsRejectedOnce(t *testing.T) {
+	r := newRig(t, t.TempDir(), "tables.columns=id long")
+	r.Strict = true
+	if err := r.Err(records(t, `{"id":1.5}`)...); errors.Is(err, connect.ErrPoison) || !strings.Contains(err.Error(), "all digits") {
+		t.Error(err)
+	}
+}
+
 func TestAMissingTableStopsTheTask(t *testing.T) {
 	r := newRig(t, t.TempDir(), "tables.auto-create-enabled=false")
 	if err := r.Err(records(t, `{"id":1}`)...); !strings.Contains(err.Error(), "does not exist") {
@@ -206,8 +216,9 @@ func TestAMissingTableStopsTheTask(t *testing.T) {
 func TestEachRecordOnce(t *testing.T) {
 	for name, settings := range map[string][]string{
 		"one table": nil,
-		"patterns":  {"tables=db.t,db.a,db.b", "tables.route-field=to", "table.db.t.route-regex=.*", "table.db.a.route-regex=DB.a", "table.db.b.route-regex=db.b"},
-		"dynamic":   {"tables=", "tables.dynamic-enabled=true", "tables.route-field=to"},
+		"patterns": {"tables=db.t,db.a,db.b", "tables.route-field=to", "table.db.t.route-regex=.*",
+			"table.db.a.route-regex=DB.a", "table.db.b.route-regex=db.b"},
+		"dynamic": {"tables=", "tables.dynamic-enabled=true", "tables.route-field=to"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -54,7 +54,8 @@ func TestIcebergCommands(t *testing.T) {
 	says(create+" --name again", 1, "the connector iceberg-shop.sales has written it")
 
 	avro := filepath.Join(t.TempDir(), "ride.avsc")
-	s.must(os.WriteFile(avro, []byte(`{"type":"record","name":"Ride","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-micros"}}]}`), 0o600))
+	const ride = `{"type":"record","name":"Ride","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-micros"}}]}`
+	s.must(os.WriteFile(avro, []byte(ride), 0o600))
 	s.cluster.CreateTopic("rides", 1)
 	s.run(`{"at":1799427938760029}`, "produce", "rides", "--value-schema", avro, "--registry", s.url)
 	says("iceberg create rides "+lake, 0, "at timestamptz", "PyIceberg")

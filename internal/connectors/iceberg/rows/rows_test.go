@@ -202,7 +202,8 @@ func TestColumnsOfAnotherWriter(t *testing.T) {
 	}
 	for value, want := range map[string]string{
 		`{"id":1}`: `{"id":1,"price":1.50}`, `{"id":1,"price":null}`: `{"id":1,"price":null}`,
-		`{}`: "error: the column id is required, and the record has no value for it", `{"id":1,"shape":1}`: "error: the table has no column for the field shape",
+		`{}`:                 "error: the column id is required, and the record has no value for it",
+		`{"id":1,"shape":1}`: "error: the table has no column for the field shape",
 	} {
 		if got := rowOf(m, connect.Record{Value: plain(t, value)}); got != want {
 			t.Errorf("%s is %s", value, got)
