@@ -135,10 +135,34 @@ var (
 	elasticsearch = sink{rows: storedRows(".json"), settings: func(r *rig, _, _ string) settings {
 		return settings{"connector.class": "ElasticsearchSinkConnector", "connection.url": r.elasticsearch, "key.ignore": "true"}
 	}}
+	// Each sample has a table with its id as the name.
+	icebergSink = sink{rows: icebergRows, settings: func(r *rig, _, connector string) settings {
+		return settings{"connector.class": "IcebergSinkConnector", "iceberg.catalog.warehouse": filepath.Join(r.dir, connector),
+			"iceberg.tables.dynamic-enabled": "true", "iceberg.tables.route-field": "id", "iceberg.tables.auto-create-enabled": "true",
+			"iceberg.control.commit.interval-ms": "500", "iceberg.tables.maintenance-enabled": "false"}
+	}}
 	fileSink = sink{rows: fileRows, settings: func(r *rig, _, connector string) settings {
 		return settings{"connector.class": "FileStreamSinkConnector", "file": filepath.Join(r.dir, connector+".txt")}
 	}}
 )
+
+// icebergRows has pyarrow read the data file of a sample, once it is in a manifest.
+func icebergRows(t *testing.T, r *rig, _, connector, topic string) []*format.Node {
+	_, id, captured := strings.Cut(topic, ".shop.")
+	if !captured {
+		_, id, _ = strings.Cut(topic, "_")
+	}
+	manifests, _ := filepath.Glob(filepath.Join(r.dir, connector, id, "metadata", "*.avro"))
+	files, _ := filepath.Glob(filepath.Join(r.dir, connector, id, "data", "*.parquet"))
+	if len(manifests) == 0 || len(files) == 0 {
+		return nil
+	}
+	data, err := os.ReadFile(files[0])
+	check(t, err)
+	rows, err := r.python.ask(pythonRequest{Operation: "parquet-file", Topic: topic, Data: data})
+	check(t, err)
+	return rows.Items
+}
 
 // fileRows finds a record in what Java prints for structs and maps.
 func fileRows(_ *testing.T, r *rig, _, connector, topic string) []*format.Node {
@@ -198,6 +222,7 @@ var routes = []route{
 	{name: "s3-json", sink: s3(".json"), sources: anySource},
 	{name: "s3-parquet", sink: s3(".parquet"), sources: func(src *source) bool { return src.encoding != plainJSON }},
 	{name: "s3-avro", sink: s3(".avro"), sources: func(src *source) bool { return src.encoding != plainJSON && ofFirstConverters(src) }},
+	{name: "iceberg", sink: icebergSink, sources: func(src *source) bool { return ofPeer(src) || src.encoding == connectJSON }},
 	{name: "elasticsearch", sink: elasticsearch, sources: ofFirstConverters},
 	{name: "http", sink: httpSink, sources: ofFirstConverters},
 	{name: "file", sink: fileSink, sources: ofFirstConverters},
