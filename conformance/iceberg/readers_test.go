@@ -87,9 +87,9 @@ func readCases(t *testing.T) []readCase {
 }
 
 // The engines open each table with the line that the command prints, and must find the same values of every type, also after changes of
-// the schema. Spark runs only with LONG.
+// the schema.
 func TestEnginesReadEqualValues(t *testing.T) {
-	testrun.NeedsWhole(t)
+	testrun.NeedsLong(t)
 	binary := node.Binary(t) // before the next line hides Go's own settings
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	dir, broker, registry, worker := process.Scratch(t), process.FreeAddr(t), process.FreeAddr(t), process.FreeAddr(t)
@@ -137,7 +137,6 @@ func TestEnginesReadEqualValues(t *testing.T) {
 	}
 	t.Run("PyIceberg", func(t *testing.T) { readWith(t, "PyIceberg", files.PyIceberg(t), "", cases[:3], printed) })
 	t.Run("Spark", func(t *testing.T) {
-		testrun.NeedsLong(t)
 		python, jar := files.SparkWithIceberg(t)
 		readWith(t, "Spark", python, jar, cases, printed)
 	})

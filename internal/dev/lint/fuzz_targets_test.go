@@ -30,6 +30,8 @@ var reachedThrough = map[string]string{
 	"internal/connectors/cdc/pgtypes.decodeString":          "FuzzColumnTexts: by Column.Decode",
 	"internal/connectors/cdc/pgtypes.decodeVariableDecimal": "FuzzColumnTexts: by Column.Decode",
 
+	"internal/connectors/iceberg/rows.parseNumber": "FuzzASampleFitsItsColumns: by Sample.Add and Mapper.Row",
+
 	"internal/kafka/wire.decodeTyped":                   "FuzzStored: by DecodeMetadataRecord and its siblings",
 	"internal/rules/finding.decode":                     "FuzzSubmission: by ParseSubmission",
 	"internal/kafka/record.ParseControlKey":             "FuzzSnapshot: of the quorum",
