@@ -8,6 +8,7 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency><groupId>org.apache.iceberg</groupId><artifactId>iceberg-spark-runtime-4.1_2.13</artifactId><version>1.12.0</version></dependency>
+    <dependency><groupId>org.apache.hadoop</groupId><artifactId>hadoop-client-runtime</artifactId><version>3.5.0</version></dependency>
   </dependencies>
   <build>
     <plugins>

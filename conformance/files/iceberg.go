@@ -3,6 +3,7 @@ package files
 import (
 	_ "embed"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/maven"
@@ -25,14 +26,14 @@ func PyIceberg(t testing.TB) string {
 	return Install(t, "pyiceberg", icebergRequirements)
 }
 
-// SparkWithIceberg returns the path of a Python with the latest Spark for which Iceberg has a runtime, and the jar of that runtime.
-func SparkWithIceberg(t testing.TB) (python, jar string) {
+// SparkWithIceberg returns the path of a Python with the latest Spark for which Iceberg has a runtime, and the jars that go before Spark's
+// own: that runtime, and a Hadoop that works on Java 25.
+func SparkWithIceberg(t testing.TB) (python, classPath string) {
 	t.Helper()
-	jars, _ := filepath.Glob(filepath.Join(maven.Jars(t, "iceberg-spark", icebergSparkPOM), "iceberg-spark-runtime-*.jar"))
-	if len(jars) != 1 {
-		t.Fatalf("Iceberg's runtime for Spark is %v", jars)
-	}
-	return Install(t, "spark-iceberg", sparkIcebergRequirements), jars[0]
+	dir := maven.Jars(t, "iceberg-spark", icebergSparkPOM)
+	iceberg, _ := filepath.Glob(filepath.Join(dir, "iceberg-spark-runtime-*.jar"))
+	hadoop, _ := filepath.Glob(filepath.Join(dir, "hadoop-client-*.jar"))
+	return Install(t, "spark-iceberg", sparkIcebergRequirements), strings.Join(append(iceberg, hadoop...), ":")
 }
 
 // ApacheIcebergSink returns the directory of the plugin, which can keep its catalog in SQLite or have none.
