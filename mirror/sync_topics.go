@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/rules/contract"
 )
 
 // This file creates the remote topics and partitions that the target lacks. A record keeps its partition number, so a remote topic needs at
@@ -131,12 +134,34 @@ func (s *session) createCopies(ctx context.Context, target *clusterMetadata, mis
 				configs[key] = &value.Text
 			}
 		}
-		if err := createCopy(ctx, s.target.admin, s.log, s.config, remote, w.partitions, configs); err != nil {
+		err := createCopy(ctx, s.target.admin, s.log, s.config, remote, w.partitions, configs)
+		if requiresContract(err) && original.addReportingContract(configs) {
+			err = createCopy(ctx, s.target.admin, s.log, s.config, remote, w.partitions, configs)
+		}
+		if err != nil {
 			return fmt.Errorf("in %s: %w", s.Target, err)
 		}
 		return nil
 	}))
 	return nil
+}
+
+// requiresContract reports whether a topic policy has refused a topic for its contract.mode.
+func requiresContract(err error) bool {
+	return errors.Is(err, kerr.PolicyViolation) && strings.Contains(err.Error(), contract.ModeKey)
+}
+
+// addReportingContract gives the settings of a copy the topic's contract, if it has one. The mode is report, since the topic may have
+// records that are older than its contract.
+func (t topicConfigs) addReportingContract(configs map[string]*string) bool {
+	if contract.ModeOf(map[string]string{contract.ModeKey: t.text(contract.ModeKey)}) == contract.None {
+		return false
+	}
+	configs[contract.ModeKey] = new(string(contract.Report))
+	if subject := t.text(contract.SubjectKey); subject != "" {
+		configs[contract.SubjectKey] = &subject
+	}
+	return true
 }
 
 // knownSettings returns the configuration of an arbitrary topic, or nil. Its keys are those that the cluster knows, which matters because
