@@ -133,7 +133,7 @@ func (e *Engine) HistoryFrom(input int, t time.Time) {
 // LateVersions returns a sentence for each as-of join whose table has had a record after an event that should have met it.
 func (e *Engine) LateVersions() (sentences []string) {
 	for _, table := range e.tables {
-		// Verdict: harmless. The events have met the versions that the table had, and only a replay can give other rows.
+		// The events have met the versions that the table had, and only a replay can give other rows.
 		if j := table.asOf; j != nil && j.lateVersions > 0 {
 			sentences = append(sentences, fmt.Sprintf("Records of %s have arrived after an event with a later time (%s), last at offset %d of "+
 				"partition %d. They apply only to the events that were read after them, so the query may give other rows than the view has.",

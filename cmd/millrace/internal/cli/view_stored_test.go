@@ -1,12 +1,15 @@
 package cli_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/internal/dev/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -203,4 +206,41 @@ func TestAStoredViewContinuesAfterARestoreAndAPromotion(t *testing.T) {
 			s.hasDays("11 22 300")
 		})
 	}
+}
+
+func TestAMirroredViewIsBlockedUntilItIsRebuilt(t *testing.T) {
+	t.Parallel()
+	testrun.NeedsWhole(t)
+	source, s := newViewStage(t).work().withExpiredInput(), newViewStage(t)
+	source.says(0, "", "connect stop daily")
+	source.comesToSay("stopped", "view status daily")
+	text := fmt.Sprintf("clusters=A,B\nA.bootstrap.servers=%s\nB.bootstrap.servers=%s\nA->B.enabled=true\nA->B.topics=sales,daily,daily-state\n"+
+		"replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy\nreplication.factor=1\n",
+		source.cluster.Addrs()[0], s.cluster.Addrs()[0])
+	for _, topic := range []string{"checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "config.storage", "offset.storage", "status.storage"} {
+		text += topic + ".replication.factor=1\n"
+	}
+	root, out := cli.Root(), commandtest.NewOutput()
+	root.SetOut(out)
+	root.SetErr(out)
+	root.SetArgs([]string{"connect-mirror-maker", mirrorFile(t, text), "--clusters", "B"})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- root.ExecuteContext(ctx) }()
+	t.Cleanup(func() { t.Log(out) })
+	for _, topic := range []string{"sales", "daily", "daily-state"} {
+		count := fmt.Sprintf("select count(*) as n from %q", topic)
+		_, want, _ := source.command("sql -o json", count)
+		s.comesToSay(strings.TrimSpace(want), "sql -o json", count)
+	}
+	cancel()
+	s.must(<-ended)
+
+	s.work().sell("5 ada 10")
+	s.says(0, "1 created", "apply --connect "+s.worker+" -f", s.dailyManifest(true, dailyQuery))
+	s.comesToSay("blocked", "view status daily")
+	s.hasDays("1 22 300")
+	s.says(0, "which has 3 rows", "view rebuild daily --since 2026-03-04T00:00Z")
+	s.hasDays("1 22 310")
 }

@@ -42,7 +42,7 @@ func TestViewCommands(t *testing.T) {
 
 	s.run(`eu`, "produce", "log") // no source of the view
 	s.run(`{"region":"eu","amount":0.001}`, "produce", "sales")
-	says("view status revenue", 0, "Rows 2; the last run of the query wrote 2", "Behind 1 offset")
+	says("view status revenue", 0, "Plan resident", "Rows 2", "Behind 1 offset")
 	says("view verify revenue", 3, "cannot hold the number")
 	says("connect restart revenue", 0, "")
 	await("view status revenue -o json", `"state":"blocked"`)
@@ -61,6 +61,15 @@ func TestViewCommands(t *testing.T) {
 	says("view verify revenue", 1, "1 missing, 0 changed, 0 extra")
 	s.run(`{"region":"us","amount":1}`, "produce", "sales")
 	says("view verify revenue", 3, "sales has changed since the last refresh")
+
+	says("topic alter revenue --config cleanup.policy=compact", 0, "")
+	s.run(`{"region":`, "produce", "sales")
+	says("connect resume revenue", 0, "")
+	says("connect restart revenue", 0, "")
+	await("view status revenue -o json", `"badRecords"`)
+	says("connect skip revenue", 0, "Skipping the record at topic sales")
+	await("view status revenue", "Skipped")
+	await("view verify revenue", "equals its query")
 
 	says("connect create c $DIR/sink.json", 0, "")
 	says("view delete c", 1, "is no view")
