@@ -68,6 +68,28 @@ func TestABadRecordLeavesNoTrace(t *testing.T) {
 	}
 }
 
+func TestARecordThatWouldGiveANullKeyIsBad(t *testing.T) {
+	w := newWorld(t)
+	w.put("s", `{"k":"a","n":1}`, `{"n":2}`, "gone=", `{"k":"b","n":3}`)
+	const sessions = "(select k, n, session_start(interval '1 minute') over (partition by k order by rowtime) as began from s) a"
+	for statement, bad := range map[string]int{
+		"select k, sum(n)::int from s group by 1":                                        2,
+		"select k, sum(n)::int from " + sessions + " group by k, began":                  2,
+		"select k, n::int from s":                                                        2,
+		"select distinct on (k) k, n::int from s":                                        2,
+		"select distinct on (k) k, n::int from s order by k, n":                          2,
+		"select k, sum(n)::int from s group by 1 having k is not null":                   0,
+		"select k, sum(n)::int from s group by 1 order by 1 limit 2":                     0,
+		"select k, n::int from s order by 1 limit 2":                                     0,
+		"select k, n::int from (select k, sum(n) as n from s group by 1) a where k > ''": 0,
+	} {
+		v := w.follow(statement, incremental.Output{Key: []string{"k"}})
+		if v.expect("a 1; b 3"); len(v.skipped) != bad || bad > 0 && !strings.Contains(v.skipped[0].Error(), "the key column k is null") {
+			t.Errorf("%s has skipped %v", statement, v.skipped)
+		}
+	}
+}
+
 func TestAnAggregateThatRefusesAValueKeepsTheOthersFromTakingIt(t *testing.T) {
 	w := newWorld(t)
 	w.put("s", `{"v":[1]}`, `{"v":["text"]}`, `{"v":[3]}`)

@@ -2,9 +2,7 @@ package incremental
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/millrace-io/millrace/internal/sql/plan"
 )
@@ -60,6 +58,7 @@ type graph struct {
 	stored    []storedOperator
 	choices   []*windowChoice
 	output    *output
+	resultKey resultKey
 	lane      laneBuffer
 
 	obstacle     string // see plan.Lineage
@@ -75,21 +74,20 @@ func build(p *plan.Plan, out Output, c *core) (g *graph, err error) {
 	g = &graph{core: c}
 	var result flow
 	var hasLateness bool
+	var missing error
 	if g.obstacle, hasLateness = survey(p); g.obstacle == "" {
+		g.resultKey, missing = keyOfResult(p, out)
 		result = g.selectRows(p, noCeiling)
 	}
 	if g.obstacle != "" {
 		g.class, err = rerun(g.obstacle, hasLateness, out)
 		return g, err
 	}
-	if !out.Append && len(out.Key) > 0 {
-		key := make([]int, len(out.Key))
-		for i, name := range out.Key {
-			if key[i] = slices.Index(p.Columns, name); key[i] < 0 {
-				return nil, fmt.Errorf("the query has no column %s; it has %.200s", name, strings.Join(p.Columns, ", "))
-			}
-		}
-		result = g.checkKey(result, key, out.Key)
+	if missing != nil {
+		return nil, missing
+	}
+	if g.resultKey.columns != nil {
+		result = g.checkKey(result, g.resultKey.columns, out.Key)
 	}
 	g.collect(result)
 	return g, g.classify(result, hasLateness, out)

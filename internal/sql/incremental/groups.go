@@ -38,7 +38,7 @@ func (g *graph) groups(p *plan.Plan, f flow) flow {
 		return g.changingGroups(p, f)
 	}
 	o := &groups{grouping: g.newGrouping(p), ledger: ledger{journal: &g.journal}, byKey: make(map[string]*group)}
-	f = o.prepare(f)
+	f = g.refuseNullGroups(p, o.prepare(f))
 	key := keying{name: "a group", columns: f.columns, text: "groups " + p.Lineage.Canonical.Groups, grows: growthOfGroups(p)}
 	var windows []*window
 	o.window, windows = g.keyed(o, f, key)

@@ -31,7 +31,7 @@ func (g *graph) results(p *plan.Plan, f flow, ceiling ceilings) flow {
 	for i := range p.Windows {
 		f = g.windowFunctions(p, i, f, ceiling)
 	}
-	f = f.project(p.Outputs).derive(p.Lineage.Outputs)
+	f = g.refuseNullOutputs(p, f.project(p.Outputs).derive(p.Lineage.Outputs))
 	switch {
 	case p.DistinctOn != nil:
 		f = g.distinctOn(p, f)

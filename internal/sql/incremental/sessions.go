@@ -116,6 +116,7 @@ func (g *graph) sessions(p *plan.Plan, start int) flow {
 	o := &sessions{grouping: g.newGrouping(p), ledger: ledger{journal: &g.journal}, gap: call.Gap.Microseconds(), start: start,
 		byKey: make(map[string]*sessionList)}
 	f = o.prepare(takeInner(p, s, inner, f.project(inner.Outputs).derive(inner.Lineage.Outputs)))
+	f = g.refuseNullGroups(p, f)
 
 	key := keying{name: "a session", columns: withoutTimes(f.columns), text: "sessions " + p.Lineage.Canonical.Groups, grows: "the number of sessions"}
 	key.columns[start] = column{times: times}
