@@ -104,6 +104,7 @@ type prepared struct {
 func (v *View) prepare(ctx context.Context, cfg query.Config, types *inference) (_ *prepared, err error) {
 	p := &prepared{types: types}
 	cfg.Strict, cfg.Inferred, cfg.ByValue = true, types.Topics, types.ByValue
+	cfg.Final = v.Stored // another type would need a new state, which cannot be built once input has expired
 	if p.query, err = query.Prepare(ctx, cfg, v.Query); err != nil {
 		return nil, err
 	}

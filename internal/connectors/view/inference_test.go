@@ -46,6 +46,36 @@ func TestAViewKeepsItsInferredTypesOverARestart(t *testing.T) {
 	s.awaitRows(rows, "[[4 7]]")
 }
 
+func TestAFieldThatAppearsAfterInputHasExpiredNeedsNoNewState(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("t", 1)
+	s.send("t", `{"k":1,"coupon":null}`, `{"k":1}`)
+	spec := s.stored("v", "select k, count(*) as n, max(coupon) as coupon from stream(t) group by 1", "k bigint", "n bigint", "coupon text")
+	s.put(spec)
+	s.awaitCurrent(spec)
+	s.trim("t", 2)
+	s.stop("v")
+	s.send("t", `{"k":1,"coupon":"spring"}`)
+	s.resume("v")
+	s.awaitRows("select n, coupon from table(v)", "[[3 spring]]")
+}
+
+func TestARecordWithoutTheKeyOfItsGroupIsRejected(t *testing.T) {
+	s := newStage(t, nil)
+	s.cluster.CreateTopic("t", 1)
+	s.send("t", `{"k":1}`)
+	spec := s.stored("v", "select k, count(*) as n from stream(t) group by 1", "k bigint", "n bigint")
+	s.put(spec)
+	s.awaitCurrent(spec)
+	s.produce(&kgo.Record{Topic: "t", Key: []byte("tombstone")})
+	s.send("t", `{"other":1}`, `{"k":1}`)
+	s.awaitBlocked(spec, "offset 1 of partition 0 of t: the key column k is null")
+	spec.Rejects = "bad"
+	s.put(spec)
+	s.awaitRows("select k, n from table(v)", "[[1 2]]")
+	s.expect("select count(*) from stream(bad)", "[[2]]")
+}
+
 // offsetOf0100 is the source offset of a view as release 0.10.0 stores it.
 const offsetOf0100 = `{"at_ms":1767225600000,"deleted":0,"end:t":111,"id:t":"x","memory":1,"memory_limit":1,"read":111,"rows":2,"took_ms":1,"topic_id":"y","written":2}`
 

@@ -48,7 +48,10 @@ func (c content) and(other content) content {
 	return anyText
 }
 
-const structureName = "object or array"
+const (
+	structureName = "object or array"
+	untypedName   = "any"
+)
 
 // textNames has the names of texts in Inferred, by their content.
 var textNames = [...]string{"text", "text of dates", "text of times", "text of intervals", "text of numbers", "text of other dates",
@@ -59,6 +62,7 @@ type sample struct {
 	path     string
 	values   []string // valid JSON
 	inferred Inferred
+	isFinal  bool // a path without a type is recorded too, so that it never gets one
 
 	members map[string][]string // of the values that are objects; nil until a statement names one
 }
@@ -83,11 +87,11 @@ func (s *sample) member(n name) Type {
 			}
 		}
 	}
-	return (&sample{path: s.path + "." + step, values: values, inferred: s.inferred}).typ()
+	return (&sample{path: s.path + "." + step, values: values, inferred: s.inferred, isFinal: s.isFinal}).typ()
 }
 
 func (s *sample) element() Type {
-	elements := &sample{path: s.path + "[]", inferred: s.inferred}
+	elements := &sample{path: s.path + "[]", inferred: s.inferred, isFinal: s.isFinal}
 	for _, v := range s.values {
 		fromJSON(v).elements(func(_ int64, json string) { elements.values = append(elements.values, json) })
 	}
@@ -100,6 +104,8 @@ func (s *sample) typ() Type {
 	if name == "" {
 		if name = s.typeName(); name != "" {
 			s.inferred[s.path] = name
+		} else if s.isFinal {
+			s.inferred[s.path] = untypedName
 		}
 	}
 	if c := slices.Index(textNames[:], name); c >= 0 {

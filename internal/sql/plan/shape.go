@@ -113,6 +113,9 @@ func (s *Shape) Infer(known Inferred) Inferred {
 	return s.plain.inferred
 }
 
+// MakeFinal keeps later records from giving a type to a field that these have only as null, or lack. It has no effect without records.
+func (s *Shape) MakeFinal() { s.plain.isFinal = len(s.plain.values) > 0 }
+
 // valueType returns the type of the values. The rows of a database have types that their JSON does not show, so none are inferred for them.
 func (s *Shape) valueType(of *Source) Type {
 	t := s.value.typeOf(of.Captured)

@@ -51,6 +51,7 @@ type Config struct {
 	Untyped bool
 	// Inferred has the types of the fields of plain JSON by topic, for a caller that keeps them. Prepare adds those that it lacks, unless it is nil.
 	Inferred map[string]plan.Inferred
+	Final    bool      // Inferred also gets the fields that have no type yet, which then stay without one
 	ByValue  bool      // plain JSON gets no types, so each value decides its own
 	Now      time.Time // the value of now(); zero for the time of Prepare
 
@@ -193,6 +194,9 @@ func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) 
 		case shapes[t] == nil:
 			if shapes[t], err = in.shape(ctx); err == nil && !cfg.ByValue {
 				inferred[t.Topic] = shapes[t].Infer(inferred[t.Topic])
+				if cfg.Final {
+					shapes[t].MakeFinal()
+				}
 			}
 		}
 		return shapes[t], err
