@@ -34,6 +34,7 @@ func NewChain(connector, worker map[string]string, log *slog.Logger) (*Chain, er
 	if c.steps, err = buildChain(&c.spec, plugins, connector, worker); err != nil {
 		return nil, err
 	}
+	c.spec.AskForSchemas(c.spec.Value)
 	return c, nil
 }
 

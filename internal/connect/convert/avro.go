@@ -47,6 +47,9 @@ type avroConverter struct {
 	*Losses
 }
 
+// NeedsSchemas implements task.SchemaNeeder.
+func (avroConverter) NeedsSchemas() bool { return true }
+
 func (c avroConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
 	if d.Schema == nil {
 		if d.IsNull() {

@@ -14,7 +14,6 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/schema/footprint"
 	"github.com/millrace-io/millrace/internal/schema/logical"
-	"github.com/millrace-io/millrace/internal/values/castrow"
 	"github.com/millrace-io/millrace/internal/values/weight"
 )
 
@@ -441,7 +440,6 @@ func (c *jsonConverter) encode(dst []byte, d connect.Datum) ([]byte, error) {
 	}
 	var err error
 	if !c.schemas {
-		d = castrow.Plain(d)
 		return c.payload(dst, "the value", d.Schema, d.Value)
 	}
 	if d.Schema == nil {

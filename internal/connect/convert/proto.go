@@ -218,6 +218,9 @@ func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err
 	return root.(*protoRoot), nil
 }
 
+// NeedsSchemas implements task.SchemaNeeder.
+func (*protoConverter) NeedsSchemas() bool { return true }
+
 func (c *protoConverter) Encode(dst []byte, topic string, h *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
 	if d.Schema == nil {
 		if d.IsNull() {

@@ -77,6 +77,10 @@ type schemaConverter struct {
 
 // AvoidMaps makes additionalProperties count as undeclared. The worker calls it before the first record if a transform refuses maps.
 func (c *schemaConverter) AvoidMaps() { c.noMaps = true }
+
+// NeedsSchemas implements task.SchemaNeeder.
+func (*schemaConverter) NeedsSchemas() bool { return true }
+
 func (c *schemaConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
 	if d.Schema == nil {
 		if d.IsNull() {

@@ -19,6 +19,26 @@ func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err
 	return s.applySteps(ctx, s.Steps, r)
 }
 
+// SchemaNeeder is a sink task or a converter whose format stores the types of values, such as Parquet or Avro.
+type SchemaNeeder interface {
+	NeedsSchemas() bool
+}
+
+// AskForSchemas tells the transforms if the destination of their records is a [SchemaNeeder].
+func (s *Spec) AskForSchemas(destination any) {
+	if named, is := destination.(Named); is {
+		destination = named.Converter
+	}
+	if d, is := destination.(SchemaNeeder); !is || !d.NeedsSchemas() {
+		return
+	}
+	for _, step := range s.Steps {
+		if t, can := step.Apply.(interface{ GiveSchemas() }); can {
+			t.GiveSchemas()
+		}
+	}
+}
+
 // errPartsRefused is the error for a record that a transform has split, in a connector that cannot write the parts. errors.tolerance applies to
 // it.
 var errPartsRefused error = &stageError{stageTransform, "the chain of transforms",

@@ -129,6 +129,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 			r.flusher, _ = r.task.(connect.Flusher)
 		}
 		r.unsigned.watch(&s.Spec, r.task)
+		s.AskForSchemas(r.task)
 		err = r.join()
 	}
 	if err == nil {

@@ -125,6 +125,7 @@ func (s *Source) Run(ctx context.Context, control *Control) error {
 	defer abandon()
 	r.sending, r.abandon = sending, abandon
 	defer context.AfterFunc(r.ctx, func() { time.AfterFunc(s.FlushTimeout, abandon) })()
+	s.AskForSchemas(s.Value)
 	t := connect.NewSourceContext(s.Log, s.Connector, s.Task, sourceHost{r})
 	err := s.retryForever(r.ctx, "Open", func() (err error) {
 		r.task, err = s.Class.Open(r.ctx, s.Config, t)

@@ -23,7 +23,7 @@ var (
 
 	sql = connect.TransformClass{
 		Class: "io.millrace.connect.transforms.Sql", Aliases: []string{"Sql"}, Version: "1.0", New: newSQL,
-		Doc:    "Filters records, and selects or computes their columns, with SQL expressions. The value keeps its schema, or gets one if each column has a cast.",
+		Doc:    "Filters records, and selects or computes their columns, with SQL expressions. The value keeps its schema.",
 		Config: connect.ConfigDef{sqlWhere, sqlSelect, sqlUnmatched},
 	}
 )
@@ -35,8 +35,9 @@ const sqlRecordBytes, sqlRecordSteps = 64 << 20, 1 << 28
 type sqlTransform struct {
 	convert.Losses
 	statement
-	tombstones bool
-	layouts    memo[*layout]
+	tombstones   bool
+	givesSchemas bool
+	layouts      memo[*layout]
 
 	mu    sync.Mutex      // guards casts, and the buffers of the expressions
 	casts *connect.Schema // see castSchema

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/internal/sql/plan"
 	"github.com/millrace-io/millrace/internal/sql/query/decode"
 	"github.com/millrace-io/millrace/internal/sql/syntax"
-	"github.com/millrace-io/millrace/internal/values/castrow"
 )
 
 // valueKind classifies the record values of one schema for the Sql transform.
@@ -29,7 +28,7 @@ type layout struct {
 	where     *formula        // nil for none
 	whereFrom []int           // the indexes of the inputs of where
 	outputs   []output
-	schema    *connect.Schema // of the result; nil for a value without one, unless each column has a cast
+	schema    *connect.Schema // of the result; nil for a value without one, but see GiveSchemas
 }
 
 // output is a column of the result.
@@ -50,13 +49,17 @@ func (t *sqlTransform) layoutOf(d connect.Datum) (*layout, error) {
 			columns[i].Name = e.Key.Str()
 		}
 		l, err := t.newLayout(columns)
-		if err == nil && t.castsAll() {
+		if err == nil && t.givesSchemas && t.castsAll() {
 			l.schema, err = t.castSchema(l.outputs)
 		}
 		return l, err
 	}
 	return nil, refusal(fmt.Sprintf("its value is of type %s, and has no columns; check value.converter", d.Type()))
 }
+
+// GiveSchemas makes the result for plain JSON have a schema if each column has a cast. The task calls it before the first record, and only
+// for a destination that uses schemas. Any other would write the bytes of a decimal and the count of a time, in place of their text.
+func (t *sqlTransform) GiveSchemas() { t.givesSchemas = true }
 
 // castSchema returns the schema of a result whose columns all have a cast. It is made again only if a record spells a name differently.
 func (t *sqlTransform) castSchema(outputs []output) (*connect.Schema, error) {
@@ -70,7 +73,7 @@ func (t *sqlTransform) castSchema(outputs []output) (*connect.Schema, error) {
 	}
 	s, err := structOf(fields)
 	if err == nil {
-		t.casts = s.Named(castrow.Name)
+		t.casts = s.Named("io.millrace.sql.Row")
 	}
 	return t.casts, err
 }

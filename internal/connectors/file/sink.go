@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/confine"
-	"github.com/millrace-io/millrace/internal/values/castrow"
 )
 
 // Sink appends the value of each record to a file, as one line.
@@ -57,7 +56,7 @@ func (s *sink) Put(_ context.Context, records []connect.SinkRecord) error {
 	}
 	lines := make([]byte, 0, size)
 	for i := range records {
-		lines = append(castrow.Plain(records[i].Value).AppendExactString(lines), '\n')
+		lines = append(records[i].Value.AppendExactString(lines), '\n')
 	}
 	_, err := s.file.Write(lines)
 	return err

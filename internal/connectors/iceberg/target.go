@@ -41,6 +41,9 @@ type shape struct {
 	values     [][]byte // the buffer for the values of sources
 }
 
+// NeedsSchemas implements task.SchemaNeeder, so that the casts of the transform Sql give new columns their types.
+func (*sink) NeedsSchemas() bool { return true }
+
 // load reads the table's offsets. It is no error if the table does not exist.
 func (t *target) load(ctx context.Context, c catalog.Catalog) (err error) {
 	if t.table == nil {

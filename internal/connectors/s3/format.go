@@ -13,7 +13,6 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/convert"
-	"github.com/millrace-io/millrace/internal/values/castrow"
 	"github.com/millrace-io/millrace/internal/values/columns"
 	"github.com/millrace-io/millrace/internal/values/digits"
 	"github.com/millrace-io/millrace/internal/values/invalidtext"
@@ -188,7 +187,7 @@ func newEncoder(c connect.Config, class, what string) (encoder, string, error) {
 	return func(dst []byte, d connect.Datum) (_ []byte, err error) {
 		start := len(dst)
 		if !numeric || d.IsNull() {
-			dst = castrow.Plain(d).AppendJSON(dst)
+			dst = d.AppendJSON(dst)
 		} else {
 			dst, err = converter.Encode(dst, "", nil, d)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +33,7 @@ type sink struct {
 	reportNull           bool
 	prefix, fileDelim    string // of file names
 	padWidth             int
+	needsSchemas         bool
 	projects             bool // a value may be projected to the schema of the open file
 
 	mu    sync.Mutex // serializes the worker's calls and the scheduled rotation
@@ -59,6 +61,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SinkContext) (connec
 		fileDelim: fileDelim.Get(c), padWidth: padWidth.Get(c), projects: compatibility.Get(c) != "NONE",
 		watch: unavailable.NewWatch(c, t), memory: memory{ctx, t.NewReservation()},
 	}
+	s.needsSchemas = needsSchema(strings.TrimSpace(format.Get(c)))
 	s.values = digits.Watch{Format: digitsOf(format.Get(c)), Task: t}
 	if storeKeys.Get(c) {
 		s.keys = new(digitsOf(keysFormat.Get(c)))
@@ -202,6 +205,9 @@ func (s *sink) take(ctx context.Context, p *part, r *connect.SinkRecord) error {
 	p.batch, b.last, b.ended = b, r.Mark, s.rotation.after(b)
 	return nil
 }
+
+// NeedsSchemas implements task.SchemaNeeder.
+func (s *sink) NeedsSchemas() bool { return s.needsSchemas }
 
 // checkDigits reports the values that lose digits in their files, and returns an error for a key that would.
 func (s *sink) checkDigits(r *connect.SinkRecord) error {
