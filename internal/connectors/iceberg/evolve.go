@@ -54,7 +54,11 @@ func (s *sink) convert(ctx context.Context, t *target, records []connect.SinkRec
 		if !errors.Is(err, rows.ErrNoColumn) {
 			break
 		}
-		if err := s.evolve(ctx, t, sample, r.Value); err != nil {
+		if err := s.evolve(ctx, t, sample, r.Value); errors.Is(err, schema.ErrName) && r.Value.Schema == nil {
+			if len(sample) == 1 {
+				return badRecord{err}
+			}
+		} else if err != nil {
 			return err
 		}
 		err = t.encode(r, s.reserveRecord)
@@ -109,8 +113,11 @@ func (s *sink) create(ctx context.Context, t *target, records []connect.SinkReco
 	}
 	if AutoCreate.Get(s.config) {
 		fields := s.wanted(t, records, value)
-		if value.Schema == nil && rows.Count(fields) > MaxInferredColumns {
+		if value.Schema == nil && (rows.Count(fields) > MaxInferredColumns || checkNames(fields) != nil) {
 			fields = s.wanted(t, records[:1], value)
+			if err := checkNames(fields); err != nil && checkNames(s.declared) == nil {
+				return badRecord{fmt.Errorf("creating the table %s: %w", t.name, err)}
+			}
 		}
 		if count := rows.Count(fields); count == 0 || value.Schema == nil && count > MaxInferredColumns {
 			return badRecord{fmt.Errorf("the record would give the new table %s %d columns; declare its columns in %s", t.name, count,
@@ -129,6 +136,14 @@ func (s *sink) create(ctx context.Context, t *target, records []connect.SinkReco
 		return err
 	}
 	return fmt.Errorf("the table %s does not exist; create it, or set %s=true", t.name, AutoCreate.Info().Name)
+}
+
+// checkNames returns only an error of the class schema.ErrName.
+func checkNames(fields []schema.Field) error {
+	if _, err := schema.New(fields); errors.Is(err, schema.ErrName) {
+		return err
+	}
+	return nil
 }
 
 // evolve gives the table the columns for a value and a sample, if it may be changed. Otherwise someone else may have added them.

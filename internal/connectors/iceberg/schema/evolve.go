@@ -7,12 +7,19 @@ import (
 	"strings"
 )
 
+// ErrName is the class of the error for a field whose name no column can have.
+var ErrName = errors.New("a column cannot have the name of a field")
+
 // New returns the first schema of a table. It gives the fields their ids.
 func New(fields []Field) (*Schema, error) {
 	if err := checkNew(Type{Kind: Struct, Fields: fields}); err != nil {
 		return nil, err
 	}
-	return &Schema{Fields: new(evolution).numbered(fields)}, nil
+	fields = new(evolution).numbered(fields)
+	if err := checkPaths(fields, "", map[string]bool{}); err != nil {
+		return nil, err
+	}
+	return &Schema{Fields: fields}, nil
 }
 
 // Union returns the schema that can also hold rows with the fields of want, or s itself if it can already. Fields are matched by name, and
@@ -23,6 +30,9 @@ func New(fields []Field) (*Schema, error) {
 func (s *Schema) Union(want []Field, lastID int, foldCase bool) (next *Schema, newLastID int, err error) {
 	e := evolution{lastID: lastID, foldCase: foldCase, identifiers: s.IdentifierFieldIDs}
 	fields, err := e.unionOfStructs(s.Fields, want)
+	if err == nil && e.changed {
+		err = checkPaths(fields, "", map[string]bool{})
+	}
 	if err != nil || !e.changed {
 		return s, lastID, err
 	}
@@ -133,11 +143,28 @@ func checkNew(t Type) error {
 	names := map[string]bool{}
 	for _, f := range t.Fields {
 		if t.Kind == Struct && (f.Name == "" || names[f.Name]) {
-			return fmt.Errorf("the name %q of a field is empty or repeated", f.Name)
+			return fmt.Errorf("%w: %.200q is empty or repeated", ErrName, f.Name)
 		}
 		names[f.Name] = true
 		if err := checkNew(f.Type); err != nil {
 			return fmt.Errorf("%s: %w", f.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkPaths refuses a field a.b beside a struct a with a field b. Iceberg's libraries find columns by such paths, and cannot open a table
+// that has ever had a schema with two equal ones.
+func checkPaths(fields []Field, prefix string, seen map[string]bool) error {
+	for _, f := range fields {
+		path := prefix + f.Name
+		if seen[path] {
+			return fmt.Errorf("%w: %.200q is both a name with a dot and the path of a nested field; rename one with the transform ReplaceField",
+				ErrName, path)
+		}
+		seen[path] = true
+		if err := checkPaths(f.Type.Fields, path+".", seen); err != nil {
+			return err
 		}
 	}
 	return nil
