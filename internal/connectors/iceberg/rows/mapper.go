@@ -192,8 +192,8 @@ func (m *Mapper) value(c *column, d connect.Datum) (v connect.Value, err error) 
 }
 
 func (c *column) refusal(d connect.Datum, err error) error {
-	return fmt.Errorf("the column %s of type %s %w (the field is of type %s)", c.path, FormatType(c.field), err,
-		cmp.Or(d.Schema.LogicalType(), d.Type().String()))
+	return fmt.Errorf("the column %s of type %s %w (the field is of type %s). To keep such values, give the field a new column by renaming it "+
+		"with the transform ReplaceField, or write a new table", c.path, FormatType(c.field), err, cmp.Or(d.Schema.LogicalType(), d.Type().String()))
 }
 
 // empty returns the value of a struct before it has any field of a record.

@@ -151,6 +151,8 @@ func TestAValueIsExactOrRefused(t *testing.T) {
 		{"timestamp", as(logical.DebeziumTimestamp, 1e17), "that far"},
 		{"timestamptz", typed(connect.TimestampSchema, connect.Int64Value(0).WithSubMillis(time.Microsecond)), `"1970-01-01T00:00:00.000001Z"`},
 		{"date", `"2026-06-15"`, `"2026-06-15"`}, {"date", `"2026-06-15T10:00:00Z"`, `"2026-06-15"` + cut}, {"date", as(logical.MicroTime, 1), other},
+		{"date", as(logical.MicroTimestamp, 1), "time of day"}, {"date", as(logical.MicroTimestamp, 0), `"1970-01-01"`},
+		{"long", "3.5", "ReplaceField"},
 		{"time", `"10:00:00.25"`, `"10:00:00.25"`}, {"time", as(logical.MicroTime, -1), "time of day"},
 		{"uuid", `"00000000-0000-0000-0000-000000000001"`, `"AAAAAAAAAAAAAAAAAAAAAQ=="`}, {"uuid", `"x"`, other},
 		{"binary", `"AQI="`, `"AQI="`}, {"binary", `"?"`, "base64"}, {"fixed[3]", `"AQI="`, "has 2 bytes"},

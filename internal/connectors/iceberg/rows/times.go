@@ -21,6 +21,7 @@ var temporalKinds = map[schema.Kind]*logical.Type{
 var (
 	errNoUnit    = errors.New("cannot hold a number, whose unit is unknown; convert it with the transform TimestampConverter")
 	errTimeText  = errors.New("takes only text in ISO 8601, such as 2026-06-15T10:00:00Z")
+	errTimeOfDay = errors.New("cannot hold a time of day")
 	errTimeRange = errors.New("cannot hold a time that far from 1970, nor a time of day beyond 23:59:59.999999")
 )
 
@@ -58,6 +59,9 @@ func (m *Mapper) count(c *column, d connect.Datum) (int64, error) {
 	n, lost, fits := to.Count(at)
 	if !fits {
 		return 0, errTimeRange
+	}
+	if lost != 0 && to.Kind == logical.Date && from.Kind == logical.Timestamp { // the source has changed the type of its field
+		return 0, errTimeOfDay
 	}
 	if lost != 0 {
 		m.cut(c)
