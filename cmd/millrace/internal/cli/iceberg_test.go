@@ -51,6 +51,7 @@ func TestIcebergCommands(t *testing.T) {
 	// The stop commits the last record, and a renamed connector must not write the topic again.
 	says("connect delete iceberg-shop.sales", 0, "Deleted")
 	testrun.Await(t, time.Minute, "the last commit", func() bool { return icebergtest.Open(t, lake, "topics.shop_sales").Count() == 3 })
+	says(create, 0, "PyIceberg") // under its former name, it has nothing to commit
 	says(create+" --name again", 1, "the connector iceberg-shop.sales has written it")
 
 	avro := filepath.Join(t.TempDir(), "ride.avsc")

@@ -48,7 +48,8 @@ for confirmation. It creates the sink, waits for its first commit, and prints th
 WAREHOUSE is a directory of the worker, or s3://BUCKET/PREFIX. The table needs no catalog there. With --catalog it is optional, and is
 the name that the catalog has for a warehouse.
 
-Iceberg cannot change a column from long to decimal, or from string to a time. So declare what the records of plain JSON do not show.`,
+Iceberg cannot change a column from long to decimal, or from string to a time. So declare what the records of plain JSON do not show.
+A table that exists keeps its partitions and the types of its columns.`,
 		Example: `  millrace iceberg create orders ./lake --column 'price=decimal(12,2)' --column at=timestamptz --partition-by 'day(at)'
   millrace iceberg create orders s3://lake/tables --set iceberg.catalog.client.region=eu-west-1
   millrace iceberg create orders --catalog http://localhost:8181 --table shop.orders`,
@@ -112,7 +113,7 @@ func (c *creator) run(cmd *cobra.Command, args []string) error {
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Created the connector %s, which commits to the table %s every %v.\n", props["name"], c.table, c.every)
 	if hasRows && !c.noWait {
-		if err := c.awaitCommit(cmd, props["name"]); err != nil {
+		if err := c.awaitCommit(cmd, props); err != nil {
 			return err
 		}
 	}
@@ -207,7 +208,7 @@ func (c *creator) propose(cmd *cobra.Command, cl *command.Cluster, props map[str
 		table.Add(f.Name, rows.FormatType(f))
 	}
 	table.Print(cmd.OutOrStdout())
-	return len(records) > 0, c.checkPartitions(fields)
+	return len(records) > 0, c.checkTable(fields)
 }
 
 // withDeclared keeps the order of the records' fields.
@@ -220,11 +221,13 @@ func withDeclared(inferred, declared []tableschema.Field) []tableschema.Field {
 	return fields
 }
 
-func (c *creator) checkPartitions(fields []tableschema.Field) error {
-	if c.partitionBy == "" {
+func (c *creator) checkTable(fields []tableschema.Field) error {
+	columns, err := tableschema.New(fields)
+	if errors.Is(err, tableschema.ErrName) {
+		return err
+	} else if c.partitionBy == "" {
 		return nil
 	}
-	columns, err := tableschema.New(fields)
 	if err == nil {
 		_, err = partition.Parse(partition.SplitTerms(c.partitionBy), columns)
 	}
@@ -235,8 +238,8 @@ func (c *creator) checkPartitions(fields []tableschema.Field) error {
 }
 
 // awaitCommit waits until the table has rows, or says why it has none.
-func (c *creator) awaitCommit(cmd *cobra.Command, name string) error {
-	deadline := time.Now().Add(2 * time.Minute)
+func (c *creator) awaitCommit(cmd *cobra.Command, props map[string]string) error {
+	name, deadline := props["name"], time.Now().Add(2*time.Minute)
 	for backoff := retry.Between(50*time.Millisecond, time.Second); time.Now().Before(deadline); {
 		if err := backoff.Wait(cmd.Context()); err != nil {
 			return err
@@ -250,6 +253,10 @@ func (c *creator) awaitCommit(cmd *cobra.Command, name string) error {
 			return nil
 		case r.State == "failed" || r.State == "retrying" || r.Figures[sink.PausedGauge] > 0:
 			return fmt.Errorf("the connector exists, but has committed nothing. %s", strings.Join(r.Findings, " "))
+		case len(r.Progress) > 0: // it names the table, so an earlier connector of this name may have left nothing to commit
+			if s := (status{Connector: name}); s.measure(cmd, &c.Connection, props) == nil && *s.Behind == 0 {
+				return nil
+			}
 		}
 	}
 	return fmt.Errorf("the connector has committed nothing yet; `millrace iceberg status %s` shows its state", name)

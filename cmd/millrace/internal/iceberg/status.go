@@ -62,7 +62,7 @@ interval of commits. NAME is a connector, or a topic whose connector has the def
 				return fmt.Errorf("the connector %s runs on a worker of Apache Kafka; `millrace connect status` shows it", props["name"])
 			}
 			s := status{Connector: props["name"], State: cmp.Or(r.State, "starting"), Tables: command.List(config.ParseList(props[sink.Tables.Info().Name])),
-				Progress: command.List(r.Progress), Findings: command.List(r.Findings)}
+				Progress: command.List(slices.Compact(r.Progress)), Findings: command.List(r.Findings)} // each task names the tables
 			if err := s.measure(cmd, &to, props); err != nil { // the worker's response is what explains an outage
 				command.Unchecked(cmd, "the offsets of the topics: "+strings.Join(strings.Fields(err.Error()), " "))
 			}
