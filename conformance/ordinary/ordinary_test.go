@@ -28,6 +28,7 @@ var setups = map[string]func(*setup){
 	"shards-into-one-topic":               shardsIntoOneTopic,
 	"sources-share-a-topic":               sourcesShareATopic,
 	"jdbc-schemas-share-a-topic":          jdbcSchemasShareATopic,
+	"jdbc-stored-pair-gets-another-login": jdbcStoredPairGetsAnotherLogin,
 	"postgres-copy-with-cascade":          postgresCopyWithCascade,
 	"unwrap-into-confluent-sink":          unwrapIntoConfluentSink,
 	"unwrap-protobuf":                     unwrapProtobuf,

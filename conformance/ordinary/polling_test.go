@@ -62,3 +62,13 @@ func jdbcSchemasShareATopic(s *setup) {
 	s.connector("sink", sink+"table.name.format=orders pk.fields=tenant,id")
 	target.expect("SELECT id, tenant FROM orders ORDER BY 2", "(1,north) (1,south)")
 }
+
+// A pair that a later schema has completed is stored, and stays so when the source's former login no longer works.
+func jdbcStoredPairGetsAnotherLogin(s *setup) {
+	shop, target := s.newDatabase("shop", "CREATE TABLE orders (id serial); CREATE ROLE "+s.name+" SUPERUSER LOGIN"), s.newDatabase("copy", "")
+	source := shop.jdbcSource() + "mode=incrementing topic.prefix=NAME_ "
+	s.connector("source", source+"connection.user=NAME")
+	s.connector("sink", target.jdbcSink()+"topics=NAME_orders insert.mode=upsert pk.mode=record_value pk.fields=id auto.create=true")
+	shop.exec("CREATE SCHEMA archive; CREATE TABLE archive.orders (id serial); ALTER ROLE " + s.name + " NOLOGIN")
+	s.connector("source", source)
+}

@@ -68,7 +68,7 @@ func (a *api) checkPairs(ctx context.Context, props map[string]string) []connect
 	}
 	for _, c := range a.storedOf(now.class) {
 		if c.name == now.name {
-			former = c
+			former = a.configure(c.name, withLoginOf(now.props, c.props))
 		}
 	}
 	if now.class == jdbc.Source.Class {
@@ -87,6 +87,19 @@ func (a *api) checkPairs(ctx context.Context, props map[string]string) []connect
 	}
 	uncascaded := func(sink configured) []string { return a.missingCascades(ctx, sink) }
 	return append(firstNew(key, overwritten, now, former), firstNew(key, uncascaded, now, former)...)
+}
+
+// withLoginOf returns a former configuration with the present connection. After a change of the password or a failover, its own would
+// fail, and all its problems would count as new.
+func withLoginOf(now, former map[string]string) map[string]string {
+	merged := maps.Clone(former)
+	maps.DeleteFunc(merged, func(key, _ string) bool { return strings.HasPrefix(key, "connection.") })
+	for key, value := range now {
+		if strings.HasPrefix(key, "connection.") {
+			merged[key] = value
+		}
+	}
+	return merged
 }
 
 // firstNew returns the first problem of a connector that its former configuration lacks.
