@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/connect/store"
@@ -15,7 +16,8 @@ import (
 
 // baselineStore has the capture.Baseline of each table of an exclusive sink. It is stored with the source offsets, where sources find it:
 //
-//	["__millrace.baselines.SINK",{"table":"orders"}]    {"settings":"0b5e71c2a4d09f13","since":0,"topic":"shop.public.orders","writer":"…"}
+//	["__millrace.baselines.SINK",{"table":"orders"}]
+//	    {"recorded":1798790000000,"settings":"0b5e71c2a4d09f13","since":0,"topic":"shop.public.orders","writer":"…"}
 //
 // settings is a hash of those that decide which rows the table gets and keeps. It implements jdbc.Baselines.
 type baselineStore struct {
@@ -42,11 +44,11 @@ func (b baselineStore) load(table string) capture.Baseline {
 	if stored.Text("settings") != b.settings {
 		return capture.Baseline{}
 	}
-	return capture.Baseline{Writer: completeness.Writer(stored.Text("writer")), Since: stored.Int("since")}
+	return capture.Baseline{Writer: completeness.Writer(stored.Text("writer")), Since: stored.Int("since"), Recorded: stored.Int("recorded")}
 }
 
 func (b baselineStore) store(ctx context.Context, table, topic string, baseline capture.Baseline) error {
-	value := connect.Fields{"settings": b.settings, "since": baseline.Since, "topic": topic, "writer": string(baseline.Writer)}
+	value := connect.Fields{"settings": b.settings, "since": baseline.Since, "recorded": baseline.Recorded, "topic": topic, "writer": string(baseline.Writer)}
 	return b.offsets.Store(ctx, map[*connect.Partition]connect.Fields{connect.NewPartition(connect.Fields{"table": table}, nil): value})
 }
 
@@ -71,12 +73,12 @@ func (b baselineStore) forgetOutdated(ctx context.Context) error {
 
 // Begin implements jdbc.Baselines.
 func (b baselineStore) Begin(ctx context.Context, table, topic string, w completeness.Writer) error {
-	return b.store(ctx, table, topic, capture.Baseline{Writer: w})
+	return b.store(ctx, table, topic, capture.Baseline{Writer: w, Recorded: time.Now().UnixMilli()})
 }
 
 // End implements jdbc.Baselines.
 func (b baselineStore) End(ctx context.Context, table string, except completeness.Writer) error {
 	return b.forget(ctx, func(name string, stored connect.Fields) bool {
-		return strings.EqualFold(name, table) && !except.SharesTable(completeness.Writer(stored.Text("writer")))
+		return strings.EqualFold(name, table) && completeness.Writer(stored.Text("writer")) != except
 	})
 }

@@ -20,8 +20,8 @@ func TestABaselineEndsWithAnotherWriterOrOtherSettings(t *testing.T) {
 	}
 	stored := connect.Fields{"settings": b.settings, "since": int64(7), "topic": "shop.orders", "writer": "o.s.c"}
 	has("a stored one", b.offsets.Store(ctx, map[*connect.Partition]connect.Fields{connect.NewPartition(connect.Fields{"table": "orders"}, nil): stored}), true)
-	has("the successor of its source", b.End(ctx, "orders", "o.s.d"), true)
-	has("another source", b.End(ctx, "orders", "o.x.d"), false)
+	has("its own source", b.End(ctx, "orders", "o.s.c"), true)
+	has("the successor of its source", b.End(ctx, "orders", "o.s.d"), false)
 	has("an empty table", b.Begin(ctx, "orders", "shop.orders", "o.s.c"), true)
 	has("a record without a writer", b.End(ctx, "orders", ""), false)
 

@@ -174,7 +174,7 @@ func (c sourceCluster) Compare(ctx context.Context, sink, table string, w comple
 	}
 	baselines := a.baselinesOf(sink, props)
 	if len(extra) == 0 && result.Undecided == 0 && !result.Incomplete {
-		return found, baselines.store(ctx, t.Target, t.Topic, capture.Baseline{Writer: w, Since: began})
+		return found, baselines.store(ctx, t.Target, t.Topic, capture.Baseline{Writer: w, Since: began, Recorded: began})
 	}
 	found.Baseline, found.Partial = baselines.load(t.Target), result.Incomplete
 	baseline := found.Baseline

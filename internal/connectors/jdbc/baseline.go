@@ -12,7 +12,7 @@ import (
 type Baselines interface {
 	// Begin takes an empty table that is about to get the records of a writer.
 	Begin(ctx context.Context, table, topic string, w completeness.Writer) error
-	// End forgets a table, unless it has the rows of the table of a writer. That may be "".
+	// End forgets a table, unless it has the rows of a writer. That may be "".
 	End(ctx context.Context, table string, except completeness.Writer) error
 }
 

@@ -77,8 +77,13 @@ type tableFact struct {
 	// Manual is the time of the last cause that leaves the next snapshot to the user. A divergence would not do, because: 1. a sink exposes
 	// a renamed column, 2. the user corrects it, which ends the divergence, 3. a snapshot reaches a task with the former settings.
 	Manual int64 `json:"manual,omitempty"`
-	// Unwatched is when a task has last begun with settings that make removals no breaks.
-	Unwatched int64 `json:"unwatched,omitempty"`
+	// Created is when the connector has begun this fact. It knows nothing of what came before, as on a former server.
+	Created int64 `json:"created,omitempty"`
+	// Unwatched is when a task has last begun with settings that make removals no breaks, or with other Settings: see decidingSettings.
+	Unwatched int64  `json:"unwatched,omitempty"`
+	Settings  string `json:"settings,omitempty"`
+	// Partial says that the database withholds rows or deletions of the table. A change of it counts as Unwatched.
+	Partial bool `json:"partial,omitempty"`
 	// Asked is when Plan has last added a snapshot.
 	Asked int64 `json:"asked,omitempty"`
 	// Sinks is by connector. A change of it makes a new map.
@@ -187,6 +192,8 @@ type Breaks[ID comparable] struct {
 	facts   connect.Facts[tableFact]
 	// ignored has the kinds that the settings make no break.
 	ignored completeness.Kinds
+	// settings is the result of decidingSettings.
+	settings string
 	// describe returns the name and the topic of a table, or "" for one that is not captured. Only the sessions use it.
 	describe func(ID) (name, topic string)
 	// hadOffset says that the task has begun with one.
@@ -227,7 +234,8 @@ func LoadBreaks[ID comparable](ctx context.Context, t *Task, system string) (_ *
 func newBreaks[ID comparable](ctx context.Context, t *Task, cluster Cluster, system string) (b *Breaks[ID], err error) {
 	b = &Breaks[ID]{task: t, cluster: cluster, facts: connect.Facts[tableFact]{Kind: "breaks", System: system},
 		byName: map[string]*trackedTable{}, byTopic: map[string]*trackedTable{}, extras: map[[2]string]*extraRows{},
-		prunings: map[[2]string]*pruning{}, writers: map[string]completeness.Writer{}, hadOffset: t.Handed != nil}
+		prunings: map[[2]string]*pruning{}, writers: map[string]completeness.Writer{}, hadOffset: t.Handed != nil,
+		settings: decidingSettings(t.Config)}
 	switch {
 	case MigrationMode.Get(t.Config) == "ignore":
 		b.ignored = ^completeness.Kinds(0)
@@ -287,12 +295,12 @@ func (b *Breaks[ID]) table(id ID) *trackedTable {
 		fact, known := b.stored[name]
 		delete(b.stored, name)
 		if destination := b.cluster.Destination(topic); !known || fact.State.Topic != destination {
-			fact = tableFact{State: completeness.State{Topic: destination, Table: name}}
+			fact = tableFact{State: completeness.State{Topic: destination, Table: name}, Created: time.Now().UnixMilli(), Settings: b.settings}
 		}
 		t = &trackedTable{name: name, topic: topic, fact: fact}
 		b.byName[name], b.byTopic[topic] = t, t
-		if b.ignored != 0 {
-			t.fact.Unwatched, t.unsaved = b.now(), fact.TopicID != ""
+		if b.ignored != 0 || fact.Settings != b.settings {
+			t.fact.Unwatched, t.fact.Settings, t.unsaved = b.now(), b.settings, fact.TopicID != ""
 		}
 		if fact.State.Open != 0 { // newBreaks may have changed it
 			b.hurry(t)
@@ -383,8 +391,14 @@ func (b *Breaks[ID]) begin(j *Job[ID]) (epoch bool) {
 	return epoch
 }
 
-// shares reports whether another table of the connector goes to the topic of a table.
+// shares reports whether another table of the connector goes to the topic of a table. One that is no longer captured counts too, because
+// its records have the same writer.
 func (b *Breaks[ID]) shares(t *trackedTable) bool {
+	for _, former := range b.stored {
+		if former.State.Topic == t.fact.State.Topic {
+			return true
+		}
+	}
 	for _, other := range b.byName {
 		if other != t && other.fact.State.Topic == t.fact.State.Topic {
 			return true

@@ -2,16 +2,21 @@ package capture
 
 import (
 	"context"
+	"fmt"
+	"hash/fnv"
+	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
 // After a removal, the source deletes the extra rows of a sink's table instead of pausing it, if they can only be removed rows:
 //
 //  1. The user has declared that only the sink writes to the table (tables.exclusive).
-//  2. The table was empty or without extra rows at some time, and has got only the rows of this source since: see Baseline.
-//  3. Nothing has happened since then after which a sink keeps rows on purpose.
+//  2. The table was empty or without extra rows at some time, and has got only the rows of this source table since: see Baseline.
+//  3. Nothing has happened since then after which a sink keeps rows on purpose. Only the connector that has followed the table
+//     all that time can know that, so a baseline passes to no successor.
 
 // Baseline says that the table of an exclusive sink has had no rows of its own.
 type Baseline struct {
@@ -20,6 +25,23 @@ type Baseline struct {
 	// Since is when a comparison has found no extra rows, in milliseconds. It is 0 if the sink has found the table empty, because it
 	// may then have read the whole topic.
 	Since int64
+	// Recorded is when the sink or the comparison has found that.
+	Recorded int64
+}
+
+// decidingSettings returns a hash of the settings of a source that decide which rows and deletions a topic gets. Without it: 1. a transform
+// drops the deletions for a year, 2. the user removes it, 3. the next removal deletes that year's archive.
+func decidingSettings(c connect.Config) string {
+	deciding := map[string]string{}
+	for key, value := range c.Map() {
+		switch first, _, _ := strings.Cut(key, "."); {
+		case first == "transforms", first == "predicates", first == "tombstones", key == "database.dbname":
+			deciding[key] = value
+		}
+	}
+	hash := fnv.New64a()
+	fmt.Fprintf(hash, "%q", deciding)
+	return fmt.Sprintf("%016x", hash.Sum64())
 }
 
 // archived returns the time of the last event after which a sink may keep rows on purpose, or 0.
@@ -35,7 +57,7 @@ func (f *tableFact) mayPrune(c Copy, b Baseline) bool {
 	if Planted("prunes-archives") {
 		return c.Exclusive && b.Writer != ""
 	}
-	return c.Exclusive && b.Writer.SharesTable(f.State.Writer) && f.archived(c) <= b.Since
+	return c.Exclusive && !f.Partial && b.Writer != "" && b.Writer == f.State.Writer && f.Created <= b.Recorded && f.archived(c) <= b.Since
 }
 
 // pruning is a deletion that waits until the source would know of a dropped partition. Without the wait: 1. a removal starts a comparison,
@@ -60,6 +82,20 @@ func (b *Breaks[ID]) Listed(partitioned []ID) {
 	}
 }
 
+// SetPartial says whether the database withholds rows or deletions of a table, as a publication can. A sink's extra rows may then be rows
+// that the table still has, or an archive.
+func (b *Breaks[ID]) SetPartial(table ID, partial bool) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if t := b.table(table); t != nil && t.fact.Partial != partial {
+		now := b.now()
+		t.change(func(f *tableFact) { f.Partial, f.Unwatched = partial, now })
+	}
+}
+
 func (b *Breaks[ID]) planPruning(ctx context.Context, d duty, found Comparison, removal int64) error {
 	p := &pruning{found: found, removal: removal}
 	b.mu.Lock()
@@ -74,13 +110,13 @@ func (b *Breaks[ID]) planPruning(ctx context.Context, d duty, found Comparison, 
 // prune deletes the extra rows once that is due, or pauses the sink if it may not or cannot.
 func (b *Breaks[ID]) prune(ctx context.Context, d duty, p *pruning) error {
 	b.mu.Lock()
-	isDue, fact := d.table.listings >= p.listings, d.table.fact
+	isDue, fact, isShared := d.table.listings >= p.listings, d.table.fact, b.shares(d.table)
 	b.mu.Unlock()
 	if !isDue {
 		return nil
 	}
 	delete(b.prunings, d.id())
-	if fact.mayPrune(d.copy, p.found.Baseline) {
+	if !isShared && fact.mayPrune(d.copy, p.found.Baseline) {
 		began := time.Now()
 		deleted, err := p.found.Prune(ctx)
 		if ctx.Err() != nil {

@@ -3,8 +3,12 @@ package capture
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/internal/values/completeness"
 )
 
@@ -12,13 +16,32 @@ import (
 func exclusiveBench(t *testing.T) (b *breakBench, pruned *int) {
 	b, pruned = newBreakBench(t), new(int)
 	b.sink.Deletes, b.sink.Truncates, b.sink.Exclusive = true, true, true
-	b.compared = Comparison{Extra: 2, Baseline: Baseline{Writer: b.mark(completeness.NewCheck("t")).Writer},
+	b.compared = Comparison{Extra: 2, Baseline: Baseline{Writer: b.mark(completeness.NewCheck("t")).Writer, Recorded: time.Now().UnixMilli()},
 		Remain: func(context.Context) (bool, error) { return true, nil },
 		Prune: func(context.Context) (int, error) {
 			*pruned++
 			return 2, nil
 		}}
 	return b, pruned
+}
+
+// shareWithAFormerTable routes a second table to the topic, and then stops capturing it.
+func (b *breakBench) shareWithAFormerTable() {
+	b.Attach(&b.at, func(table string) (string, string) { return table, "t" })
+	b.Track(slices.Values([]string{"former"}))
+	b.commit()
+	b.restart()
+}
+
+func TestASnapshotKeepsTheRowsOfATableThatIsNoLongerCaptured(t *testing.T) {
+	b, reader := newBreakBench(t), completeness.NewCheck("t")
+	row := b.mark(reader)
+	b.shareWithAFormerTable()
+	b.Note("t", Break{Kinds: completeness.Truncated})
+	b.snapshot()
+	if reader.Learn(b.announced); reader.Fate(row, 0) != completeness.Kept || reader.Problems(nil) == nil {
+		t.Errorf("the fate is %d, and the problems are %q", reader.Fate(row, 0), reader.Problems(nil))
+	}
 }
 
 func TestWhenTheSourceDeletesTheExtraRowsOfASink(t *testing.T) {
@@ -49,6 +72,36 @@ func TestWhenTheSourceDeletesTheExtraRowsOfASink(t *testing.T) {
 			b.config = former
 			b.restart()
 		}, false},
+		"a row filter": {func(b *breakBench) {
+			b.SetPartial("t", true)
+			b.compared.Baseline.Since = b.now()
+		}, false},
+		"a time in which the database has withheld deletions": {func(b *breakBench) {
+			b.SetPartial("t", true)
+			b.commit()
+			b.restart()
+			b.SetPartial("t", false)
+		}, false},
+		"a restart with another batch size": {func(b *breakBench) {
+			b.config = b.config.With("max.batch.size", "10")
+			b.restart()
+		}, true},
+		"a time with another transform": {func(b *breakBench) {
+			former := b.config
+			b.config = former.With("transforms", "dropDeletions")
+			b.restart()
+			b.commit()
+			b.config = former
+			b.restart()
+		}, false},
+		"the table of a predecessor": {func(b *breakBench) {
+			b.ctx = connect.WithFactStore(b.Context(), &connecttest.Facts{})
+			b.restart()
+			b.snapshot()
+			b.compared.Baseline.Recorded = b.now() // a new sink has begun with the predecessor's records
+		}, false},
+		"a baseline from before the source's facts": {func(b *breakBench) { b.compared.Baseline.Recorded = b.byName["t"].fact.Created - 1 }, false},
+		"another table that the topic has had":      {(*breakBench).shareWithAFormerTable, false},
 		"a deletion that fails": {func(b *breakBench) {
 			b.compared.Prune = func(context.Context) (int, error) { return 0, errors.New("a foreign key") }
 		}, false},

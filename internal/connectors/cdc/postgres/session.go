@@ -228,6 +228,9 @@ func (s *session) adopt(tables listing, copiesAll bool) (changed listing, err er
 		s.followMigration(m)
 		changed = append(changed, m.table)
 	}
+	for _, t := range tables.copyable() {
+		s.breaks.SetPartial(t.oid, t.filtered != nil || !s.publication.deletes)
+	}
 	s.breaks.Listed(slices.Collect(maps.Keys(tables.copyable().where(func(t *listedTable) bool { return t.partitioned }).byOID())))
 	return changed, err
 }
