@@ -6,10 +6,15 @@ import "github.com/millrace-io/millrace/connect"
 var ByteArray = connect.ConverterClass{
 	Class: "org.apache.kafka.connect.converters.ByteArrayConverter", Version: version,
 	Doc: "Passes bytes through unchanged.",
-	New: func(connect.Config, connect.Use) (connect.Converter, error) { return byteArrayConverter{}, nil },
+	New: func(_ connect.Config, use connect.Use) (connect.Converter, error) {
+		return byteArrayConverter{writesText: use == connect.ForHeader}, nil
+	},
 }
 
-type byteArrayConverter struct{}
+type byteArrayConverter struct {
+	// writesText is for headers. Kafka's converter refuses a string, but a CDC source adds such headers of its own to each record.
+	writesText bool
+}
 
 var optionalBytes = optional(connect.BytesSchema)
 
@@ -20,12 +25,16 @@ func (byteArrayConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) 
 	return connect.Datum{Schema: optionalBytes, Value: connect.BytesValue(data)}, nil
 }
 
-func (byteArrayConverter) Encode(dst []byte, _ string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
+func (c byteArrayConverter) Encode(dst []byte, _ string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
 	switch d.Type() {
 	case connect.TypeNull:
 		return nil, nil
 	case connect.TypeBytes:
 		return append(dst, d.Value.Bytes()...), nil
+	case connect.TypeString:
+		if c.writesText {
+			return append(dst, d.Value.Str()...), nil
+		}
 	}
 	return nil, wrongType(d, "ByteArrayConverter")
 }

@@ -152,6 +152,18 @@ func TestPlainConverters(t *testing.T) {
 	}
 }
 
+func TestByteArrayWritesTextOnlyInHeaders(t *testing.T) {
+	for use, want := range map[connect.Use]string{connect.ForHeader: "writer", connect.ForValue: ""} {
+		c, err := ByteArray.New(connect.Config{}, use)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := c.Encode(nil, "t", nil, connect.String("writer")); string(got) != want || (err == nil) != (want != "") {
+			t.Errorf("the use %v gives %q, %v", use, got, err)
+		}
+	}
+}
+
 func TestSimpleHeaders(t *testing.T) {
 	c := converter(t, Simple)
 	for _, h := range []struct{ text, schema, value string }{
