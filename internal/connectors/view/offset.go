@@ -52,7 +52,7 @@ type Refresh struct {
 const idPrefix, endPrefix = "id:", "end:"
 
 // These fields have the ids of the topics that the view owns. The offset has them before the first refresh.
-const topicField, stateField = "topic_id", "state_id"
+const topicField, stateField, rejectsField = "topic_id", "state_id", "rejects_id"
 
 func (r *Refresh) numbers() map[string]*int64 {
 	return map[string]*int64{"took_ms": &r.TookMs, "rows": &r.Rows, "written": &r.Written, "deleted": &r.Deleted, "read": &r.Read,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -117,6 +118,42 @@ func (v *View) checkNoState(ctx context.Context, client *kgo.Client) error {
 	}
 	return cmp.Or(err, fmt.Errorf("the rows of %s are those of a stored view, whose input may have expired. Keep `stored: true` in the manifest, "+
 		"or give up its state with `millrace view delete %[1]s --discard`", v.Name))
+}
+
+// claimRejects creates the topic for rejects, or checks that it is the view's. first is the checkpoint of the first shard, or nil.
+func (s *shard) claimRejects(ctx context.Context, first *state.Checkpoint) error {
+	created, err := s.createTopic(ctx, s.client, s.rejectsSpec(ctx, s.client))
+	if created != "" || err != nil {
+		s.rejectsID = cmp.Or(created, s.rejectsID)
+		return err
+	}
+	if rules, err := query.CleanupOf(ctx, s.client, s.Rejects); err != nil || rules.Compacts {
+		return cmp.Or(err, fmt.Errorf("the topic %s is compacted, so rejects would replace its records; name another topic for them", s.Rejects))
+	}
+	if s.adopts || first != nil && first.Rejects == s.Rejects {
+		return nil
+	}
+	tail := scan.Tail{Client: s.client, Topic: s.Rejects}
+	ranges, err := tail.Ranges(ctx)
+	if err != nil || s.rejectsID != "" && state.Related(s.rejectsID, tail.ID.String()) {
+		return err
+	}
+	var headers []kgo.RecordHeader // of the first record, which still shows the owner after its state was discarded
+	err = tail.Read(ctx, ranges, func(part scan.Part) error {
+		if len(part.Records) == 0 {
+			return nil
+		}
+		headers = part.Records[0].Headers
+		return errFound
+	})
+	if err != nil && err != errFound {
+		return err
+	}
+	if slices.ContainsFunc(headers, func(h kgo.RecordHeader) bool { return h.Key == RejectViewHeader && string(h.Value) == s.Name }) {
+		return nil
+	}
+	return fmt.Errorf("the topic %s exists, and nothing shows that it belongs to this view; name another topic for its rejects, "+
+		"or set topic.adopt=true if the topic was created for them", s.Rejects)
 }
 
 // ownsTopic reports whether the view may write to a topic without rows.

@@ -107,7 +107,7 @@ func (s *shard) openStoredTopics(ctx context.Context, request Rebuild) (ready bo
 	if err := s.checkIdentity(first); err != nil {
 		return false, err
 	}
-	if first == nil && s.number > 0 {
+	if s.number > 0 && (first == nil || first.Rejects != s.Rejects) {
 		return false, retry.Sleep(ctx, idlePause)
 	}
 	isAsked := pendingRebuild(request, first).id != 0
@@ -120,7 +120,7 @@ func (s *shard) openStoredTopics(ctx context.Context, request Rebuild) (ready bo
 			"write it again", s.Name)
 	}
 	if err == nil && s.Rejects != "" {
-		_, err = s.createTopic(ctx, s.client, s.rejectsSpec(ctx, s.client))
+		err = s.claimRejects(ctx, first)
 	}
 	return err == nil, err
 }
@@ -275,7 +275,7 @@ func (r *recovery) prepareCheckpoint(found situation) (err error) {
 	if r.old != nil {
 		last = *r.old
 	}
-	last.Output = r.output.positions
+	last.Output, last.Rejects = r.output.positions, r.Rejects
 	last.Unfinished = last.Unfinished || !r.Append && (found.outputDiffers != nil || found.lost || found.hasState && r.output.isAltered)
 	r.journal.last, r.next = last, last
 	r.next.Query, r.next.Columns, r.next.Operators, r.next.Unfinished = r.Query, r.mark(), r.class.Operators, false
@@ -420,7 +420,8 @@ func (r *recovery) closedRows() func(values []plan.Value) bool {
 	}
 }
 
-// settle takes back what an unfinished transaction has left. The first checkpoint of a shard also shows that the state topic is the view's.
+// settle takes back what an unfinished transaction has left. The first checkpoint of a shard also shows that the state topic is the view's,
+// and the last one that the topic for rejects is.
 func (r *recovery) settle(ctx context.Context) error {
 	timely, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -429,7 +430,7 @@ func (r *recovery) settle(ctx context.Context) error {
 		return err
 	}
 	undo := r.image.Undo()
-	if r.old != nil && len(rewrites)+len(undo) == 0 {
+	if r.old != nil && r.old.Rejects == r.Rejects && len(rewrites)+len(undo) == 0 {
 		return nil
 	}
 	return r.journal.write(ctx, r.journal.last, transaction{entries: undo, copies: rewrites})

@@ -28,8 +28,8 @@ type shard struct {
 	fallback string
 
 	// The ids of the topics that the view has created or has written; "" if there is none.
-	topicID, stateID string
-	skipped          []connectors.Position
+	topicID, stateID, rejectsID string
+	skipped                     []connectors.Position
 
 	last      *Refresh // nil before the first
 	refreshed bool     // this task has completed a refresh
@@ -64,6 +64,7 @@ func (t *task) newShard(number int) (_ *shard, err error) {
 	s := &shard{task: t, number: number, from: t.host.Partition(partitionOf(number)), fresh: time.Now()}
 	stored := s.from.Stored()
 	s.topicID, s.stateID, s.skipped, s.stored = stored.Text(topicField), stored.Text(stateField), positionsIn(stored, skippedField), stored.JSON()
+	s.rejectsID = stored.Text(rejectsField)
 	if s.last = refreshOf(stored); s.last != nil {
 		s.fresh = s.last.At
 	}
@@ -207,6 +208,9 @@ func (s *shard) facts() connect.Fields {
 	fields := connect.Fields{topicField: s.topicID}
 	if s.stateID != "" {
 		fields[stateField] = s.stateID
+	}
+	if s.rejectsID != "" {
+		fields[rejectsField] = s.rejectsID
 	}
 	setPositions(fields, skippedField, s.skipped)
 	if bad, is := errors.AsType[*badRecord](s.failure); is {

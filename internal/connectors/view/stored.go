@@ -297,6 +297,7 @@ func (s *stored) rejectRecord(in *input, r *kgo.Record, cause error) bool {
 // rejectOf returns the copy of a record for the topic of rejects.
 func (s *stored) rejectOf(r *kgo.Record, cause error) *kgo.Record {
 	return &kgo.Record{Topic: s.Rejects, Partition: -1, Key: r.Key, Value: r.Value, Headers: append(r.Headers[:len(r.Headers):len(r.Headers)],
+		kgo.RecordHeader{Key: RejectViewHeader, Value: []byte(s.Name)},
 		kgo.RecordHeader{Key: RejectTopicHeader, Value: []byte(r.Topic)},
 		kgo.RecordHeader{Key: RejectPartitionHeader, Value: strconv.AppendInt(nil, int64(r.Partition), 10)},
 		kgo.RecordHeader{Key: RejectOffsetHeader, Value: strconv.AppendInt(nil, r.Offset, 10)},

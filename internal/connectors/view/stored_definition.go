@@ -42,6 +42,7 @@ var (
 
 // The headers of a record in the topic for rejects. It also has the key, the value and the headers of the original.
 const (
+	RejectViewHeader      = "millrace.view.name"
 	RejectTopicHeader     = "millrace.view.topic"
 	RejectPartitionHeader = "millrace.view.partition"
 	RejectOffsetHeader    = "millrace.view.offset"

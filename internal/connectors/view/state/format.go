@@ -60,6 +60,8 @@ type Checkpoint struct {
 	// Sources has the name of its topic for a stream. A table or a second use of a topic has a suffix that begins with #.
 	Sources map[string]Topic `json:"sources"`
 	Output  Topic            `json:"output"`
+	// Rejects is the topic for rejects, once the view has claimed it.
+	Rejects string `json:"rejects,omitempty"`
 
 	At        time.Time             `json:"at"` // the value of now()
 	Watermark time.Time             `json:"watermark,omitzero"`
