@@ -54,6 +54,9 @@ func (s situation) decide() (action, error) {
 	switch {
 	case !s.request.Since.IsZero() && s.appends:
 		return rewind, nil
+	case !s.request.Since.IsZero() && s.outputDiffers != nil && s.inputDiffers == nil && s.hasState && !s.closed:
+		return 0, fmt.Errorf("%w, so --since would keep other rows than those of the view's state. First run `millrace view rebuild %s` "+
+			"without flags, which writes these again", s.outputDiffers, s.view)
 	case !s.request.Since.IsZero():
 		return freeze, nil
 	case s.request.Discard && s.appends && s.hasState:
@@ -141,21 +144,28 @@ func expiredSince(ctx context.Context, client *kgo.Client, topic string, read ma
 	return nil, err
 }
 
-// checkSince refuses a rebuild if deleted records of a stream may belong to the windows that it would compute again. Where the view has not
-// read those records, a record that is left must be older than the time.
-func checkSince(ctx context.Context, in *input, read map[int32]state.Position, since time.Time) error {
-	firsts, err := in.topic.Offsets(ctx, in.partitions(), since.UnixMilli())
+// checkSince refuses a rebuild if deleted records of a stream may belong to the windows that it would compute again. counted has the positions
+// of the checkpoint, and fits says that they are those of this log. Where the view knows nothing of the deleted records, and in another log
+// such as a mirror's, a record that is left must be older than the time.
+func checkSince(ctx context.Context, in *input, counted map[int32]state.Position, fits bool, since time.Time) error {
+	sinceMs := since.UnixMilli()
+	firsts, err := in.topic.Offsets(ctx, in.partitions(), sinceMs)
 	if err != nil {
 		return err
 	}
 	for _, partition := range in.partitions() {
-		c, p := in.cursors[partition], read[partition]
-		switch newest := p.Times.Before(c.start); {
-		case c.start <= p.First, newest < since.UnixMilli():
-		case newest != math.MaxInt64:
-			return fmt.Errorf("the deleted records of partition %d of %s may be as new as %s; give --since a later time, or use --discard",
+		c, p := in.cursors[partition], counted[partition]
+		hasOlder := firsts[partition] > c.start || firsts[partition] < 0 && c.end > c.start
+		gone := p.Next // the counted records before it may be missing
+		if fits {
+			gone = min(gone, c.start)
+		}
+		if newest := p.Times.Before(gone); gone > p.First && newest >= sinceMs && newest != math.MaxInt64 && (fits || !hasOlder) {
+			return fmt.Errorf("the records that partition %d of %s no longer has may be as new as %s; give --since a later time, or use --discard",
 				partition, in.Topic, time.UnixMilli(newest).UTC().Format(time.RFC3339Nano))
-		case firsts[partition] >= 0 && firsts[partition] <= c.start:
+		}
+		isKnown := c.start == 0 || fits && (c.start <= p.First || p.Times.Before(c.start) < sinceMs)
+		if !isKnown && !hasOlder && c.end > c.start { // no time would help with an empty log
 			return fmt.Errorf("partition %d of %s has no record from before %s, so its deleted records may be newer; give --since a later time, "+
 				"or use --discard", partition, in.Topic, since.UTC().Format(time.RFC3339))
 		}

@@ -354,7 +354,7 @@ func (r *recovery) position(ctx context.Context, in *input) error {
 	var err error
 	switch action {
 	case freeze:
-		err = checkSince(ctx, in, read, since)
+		err = checkSince(ctx, in, r.journal.last.Sources[in.name].Partitions, read != nil, since)
 	case rewind:
 		firsts, err = in.topic.Offsets(ctx, in.partitions(), since.UnixMilli())
 	}
@@ -369,6 +369,9 @@ func (r *recovery) position(ctx context.Context, in *input) error {
 			}
 			c.First = c.Next
 		case action == freeze: // the frozen rows still have what the deleted records have added
+			if read == nil { // and what those of another log have, which may precede offset 0 of this one
+				p.First = -1
+			}
 			c.First, c.replayed = p.First, cmp.Or(c.replayed, c.end)
 			if newest := p.Times.Before(c.start); c.start > p.First {
 				c.Times = state.Times{{c.start, min(newest, since.UnixMilli()-1)}}

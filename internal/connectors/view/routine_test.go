@@ -1,7 +1,12 @@
 package view_test
 
 import (
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/connectors/view"
 )
@@ -39,4 +44,78 @@ func TestAViewWritesRejectsOnlyToItsOwnTopic(t *testing.T) {
 	s.put(spec)
 	s.send("payments", "{")
 	s.awaitRows("select count(*) from stream(bad)", "[[2]]")
+}
+
+func january(day int) time.Time { return time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC) }
+
+// clickOn writes clicks whose records have the times of the events.
+func (s *stage) clickOn(days ...int) {
+	var records []*kgo.Record
+	for _, day := range days {
+		records = append(records, &kgo.Record{Topic: "clicks", Value: []byte(click(day)), Timestamp: january(day).Add(12 * time.Hour)})
+	}
+	s.sendTo(records...)
+}
+
+const threeDays = "[[01 1] [02 1] [03 1]]"
+
+// daily starts a view with the rows threeDays.
+func (s *stage) daily() view.Spec {
+	s.cluster.CreateTopic("clicks", 1, "retention.ms", "-1")
+	s.clickOn(1, 2, 3)
+	spec := s.stored("daily", dailyQuery, "day timestamptz", "n bigint")
+	s.put(spec)
+	s.awaitCurrent(spec)
+	return spec
+}
+
+func TestSinceKeepsTheTotalsOfAStreamThatHasExpiredWithUnreadRecords(t *testing.T) {
+	s := newStage(t, nil)
+	spec := s.daily()
+	s.stop("daily")
+	s.clickOn(4)
+	s.trim("clicks", 4)
+	s.rebuild(spec, view.Rebuild{Since: january(2)})
+	s.awaitBlocked(spec, "may be as new as 2026-01-03T12:00:00Z")
+	s.rebuilt(spec, view.Rebuild{Since: january(4)})
+	s.expect(dailyRows, threeDays)
+}
+
+// A mirror that began after the first days had expired has the others from offset 0 on.
+func TestTotalsOutliveAFailoverToAShorterLog(t *testing.T) {
+	s := newStage(t, nil)
+	spec := s.daily()
+	s.stop("daily")
+	must(s.admin.DeleteTopic(t.Context(), "clicks"))
+	s.cluster.CreateTopic("clicks", 1, "retention.ms", "-1")
+	s.clickOn(3, 4)
+	s.rebuild(spec, view.Rebuild{Since: january(2)})
+	s.awaitBlocked(spec, "may be as new as 2026-01-03T12:00:00Z")
+	s.rebuilt(spec, view.Rebuild{Since: january(4)})
+	const kept = "[[01 1] [02 1] [03 1] [04 1]]"
+	s.expect(dailyRows, kept)
+
+	changed := spec
+	changed.Query = strings.Replace(dailyQuery, "count(*)", "sum(10)", 1)
+	if status, answer := s.try(changed.Props()); status != 400 || !strings.Contains(answer, "--since TIME") {
+		t.Errorf("%d %s", status, answer)
+	}
+	s.rebuild(spec, view.Rebuild{})
+	s.awaitBlocked(spec, "cannot be computed again")
+	s.rebuild(spec, view.Rebuild{Since: january(2)})
+	s.awaitBlocked(spec, "may be as new as")
+	s.expect(dailyRows, kept)
+}
+
+func TestSinceDoesNotGiveUpRowsThatOnlyTheStateHas(t *testing.T) {
+	s := newStage(t, nil)
+	spec := s.daily()
+	s.trim("clicks", 2)
+	s.stop("daily")
+	must(s.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "deletion.protection.enable", Value: new("false")}}, "daily"))
+	must(s.admin.DeleteTopic(t.Context(), "daily"))
+	s.rebuild(spec, view.Rebuild{Since: january(3)})
+	s.awaitBlocked(spec, "First run `millrace view rebuild daily` without flags")
+	s.rebuilt(spec, view.Rebuild{})
+	s.expect(dailyRows, threeDays)
 }
