@@ -119,7 +119,7 @@ func (v *View) Status(ctx context.Context, get Get) (s Status, err error) {
 	}
 	s.Problems = append(s.Problems, explained.Findings...)
 	for _, sentence := range explained.Progress {
-		s.Current = s.Current || s.Refresh != nil && sentence == s.Refresh.sentence()
+		s.Current = s.Current || s.Refresh != nil && v.shardCount() == 1 && sentence == s.Refresh.sentence()
 		s.Refreshed = s.Refreshed || s.Refresh != nil && strings.HasPrefix(sentence, counted)
 		if strings.HasPrefix(sentence, noted) {
 			s.Notes = append(s.Notes, sentence)
@@ -135,8 +135,10 @@ func (v *View) Status(ctx context.Context, get Get) (s Status, err error) {
 	}
 	if s.State = strings.ToLower(units.Connector.State); s.State == "running" {
 		s.State = "starting"
-		if len(units.Tasks) > 0 {
-			s.State = strings.ToLower(units.Tasks[0].State)
+		for i, task := range units.Tasks {
+			if i == 0 || s.State == "running" || task.State == "FAILED" {
+				s.State = strings.ToLower(task.State)
+			}
 		}
 	}
 	if s.State == "running" && slices.ContainsFunc(s.Problems, MayQuoteRecords) {
