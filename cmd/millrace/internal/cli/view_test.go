@@ -43,7 +43,7 @@ func TestViewCommands(t *testing.T) {
 	s.run(`eu`, "produce", "log") // no source of the view
 	s.run(`{"region":"eu","amount":0.001}`, "produce", "sales")
 	says("view status revenue", 0, "Plan resident", "Rows 2", "Behind 1 offset")
-	says("view verify revenue", 3, "cannot hold the number")
+	says("view verify revenue", 0, "equals its query: 2 rows") // up to the offsets that the view has read
 	says("connect restart revenue", 0, "")
 	await("view status revenue -o json", `"state":"blocked"`)
 	await("connect list", "task 0 is blocked")
@@ -60,7 +60,7 @@ func TestViewCommands(t *testing.T) {
 	says("topic trim revenue --before "+strings.Fields(first)[1], 0, "")
 	says("view verify revenue", 1, "1 missing, 0 changed, 0 extra")
 	s.run(`{"region":"us","amount":1}`, "produce", "sales")
-	says("view verify revenue", 3, "sales has changed since the last refresh")
+	says("view verify revenue", 1, "1 missing, 0 changed, 0 extra")
 
 	says("topic alter revenue --config cleanup.policy=compact", 0, "")
 	s.run(`{"region":`, "produce", "sales")
