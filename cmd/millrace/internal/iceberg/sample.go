@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/internal/connect/convert"
 	"github.com/millrace-io/millrace/internal/connect/plugin"
 	"github.com/millrace-io/millrace/internal/connectors/iceberg/rows"
+	tableschema "github.com/millrace-io/millrace/internal/connectors/iceberg/schema"
 )
 
 const (
@@ -156,19 +158,39 @@ func columnsOf(cmd *cobra.Command, sample []*kgo.Record, props map[string]string
 		return nil, false, err
 	}
 	columns = &rows.Sample{}
+	var names columnNames
+	tolerant := props["errors.tolerance"] == "all"
 	for _, r := range sample {
 		var headers []connect.RawHeader
 		for _, h := range r.Headers {
 			headers = append(headers, connect.RawHeader(h))
 		}
 		d, err := converter.Decode(r.Topic, &headers, r.Value)
-		if err != nil && props["errors.tolerance"] != "all" {
+		if err != nil && !tolerant {
 			return nil, false, fmt.Errorf("the sink would stop at the record %s-%d@%d: %w. To go past such records, add --set errors.tolerance=all "+
 				"--set errors.deadletterqueue.topic.name=TOPIC", r.Topic, r.Partition, r.Offset, err)
-		} else if err == nil {
+		} else if err == nil && (!tolerant || names.admit(d)) {
 			columns.Add(d)
 			plain = plain || d.Schema == nil && !d.IsNull()
 		}
 	}
 	return columns, plain, nil
+}
+
+// columnNames has the fields of the plain JSON that the sink would have stored so far.
+type columnNames []tableschema.Field
+
+// admit reports false for plain JSON with a field whose name no column can have. The sink takes that for a bad record.
+func (n *columnNames) admit(d connect.Datum) bool {
+	if d.Schema != nil {
+		return true
+	}
+	var alone rows.Sample
+	alone.Add(d)
+	fields := rows.Merge(*n, alone.Fields(), false)
+	if _, err := tableschema.New(fields); errors.Is(err, tableschema.ErrName) {
+		return false
+	}
+	*n = fields
+	return true
 }
