@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/connectors/view/state"
+	"github.com/millrace-io/millrace/internal/sql/incremental"
 )
 
 // action is what a stored view does at its start. All but resume make a new generation of the state.
@@ -41,6 +42,7 @@ type situation struct {
 
 	sameQuery, sameOperators bool
 	stateless                bool // the present query stores no operator
+	hasStream                bool
 	closed                   bool // the state lacks the rows of closed windows
 
 	inputDiffers, outputDiffers error
@@ -67,7 +69,7 @@ func (s situation) decide() (action, error) {
 		return recompute, nil
 	case s.inputDiffers != nil:
 		return 0, s.refuse("%w. Restore that input, or ", s.inputDiffers)
-	case s.lost && (!asked || s.appends):
+	case s.lost && (!asked || s.hasStream): // a log that begins at offset 0 may be a mirror's, which lacks earlier records
 		return 0, s.errLost()
 	case s.outputDiffers != nil && !asked:
 		return 0, fmt.Errorf("%w, as after a restore or a failover that has returned them to different moments. Restore both from one point, "+
@@ -97,8 +99,9 @@ func (s situation) refuse(format string, cause error) error {
 }
 
 func (s situation) errLost() error {
-	return fmt.Errorf("%s has the rows of a stored view, but %[1]s-state lacks their state. Restore that topic, or run `millrace view rebuild %[1]s`, "+
-		"with --since TIME or --discard if the view appends or its input has expired", s.view)
+	return fmt.Errorf("%s has the rows of a stored view, but %[1]s-state lacks their state. Restore that topic, or run `millrace view rebuild %[1]s`. "+
+		"If the view reads a stream, add --since TIME, which keeps the rows from before that time, or --discard, which begins again with the "+
+		"input that is left, and loses nothing if that is whole", s.view)
 }
 
 // hasState reports whether a checkpoint, which may be nil, has a generation.
@@ -107,6 +110,7 @@ func hasState(c *state.Checkpoint) bool { return c != nil && c.Generation > 0 }
 // situationOf returns what a checkpoint, which may be nil, says about a prepared query. It leaves the positions unchecked.
 func (v *View) situationOf(ctx context.Context, client *kgo.Client, p *prepared, old *state.Checkpoint, request Rebuild) (s situation, err error) {
 	s = situation{view: v.Name, appends: v.Append, request: request, hasState: hasState(old), stateless: len(p.class.Operators) == 0}
+	s.hasStream = slices.ContainsFunc(p.class.Inputs, func(in incremental.Input) bool { return in.Role == incremental.Stream })
 	firsts := make(map[string]map[int32]state.Position) // by stream
 	for i, in := range p.class.Inputs {
 		if !s.hasState && !strings.Contains(inputName(p.class.Inputs, i), "#") {
@@ -146,8 +150,8 @@ func expiredSince(ctx context.Context, client *kgo.Client, topic string, read ma
 
 // checkSince refuses a rebuild if deleted records of a stream may belong to the windows that it would compute again. counted has the positions
 // of the checkpoint, and fits says that they are those of this log. Where the view knows nothing of the deleted records, and in another log
-// such as a mirror's, a record that is left must be older than the time.
-func checkSince(ctx context.Context, in *input, counted map[int32]state.Position, fits bool, since time.Time) error {
+// such as a mirror's, a record that is left must be older than the time. If the state is lost, any log may be another.
+func checkSince(ctx context.Context, in *input, counted map[int32]state.Position, fits, lost bool, since time.Time) error {
 	sinceMs := since.UnixMilli()
 	firsts, err := in.topic.Offsets(ctx, in.partitions(), sinceMs)
 	if err != nil {
@@ -164,7 +168,7 @@ func checkSince(ctx context.Context, in *input, counted map[int32]state.Position
 			return fmt.Errorf("the records that partition %d of %s no longer has may be as new as %s; give --since a later time, or use --discard",
 				partition, in.Topic, time.UnixMilli(newest).UTC().Format(time.RFC3339Nano))
 		}
-		isKnown := c.start == 0 || fits && (c.start <= p.First || p.Times.Before(c.start) < sinceMs)
+		isKnown := c.start == 0 && !lost || fits && (c.start <= p.First || p.Times.Before(c.start) < sinceMs)
 		if !isKnown && !hasOlder && c.end > c.start { // no time would help with an empty log
 			return fmt.Errorf("partition %d of %s has no record from before %s, so its deleted records may be newer; give --since a later time, "+
 				"or use --discard", partition, in.Topic, since.UTC().Format(time.RFC3339))

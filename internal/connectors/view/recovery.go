@@ -314,7 +314,7 @@ func (r *recovery) apply(ctx context.Context, found situation) error {
 		r.rejectsAgain = r.old.Rejected
 	}
 	for _, in := range r.inputs {
-		if err := r.position(ctx, in); err != nil {
+		if err := r.position(ctx, in, found.lost); err != nil {
 			return err
 		}
 	}
@@ -336,7 +336,7 @@ func (r *recovery) apply(ctx context.Context, found situation) error {
 }
 
 // position moves the cursors of an input to where the action begins. They are at the starts of the logs.
-func (r *recovery) position(ctx context.Context, in *input) error {
+func (r *recovery) position(ctx context.Context, in *input, lost bool) error {
 	action, read, since := r.start.action, r.read[in.name], r.start.request.Since
 	if action == resume && in.Role == incremental.Versions {
 		if in.historyFrom = r.old.Sources[in.name].HistoryFrom; !in.historyFrom.IsZero() {
@@ -354,7 +354,7 @@ func (r *recovery) position(ctx context.Context, in *input) error {
 	var err error
 	switch action {
 	case freeze:
-		err = checkSince(ctx, in, r.journal.last.Sources[in.name].Partitions, read != nil, since)
+		err = checkSince(ctx, in, r.journal.last.Sources[in.name].Partitions, read != nil, lost, since)
 	case rewind:
 		firsts, err = in.topic.Offsets(ctx, in.partitions(), since.UnixMilli())
 	}

@@ -101,7 +101,7 @@ func TestARestoredViewContinuesIfItsTopicsAgreeAndElseBlocks(t *testing.T) {
 		"only input old":       {of(now[""], now["-state"], old["-in"]), shorter, ""},
 		"diverged input":       {of(now[""], now["-state"], diverged), "has another record at offset 2", ""},
 		"a hole in the state":  {of(now[""], holed, now["-in"]), "incomplete or damaged", "[[1 11] [2 7]]"},
-		"state without a copy": {moment{"": now[""], "-in": now["-in"]}, "lacks their state", "[[1 11] [2 7]]"},
+		"state without a copy": {moment{"": now[""], "-in": now["-in"]}, "lacks their state", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t, nil)

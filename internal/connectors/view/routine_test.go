@@ -107,6 +107,24 @@ func TestTotalsOutliveAFailoverToAShorterLog(t *testing.T) {
 	s.expect(dailyRows, kept)
 }
 
+func TestTotalsOutliveAFailoverWithoutTheState(t *testing.T) {
+	s := newStage(t, nil)
+	spec := s.daily()
+	s.stop("daily")
+	must(s.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "deletion.protection.enable", Value: new("false")}}, "daily-state"))
+	must(0, must(s.admin.DeleteTopics(t.Context(), "clicks", "daily-state")).Error())
+	s.cluster.CreateTopic("clicks", 1, "retention.ms", "-1")
+	s.clickOn(3, 4)
+	s.rebuild(spec, view.Rebuild{})
+	s.awaitBlocked(spec, "lacks their state")
+	s.rebuild(spec, view.Rebuild{Since: january(2)})
+	s.awaitBlocked(spec, "has no record from before 2026-01-02")
+	s.rebuilt(spec, view.Rebuild{Since: january(4)})
+	s.expect(dailyRows, "[[01 1] [02 1] [03 1] [04 1]]")
+	s.rebuilt(spec, view.Rebuild{Discard: true})
+	s.expect(dailyRows, "[[03 1] [04 1]]")
+}
+
 func TestSinceDoesNotGiveUpRowsThatOnlyTheStateHas(t *testing.T) {
 	s := newStage(t, nil)
 	spec := s.daily()
