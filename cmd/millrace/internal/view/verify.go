@@ -30,7 +30,8 @@ type verifyResult struct {
 	Missing int64  `json:"missing"`
 	Changed int64  `json:"changed"`
 	Extra   int64  `json:"extra"`
-	Unknown int64  `json:"unknown"` // rows that differ, and may be right nevertheless
+	Unknown int64  `json:"unknown"`         // rows that differ, and may be right nevertheless
+	State   string `json:"state,omitempty"` // of the view, as in its status
 }
 
 func resultOf(name string, v view.Verdict, failure error) verifyResult {
@@ -46,7 +47,17 @@ func resultOf(name string, v view.Verdict, failure error) verifyResult {
 	return r
 }
 
+// text also says if the view stands still, because the comparison ends at its offsets, however old those are.
 func (v verifyResult) text() string {
+	switch v.State {
+	case "blocked", "failed", "paused", "stopped":
+		return v.verdict() + fmt.Sprintf("\nThe view's state is %s, so it lacks the records since its last refresh; `millrace view status %s` says more.",
+			v.State, v.View)
+	}
+	return v.verdict()
+}
+
+func (v verifyResult) verdict() string {
 	unknownRows := ""
 	if v.Unknown > 0 {
 		unknownRows = fmt.Sprintf(" It is unknown for %s, because %s.", amount.Of(v.Unknown, "row"), v.Reason)
@@ -95,6 +106,11 @@ rows whose input has expired.`,
 				return cmd.Context().Err()
 			}
 			result := resultOf(v.Name, verdict, err)
+			if status, err := v.Status(cmd.Context(), w.get); err != nil {
+				command.Unchecked(cmd, "whether the view is blocked: "+err.Error())
+			} else {
+				result.State = status.State
+			}
 			if err := out.Print(cmd, result, result.text()+"\n"); err != nil || result.Result == equal {
 				return err
 			}
