@@ -27,7 +27,7 @@ type readCase struct {
 	flags   []string
 	batches [][2]string // each an Avro schema or "", and lines of JSON; the table is created after the first
 	filters [][3]any
-	query   string // only Spark runs it
+	query   string // DuckDB runs it over what PyIceberg has read
 	want    string
 }
 
@@ -81,7 +81,7 @@ func readCases(t *testing.T) []readCase {
 	}, {
 		topic: "changes", query: regexp.MustCompile("(?s)```sql\n(.*?)```").FindStringSubmatch(string(page))[1],
 		batches: [][2]string{{"", change("r", 9, "truncated") + change("t", 0, "") + change("c", 1, "old") + change("c", 2, "deleted") +
-			change("u", 1, "new") + change("d", 2, "") + change("r", 3, "kept")}},
+			change("u", 1, "new") + change("d", 2, "") + change("r", 3, "kept") + change("u", 3, "__debezium_unavailable_value")}},
 		want: `[{"id":1,"note":"new"},{"id":3,"note":"kept"}] []`,
 	}}
 }
@@ -135,10 +135,10 @@ func TestEnginesReadEqualValues(t *testing.T) {
 			return strings.Contains(status, " 0 offsets")
 		})
 	}
-	t.Run("PyIceberg", func(t *testing.T) { readWith(t, "PyIceberg", files.PyIceberg(t), "", cases[:3], printed) })
+	t.Run("PyIceberg", func(t *testing.T) { readWith(t, "PyIceberg", files.PyIceberg(t), "", cases, printed) })
 	t.Run("Spark", func(t *testing.T) {
 		python, jar := files.SparkWithIceberg(t)
-		readWith(t, "Spark", python, jar, cases, printed)
+		readWith(t, "Spark", python, jar, cases[:2], printed) // Spark has no type for a time of day
 	})
 }
 

@@ -26,19 +26,20 @@ def plain(value):
     return str(value) if isinstance(value, uuid.UUID) else value
 
 
-def with_pyiceberg(table, filters, _):
+def with_pyiceberg(table, filters, query):
+    import duckdb
     from pyiceberg.expressions import EqualTo, GreaterThan
 
     operators = {"=": EqualTo, ">": GreaterThan}
     counts = [table.scan(row_filter=operators[o](column, value), selected_fields=("id",)).to_arrow().num_rows for column, o, value in filters]
-    return table.scan().to_arrow().to_pylist(maps_as_pydicts="strict"), counts
-
-
-def with_spark(table, filters, query):
-    counts = [table.filter(f"{column} {o} {value!r}").count() for column, o, value in filters]
+    rows = table.scan().to_arrow()
     if query:
-        table.createOrReplaceTempView("changes")
-        table = spark.sql(query)
+        rows = duckdb.connect().register("changes", rows).execute(query).to_arrow_table()
+    return rows.to_pylist(maps_as_pydicts="strict"), counts
+
+
+def with_spark(table, filters, _):
+    counts = [table.filter(f"{column} {o} {value!r}").count() for column, o, value in filters]
     return [row.asDict(recursive=True) for row in table.collect()], counts
 
 
@@ -50,6 +51,7 @@ if engine == "Spark":
     spark = SparkSession.builder.master("local[1]").config(map={
         "spark.driver.extraClassPath": jar, "spark.ui.enabled": "false", "spark.driver.host": "127.0.0.1", "spark.local.dir": scratch.name,
         "spark.sql.warehouse.dir": scratch.name, "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
+        "spark.sql.iceberg.vectorization.enabled": "false",  # that reader's Netty fails on Java 25
         "spark.sql.shuffle.partitions": "1", "spark.sql.catalog.default_iceberg": "org.apache.iceberg.spark.SparkCatalog",
         "spark.sql.catalog.default_iceberg.type": "hadoop", "spark.sql.catalog.default_iceberg.warehouse": scratch.name}).getOrCreate()
     spark.sparkContext.setLogLevel("OFF")
