@@ -44,7 +44,11 @@ func readCases(t *testing.T) []readCase {
 		declared = append(declared, "--column", column)
 	}
 	change := func(op string, id int, note string) string {
-		return fmt.Sprintf(`%d|{"op":%q,"source":{"lsn":1},"after":{"id":%[1]d,"note":%[3]q}}`+"\n", id, op, note)
+		after := fmt.Sprintf(`{"id":%d,"note":%q}`, id, note)
+		if op == "d" || op == "t" {
+			after = "null"
+		}
+		return fmt.Sprintf(`%d|{"op":%q,"source":{"lsn":1},"after":%s}`+"\n", id, op, after)
 	}
 	const nulls = `"binary":null,"bool":null,"d18":null,"d38":null,"d9":null,"date":null,"double":null,"fixed":null,"float":null,`
 	return []readCase{{
