@@ -325,7 +325,8 @@ func opened(t *testing.T) (files []string) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		if err != nil || d.IsDir() {
-			if slices.Contains([]string{"conformance", "bench", "internal/dev/tenancytest", "internal/dev/testrun", "internal/network/httpserver", ".git"}, name) {
+			if slices.Contains([]string{"conformance", "bench", "internal/dev/tenancytest", "internal/dev/testrun", "internal/network/httpserver",
+				"internal/connectors/iceberg/catalog/catalogtest", ".git"}, name) {
 				return filepath.SkipDir
 			}
 			return err

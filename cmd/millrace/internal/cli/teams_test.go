@@ -115,7 +115,7 @@ func TestValidationWithoutARegistryFailsAtOnce(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.reports(0, "has no confluent.schema.registry.url", "", "topic", "create", "orders", "--config=confluent.value.schema.validation=true")
-	s.reports(1, "failed the validation", "\x00\x00\x00\x00\x01x", "produce", "orders")
+	s.reports(1, "broker 1 has no confluent.schema.registry.url", "\x00\x00\x00\x00\x01x", "produce", "orders")
 }
 
 func TestADeadLetterTopicNeedsAPermission(t *testing.T) {

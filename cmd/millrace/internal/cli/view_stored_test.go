@@ -237,10 +237,11 @@ func TestAMirroredViewIsBlockedUntilItIsRebuilt(t *testing.T) {
 	cancel()
 	s.must(<-ended)
 
-	s.work().sell("5 ada 10")
+	s.work().sell("6 ada 10")
 	s.says(0, "1 created", "apply --connect "+s.worker+" -f", s.dailyManifest(true, dailyQuery))
 	s.comesToSay("blocked", "view status daily")
 	s.hasDays("1 22 300")
-	s.says(0, "which has 3 rows", "view rebuild daily --since 2026-03-04T00:00Z")
-	s.hasDays("1 22 310")
+	s.says(1, "give --since a later time", "view rebuild daily --since 2026-03-04T00:00Z") // the mirror has no record from before that day
+	s.says(0, "which has 4 rows", "view rebuild daily --since 2026-03-06T00:00Z")
+	s.hasDays("1 22 300 10")
 }
