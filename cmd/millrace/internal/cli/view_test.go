@@ -51,10 +51,10 @@ func TestViewCommands(t *testing.T) {
 	says("view status revenue", 0, "The last refresh wrote nothing: the type numeric(38,2)")
 
 	s.run(`{"region":"eu","amount":0.009}`, "produce", "sales")
+	await("view status revenue", "0 offsets")
 	await("view verify revenue -o json", `"result":"equal"`)
 	says("connect pause revenue", 0, "")
 	await("view status revenue", "paused")
-	await("view status revenue", "0 offsets")
 	_, first, _ := s.command(`sql select(min(rowoffset)+1)"n"from"revenue"where(region='us') -o csv`)
 	says("topic alter revenue --config cleanup.policy=compact,delete", 0, "")
 	says("topic trim revenue --before "+strings.Fields(first)[1], 0, "")
