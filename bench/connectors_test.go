@@ -50,7 +50,7 @@ type worker struct {
 	addr string
 }
 
-func startWorker(b *testing.B, java bool, n *node.Node, group string) *worker {
+func startWorker(b *testing.B, java bool, n *node.Node, group string, properties ...string) *worker {
 	w := &worker{b: b, addr: process.FreeAddr(b)}
 	text := fmt.Sprintf(`bootstrap.servers=%s
 group.id=%s
@@ -66,7 +66,7 @@ scheduled.rebalance.max.delay.ms=0
 key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 plugin.discovery=service_load
-`, n.Addr, group, w.addr)
+`, n.Addr, group, w.addr) + strings.Join(properties, "\n")
 	file := filepath.Join(b.TempDir(), "worker.properties")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		b.Fatal(err)
