@@ -211,6 +211,8 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 			items = append(items, fmt.Sprintf(`{%q:{"status":200}}`, action[1]))
 		}
 		fmt.Fprintf(w, `{"errors":false,"items":[%s]}`, strings.Join(items, ","))
+	case r.URL.Query().Has("list-type"):
+		fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
 	case strings.HasPrefix(r.URL.Path, "/subjects/"):
 		fmt.Fprint(w, `{"id":1}`)
 	}

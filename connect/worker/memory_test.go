@@ -42,6 +42,8 @@ var bounds = []bound{
 
 	{"S3SinkConnector", "it reserves the cells of Parquet; an open file keeps a part",
 		"TestParquetReservesTheCellsOfARecordOrRefusesIt TestLargeFilesGoInParts"},
+	{"IcebergSinkConnector", "its open files count against the budget, and the largest is closed first",
+		"TestAWorkerShortOfMemoryHasFewOpenFiles TestMemoryDoesNotGrowWithPartitions"},
 	{"ElasticsearchSinkConnector", "it reserves answers; its queue has records in flight", "TestAResponseIsReservedWhileItIsRead " + ofSinks},
 	{"HttpSinkConnector", "a request has the records of one Put, and answers are discarded", ofSinks + " " + ofSettings},
 	{"JdbcSinkConnector FileStreamSinkConnector", "they write the records of one Put", ofSinks},
