@@ -163,7 +163,7 @@ func (s *sink) checkApache(t *target) error {
 	if _, written := t.table.ApacheOffsets(t.stream.Branch); !written {
 		return nil
 	}
-	return fmt.Errorf("Apache's sink has written the table %s, and may have files that it has not committed yet. Pause that connector on its "+
+	return fmt.Errorf("the table %s was written by Apache's sink, which may have files that it has not committed yet. Pause that connector on its "+
 		"Java worker, wait for two of its commit intervals, and stop it. Then set %s=true here, with the same name of the connector",
 		t.name, takeover.Info().Name)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/java/javaregex"
+	"github.com/millrace-io/millrace/internal/values/expression"
 )
 
 // router selects the tables of a record.
@@ -44,7 +45,7 @@ func newRouter(c connect.Config) (*router, error) {
 		case text == "":
 			return nil, fmt.Errorf("with iceberg.tables.route-field, the table %s gets no record unless %s is set", name, key)
 		}
-		pattern, err := javaregex.Parse(text)
+		pattern, err := expression.Parse(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
