@@ -75,7 +75,9 @@ var (
 	fileDelim = connect.Optional("file.delim", "+", "The separator of topic, partition and offset in a file name.", connect.NotEmpty())
 	padWidth  = connect.Optional("filename.offset.zero.pad.width", 10, "The number of digits of the offset in a file name.", lenient, connect.AtLeast(0), connect.AtMost(100))
 
-	partition = connect.Optional("partitioner.class", defaultPartitioner, "What selects the directory of a record: DefaultPartitioner (its partition), DailyPartitioner, HourlyPartitioner, TimeBasedPartitioner or FieldPartitioner.",
+	partition = connect.Optional("partitioner.class", defaultPartitioner,
+		"What selects the directory of a record: DefaultPartitioner (its partition), DailyPartitioner, HourlyPartitioner, "+
+			"TimeBasedPartitioner or FieldPartitioner.",
 		connect.OneOf(allPartitioners...), connect.ShortNames(allPartitioners...), connect.RefuseIf(incompletePartitioner))
 	partitionFields = connect.Optional("partition.field.name", []string(nil), "For FieldPartitioner: the fields whose values name the directories. A dot selects a nested field.")
 	duration        = connect.Optional("partition.duration.ms", -time.Millisecond, "For TimeBasedPartitioner: the span of time of one directory.", lenient)
@@ -99,17 +101,25 @@ var (
 	maxOpen = connect.Optional("partitioner.max.open.files", 100,
 		"A partition's open files are committed when they would span more directories than this. -1: no limit.", lenient, connect.AtLeast(-1))
 
-	format      = connect.Optional("format.class", jsonFormat, "JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged. ParquetFormat and AvroFormat need records with a schema.", formatOf(allFormats...))
-	decimals    = connect.Optional("json.decimal.format", "BASE64", "How JsonFormat writes decimals: BASE64 or NUMERIC.", lenient, connect.AnyCase("BASE64", "NUMERIC"))
-	extension   = connect.Optional("format.bytearray.extension", ".bin", "The extension of the files of ByteArrayFormat.")
-	separator   = connect.Optional("format.bytearray.separator", "\n", "What ByteArrayFormat writes after each record. By default it is a line feed.", connect.NullDefault())
-	compression = connect.Optional("s3.compression.type", "none", "The compression of JsonFormat and ByteArrayFormat: none or gzip.", connect.AnyCase("none", "gzip"), connect.RefuseIf(gzipOfSchemaFiles))
-	gzipLevel   = connect.Optional("s3.compression.level", -1, "The level of gzip, from 0 to 9. -1: its default.", lenient, connect.AtLeast(-1), connect.AtMost(9))
-	storeKeys   = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient, needsFormat("store.kafka.keys", "keys.format.class", allFormats...))
-	keysFormat  = connect.Optional("keys.format.class", jsonFormat, "The format of that file, as in format.class. store.kafka.keys needs it.",
+	format = connect.Optional("format.class", jsonFormat,
+		"JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged. "+
+			"ParquetFormat and AvroFormat need records with a schema.", formatOf(allFormats...))
+	decimals = connect.Optional("json.decimal.format", "BASE64",
+		"How JsonFormat writes decimals: BASE64 or NUMERIC.", lenient, connect.AnyCase("BASE64", "NUMERIC"))
+	extension = connect.Optional("format.bytearray.extension", ".bin", "The extension of the files of ByteArrayFormat.")
+	separator = connect.Optional("format.bytearray.separator", "\n",
+		"What ByteArrayFormat writes after each record. By default it is a line feed.", connect.NullDefault())
+	compression = connect.Optional("s3.compression.type", "none", "The compression of JsonFormat and ByteArrayFormat: none or gzip.",
+		connect.AnyCase("none", "gzip"), connect.RefuseIf(gzipOfSchemaFiles))
+	gzipLevel = connect.Optional("s3.compression.level", -1, "The level of gzip, from 0 to 9. -1: its default.",
+		lenient, connect.AtLeast(-1), connect.AtMost(9))
+	storeKeys = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient,
+		needsFormat("store.kafka.keys", "keys.format.class", allFormats...))
+	keysFormat = connect.Optional("keys.format.class", jsonFormat, "The format of that file, as in format.class. store.kafka.keys needs it.",
 		connect.NullDefault(), connect.ShortNames(allFormats...))
 	storeHeaders  = connect.Optional("store.kafka.headers", false, "Whether the headers are written to a file beside the values.", lenient, needsFormat("store.kafka.headers", "headers.format.class", jsonFormat, parquetFormat, avroFormat))
-	headersFormat = connect.Optional("headers.format.class", jsonFormat, "The format of that file: JsonFormat, ParquetFormat or AvroFormat. store.kafka.headers needs it.",
+	headersFormat = connect.Optional("headers.format.class", jsonFormat,
+		"The format of that file: JsonFormat, ParquetFormat or AvroFormat. store.kafka.headers needs it.",
 		connect.NullDefault(), connect.ShortNames(allFormats...))
 
 	parquetCodec = connect.Optional("parquet.codec", "snappy", "The compression of ParquetFormat: none, snappy, gzip, zstd, lz4 or brotli.",

@@ -110,7 +110,8 @@ func probe(ctx context.Context, c connect.Config) []connect.KeyError {
 	}
 	for name, other := range views {
 		if name != v.Name && v.Rejects != "" && other.Rejects == v.Rejects {
-			return []connect.KeyError{{Key: keyRejects.Info().Name, Err: fmt.Errorf("the view %s writes its rejects to %s; name another topic", name, v.Rejects)}}
+			return []connect.KeyError{{Key: keyRejects.Info().Name,
+				Err: fmt.Errorf("the view %s writes its rejects to %s; name another topic", name, v.Rejects)}}
 		}
 	}
 	if err := v.probeTotals(ctx, c, old); err != nil {

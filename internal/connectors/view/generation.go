@@ -88,7 +88,8 @@ func (s situation) decide() (action, error) {
 		return 0, fmt.Errorf("the changed query needs a new state, but %w. Keep the query, or apply it with `millrace view rebuild %s -f FILE` and "+
 			"either --since TIME, which keeps the rows of earlier windows, or --discard, which gives up what the deleted records have added", s.expired, s.view)
 	case s.hasState && !s.sameOperators:
-		return 0, s.refuse("the types of the query's sources have changed, so it needs a new state, but %w. Cast the columns to their former types, or ", s.expired)
+		return 0, s.refuse("the types of the query's sources have changed, so it needs a new state, but %w. "+
+			"Give the sources their former types, or ", s.expired)
 	}
 	return 0, s.refuse("the view's rows cannot be computed again, because %w. Leave the view as it was, or ", s.expired)
 }

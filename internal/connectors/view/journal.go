@@ -112,7 +112,8 @@ func (j *journal) write(ctx context.Context, c state.Checkpoint, t transaction) 
 		}
 		c.Output.Partitions = maps.Clone(c.Output.Partitions)
 		for partition, r := range written.last {
-			c.Output.Partitions[partition] = state.Position{First: c.Output.Partitions[partition].First, Next: r.Offset + 1, Last: r.Offset, Hash: hashOutput(r)}
+			c.Output.Partitions[partition] = state.Position{First: c.Output.Partitions[partition].First, Next: r.Offset + 1,
+				Last: r.Offset, Hash: hashOutput(r)}
 		}
 	}
 	checkpoint, err := c.Record()

@@ -41,7 +41,8 @@ func (v *View) appendSpec(ctx context.Context, client *kgo.Client, stream string
 	}
 	spec := topics.Spec{Name: v.Name, Partitions: int32(len(detail.Partitions)), Replicas: topics.Default}
 	all, err := settingsOfTopic(ctx, client, stream)
-	spec.Set(map[string]string{"cleanup.policy": "delete", "retention.ms": all["retention.ms"], "retention.bytes": all["retention.bytes"], protectionKey: "true"})
+	spec.Set(map[string]string{"cleanup.policy": "delete", "retention.ms": all["retention.ms"], "retention.bytes": all["retention.bytes"],
+		protectionKey: "true"})
 	return spec, err
 }
 

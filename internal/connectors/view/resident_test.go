@@ -148,7 +148,8 @@ func TestAViewFollowsASchemaThatWidensAType(t *testing.T) {
 			s := newStage(t, nil)
 			s.cluster.CreateTopic("payments", 1)
 			pay := func(typeName string, cents []byte) {
-				id := s.register("payments", "AVRO", `{"type":"record","name":"P","fields":[{"name":"uid","type":"int"},{"name":"cents","type":"`+typeName+`"}]}`)
+				id := s.register("payments", "AVRO",
+					`{"type":"record","name":"P","fields":[{"name":"uid","type":"int"},{"name":"cents","type":"`+typeName+`"}]}`)
 				s.produce(&kgo.Record{Topic: "payments", Value: append(append(id, 2), cents...)})
 			}
 			pay("int", []byte{10})

@@ -42,7 +42,8 @@ func TestAViewQuotesRecordsOnlyToAUserWhoMayReadThem(t *testing.T) {
 		"role.masked.users=masked\nrole.masked.read=*\nrole.viewer.users=viewer\nrole.viewer.view=*\nrole.viewer.unmask=*\n"+
 			"role.other.users=other\nrole.other.read=topic:*\nmask.cards.topics=orders\nmask.cards.fields=value.card\n")
 	const path = "GET /api/connect/c/connectors/cards/"
-	s.by("admin", path+"view", "", 200, `"state":"blocked"`, `"rows":7`, "select card from", `"outputVersion":""`, "The topic cards was deleted", "the key "+card, "orders has "+card)
+	s.by("admin", path+"view", "", 200, `"state":"blocked"`, `"rows":7`, "select card from", `"outputVersion":""`,
+		"The topic cards was deleted", "the key "+card, "orders has "+card)
 	s.by("other", path+"view", "", 403)
 	for _, user := range []string{"masked", "viewer"} {
 		for _, route := range []string{"view", "explain"} {
@@ -121,7 +122,8 @@ func TestTheStateOfAViewIsHidden(t *testing.T) {
 	c.CreateTopic("copy", 1)
 	entry := state.Entry(1, []byte(card), []byte(card))
 	produce(t, c.Client(), &kgo.Record{Topic: "copy", Key: entry.Key, Value: entry.Value})
-	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "role.masked.users=masked\nrole.masked.manage=*\nmask.m.topics=orders\nmask.m.fields=value.card\n")
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()},
+		"role.masked.users=masked\nrole.masked.manage=*\nmask.m.topics=orders\nmask.m.fields=value.card\n")
 	for _, user := range []string{"admin", "masked"} {
 		answers := s.by(user, "GET /api/topics/copy/records", "", 200, "the state of a view") +
 			s.by(user, "POST /api/sql", `{"statement":"select key, value from copy"}`, 200, "[hidden]") +

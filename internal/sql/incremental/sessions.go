@@ -246,7 +246,7 @@ func (o *sessions) watch(list *sessionList) {
 
 func (s *session) prefix() string { return string(binary.AppendUvarint(nil, s.number)) }
 
-// drop frees a session, but for its shown row.
+// drop frees a session, and leaves its row in the output.
 func (o *sessions) drop(one *session) {
 	o.discard(&o.ledger, one.list.key, one.prefix(), &one.accumulator)
 	o.keep(-sessionSize - plan.Allocated(len(one.values)))

@@ -168,7 +168,8 @@ func TestAnAsOfJoinKnowsWhereTheHistoryBegins(t *testing.T) {
 	}
 	m.produce(versions("r")...)
 	m.is("select r.max from p left"+asOf, "[[10] [20]]", "The history of table(r) begins at 2026-01-01T00:00:10Z (its first record). "+
-		"The join leaves out the rows that are earlier (1), such as offset 0 of partition 0 of p; add the condition that the time is >= '2026-01-01T00:00:10Z'.")
+		"The join leaves out the rows that are earlier (1), such as offset 0 of partition 0 of p; "+
+		"add the condition that the time is >= '2026-01-01T00:00:10Z'.")
 	m.is("select r.max from p left"+asOf+" where p.rowtime >= '2026-01-01T00:00:10Z'", "[[10] [20]]", "")
 	m.gives("explain select 1 from p"+asOf, "Keep all versions of the rows of r")
 	m.gives("select 1 from p join table(r) for system_time as of p.uid = 1 r on true", "for system_time as of does not take boolean")

@@ -77,7 +77,8 @@ func (q *Query) explainSteps() {
 	for i, join := range p.Joins() {
 		sides, held := sidesOf(q.inputs[:i+2])
 		if join.AsOf != nil {
-			addStep(true, "Keep all versions of the rows of %s in memory, and look up those that were valid for each row of %s.", nameOf(sides[1]), nameOf(sides[0]))
+			addStep(true, "Keep all versions of the rows of %s in memory, and look up those that were valid for each row of %s.",
+				nameOf(sides[1]), nameOf(sides[0]))
 			continue
 		}
 		kept, other := nameOf(sides[held]), nameOf(sides[1-held])

@@ -24,8 +24,9 @@ func TestStatementsPrintBack(t *testing.T) {
 
 		"select 1 from stream(a), captured(b) with (history = 'partial')": `select 1 from "a" cross join captured("b") with (history = 'partial')`,
 
-		"select 1 from a with (lateness = '1h', event_time = 'at') for":       `select 1 from "a" with (event_time = 'at', lateness = '1h') as "for"`,
-		"select 1 from a join table(b) for system_time as of a.t c using (d)": `select 1 from "a" inner join table("b") for system_time as of (a.t) as "c" using (d)`,
+		"select 1 from a with (lateness = '1h', event_time = 'at') for": `select 1 from "a" with (event_time = 'at', lateness = '1h') as "for"`,
+		"select 1 from a join table(b) for system_time as of a.t c using (d)": `select 1 from "a" inner join table("b") ` +
+			`for system_time as of (a.t) as "c" using (d)`,
 
 		"describe my.topic":                                            `describe "my.topic"`,
 		"select -a at time zone b ^ 2, at":                             `select ("timezone"(b, (- a)) ^ 2), at`,

@@ -54,7 +54,8 @@ func TestARefusalNamesTheRecordAndTheField(t *testing.T) {
 			"; 4: the value's schema 3 is no version of the subject t-value"+
 			"; 5: the value violates version 2 of the subject t-value: 5 bytes follow the record"+
 			"; 6: the header __value_schema_id has no schema id",
-			plain(`{"cents":1}`), plain(`{"secret":1}`), prefixed(1, `{"cents":0}`), prefixed(2, ""), prefixed(3, "\x02"), withHeader(prefixed(2, "\x02"), guid),
+			plain(`{"cents":1}`), plain(`{"secret":1}`), prefixed(1, `{"cents":0}`), prefixed(2, ""), prefixed(3, "\x02"),
+			withHeader(prefixed(2, "\x02"), guid),
 			record.Record{Value: []byte(`{"cents":1}`), Headers: []record.RecordHeader{{Key: []byte("__value_schema_id"), Value: []byte("1")}}})
 		r.Of("t").Count("User:ann", verdict)
 		want := UserCounts{User: "ann", Rejected: 6, Last: time.Now(),

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,23 +14,7 @@ import (
 func TestIcebergCommands(t *testing.T) {
 	t.Parallel()
 	s, lake := newStage(t), t.TempDir()
-	says := func(line string, code int, texts ...string) {
-		t.Helper()
-		got, out, errOut := s.command(line)
-		said := strings.Join(strings.Fields(out+errOut), " ")
-		for _, text := range texts {
-			if got != code || !strings.Contains(said, text) {
-				t.Fatalf("%s: code %d, want %d and %q: %s", line, got, code, text, said)
-			}
-		}
-	}
-	await := func(line, text string) {
-		t.Helper()
-		testrun.Await(t, time.Minute, text, func() bool {
-			_, out, _ := s.command(line)
-			return strings.Contains(out, text)
-		})
-	}
+	says, await := s.prints, s.comesToPrint
 	s.cluster.CreateTopic("shop.sales", 1)
 	s.run(`{"id":1,"at":"2026-06-15T10:00:00Z"}`+"\n"+`{"id":2,"price":1.5,"extra":[]}`, "produce", "shop.sales")
 	create := "iceberg create shop.sales " + lake + " --every 1h --partition-by day(at)"

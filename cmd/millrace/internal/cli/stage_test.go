@@ -228,3 +228,24 @@ func (s *stage) clusterState() (state []string) {
 	}
 	return state
 }
+
+// prints runs a command, which must exit with the code and print each text. White space is ignored.
+func (s *stage) prints(line string, code int, texts ...string) {
+	s.t.Helper()
+	got, out, errOut := s.command(line)
+	printed := strings.Join(strings.Fields(out+errOut), " ")
+	for _, text := range texts {
+		if got != code || !strings.Contains(printed, text) {
+			s.t.Fatalf("%s: code %d, want %d and %q: %s", line, got, code, text, printed)
+		}
+	}
+}
+
+// comesToPrint repeats a command until its standard output has the text.
+func (s *stage) comesToPrint(line, text string) {
+	s.t.Helper()
+	testrun.Await(s.t, time.Minute, text, func() bool {
+		_, out, _ := s.command(line)
+		return strings.Contains(out, text)
+	})
+}

@@ -3,9 +3,6 @@ package cli_test
 import (
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/millrace-io/millrace/internal/dev/testrun"
 )
 
 func TestViewCommands(t *testing.T) {
@@ -15,23 +12,7 @@ func TestViewCommands(t *testing.T) {
 	s.run(`{"region":"eu","amount":1.50}`+"\n"+`{"region":"us","amount":2,"note":null}`, "produce", "sales")
 	const create = `view create revenue --key region --every 1h --format avro --stored=false ` +
 		`select(region),sum(amount)"total",max(note)"note"from/**/stream(sales)group/**/by(1)`
-	says := func(line string, code int, texts ...string) {
-		t.Helper()
-		got, out, errOut := s.command(line)
-		said := strings.Join(strings.Fields(out+errOut), " ")
-		for _, text := range texts {
-			if got != code || !strings.Contains(said, text) {
-				t.Fatalf("%s: code %d, want %d and %q: %s", line, got, code, text, said)
-			}
-		}
-	}
-	await := func(line, text string) {
-		t.Helper()
-		testrun.Await(t, time.Minute, text, func() bool {
-			_, out, _ := s.command(line)
-			return strings.Contains(out, text)
-		})
-	}
+	says, await := s.prints, s.comesToPrint
 	says(create, 1, "declare it with --column note=TYPE")
 	says(create+" --column note=text --dry-run", 0, "kind: MaterializedView", "every: 1h key: [region] columns: region: text total: numeric(38,2)")
 	says("view list", 0, "There are no views")

@@ -47,7 +47,7 @@ func resultOf(name string, v view.Verdict, failure error) verifyResult {
 	return r
 }
 
-// text also says if the view stands still, because the comparison ends at its offsets, however old those are.
+// text also says if the view is not running, because the comparison ends at its offsets, however old those are.
 func (v verifyResult) text() string {
 	switch v.State {
 	case "blocked", "failed", "paused", "stopped":

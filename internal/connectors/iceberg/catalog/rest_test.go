@@ -104,7 +104,8 @@ func TestRequestsAreSignedForAWS(t *testing.T) {
 		"rest.session-token=session token=bearer", ok, loaded)
 	must(c.Create(t.Context(), "db.t", definition(nil)))
 	h := s.requests[1].Header
-	signature := regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=key/\d+/eu-west-1/glue/aws4_request, SignedHeaders=.*;x-amz-security-token.*, Signature=\w{64}$`)
+	signature := regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=key/\d+/eu-west-1/glue/aws4_request, ` +
+		`SignedHeaders=.*;x-amz-security-token.*, Signature=\w{64}$`)
 	if !signature.MatchString(h.Get("Authorization")) || h.Get("Original-Authorization") != "Bearer bearer" ||
 		h.Get("X-Amz-Content-Sha256") != fmt.Sprintf("%x", sha256.Sum256([]byte(s.bodies[1]))) {
 		t.Errorf("the headers are %v", h)

@@ -41,7 +41,8 @@ func example() ([]Entry, []byte, File) {
 		{Status: Existing, SnapshotID: 33, SequenceNumber: 3, FileSequenceNumber: 4, File: DataFile{
 			Path: "b", Partition: partition.Tuple{schema.IntegerValue(256, 8), double(1), {0, 0x80}, nil}, Records: 10,
 		}},
-		{Status: Deleted, SnapshotID: 77, SequenceNumber: 1, FileSequenceNumber: 1, File: DataFile{Path: "c", Partition: make(partition.Tuple, 4), Records: 100}},
+		{Status: Deleted, SnapshotID: 77, SequenceNumber: 1, FileSequenceNumber: 1,
+			File: DataFile{Path: "c", Partition: make(partition.Tuple, 4), Records: 100}},
 	}
 	content, described, err := Write(Header{2, columns, must(must(partition.Parse(names, columns)).Bind(columns)), 77, 7}, entries)
 	described.Path = "manifest"

@@ -106,7 +106,8 @@ func TestDecimals(t *testing.T) {
 
 func FuzzSchema(f *testing.F) {
 	f.Add([]byte(`{"type":"struct","schema-id":1,"fields":[{"id":1,"name":"m","required":false,"initial-default":{},"type":{"type":"map",
-		"key-id":2,"key":"decimal(9,2)","value-id":3,"value-required":true,"value":{"type":"list","element-id":4,"element-required":false,"element":"fixed[2]"}}}]}`))
+		"key-id":2,"key":"decimal(9,2)","value-id":3,"value-required":true,
+"value":{"type":"list","element-id":4,"element-required":false,"element":"fixed[2]"}}}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		ParseType(string(text))
 		var s, again Schema

@@ -169,7 +169,7 @@ func mayDescend(m *metadata.Table, oldest *metadata.Snapshot, p position) bool {
 	case oldest.ParentID != nil:
 		return true
 	}
-	// The history begins anew after REPLACE TABLE. But PyIceberg also removes the id of a parent that it expires, and then the snapshot
+	// REPLACE TABLE starts a new history. But PyIceberg also removes the id of a parent that it expires, and then the snapshot
 	// of p has expired as well, unless a ref keeps it.
 	for _, ref := range m.Refs {
 		if ref.SnapshotID == p.SnapshotID {

@@ -217,7 +217,7 @@ func TestTheOffsetsAreComparedWithTheHistory(t *testing.T) {
 			m.Snapshots = m.Snapshots[4:]
 			m.Snapshots[0].ParentID = nil
 		}, 2},
-		"expired but for a tag": {func(m *metadata.Table) {
+		"expired except for a tag": {func(m *metadata.Table) {
 			m.Refs["kept"] = metadata.Ref{SnapshotID: m.Snapshots[2].ID, Type: "tag"}
 			m.Snapshots = []*metadata.Snapshot{m.Snapshots[2], m.Snapshots[4]}
 			m.Snapshots[1].ParentID = nil
@@ -258,7 +258,8 @@ func TestStoredOffsets(t *testing.T) {
 	tbl := tabletest.Create(t, tabletest.Directory(t), nil)
 	tbl.Add("eu", "a", "b")
 	want := fmt.Sprintf(`{"version":1,"writer":"sink","snapshot-id":%d,"sequence-number":1,"topics":{"orders":{"id":"id-1","next":[2]}}}`, tbl.Head().ID)
-	if property, summary := tbl.Metadata().Properties["millrace.offsets.sink"], tbl.Head().Summary["millrace.offsets.sink"]; property != want || summary != want {
+	property, summary := tbl.Metadata().Properties["millrace.offsets.sink"], tbl.Head().Summary["millrace.offsets.sink"]
+	if property != want || summary != want {
 		t.Errorf("the property is %s, and the summary has %s; want %s", property, summary, want)
 	}
 	if got := tbl.Writers(); len(got) != 1 || got["sink"]["orders"].ID != "id-1" {

@@ -18,7 +18,8 @@ import (
 
 // view reads a MaterializedView, which is a connector.
 func (r *reader) view(one resource) {
-	spec, before := one.spec.only("query", "key", "columns", "every", "format", "stored", "output", "rejects", "shards", "partitioner", "config", "state"), len(r.problems)
+	spec, before := one.spec.only("query", "key", "columns", "every", "format", "stored", "output", "rejects", "shards",
+		"partitioner", "config", "state"), len(r.problems)
 	c := Connector{Header: one.Header, State: cmp.Or(spec.get("state").oneOf(Running, Paused, Stopped, "absent"), Running)}
 	if c.Absent = c.State == "absent"; !c.Absent {
 		c.View = viewSpec(spec, c.Name)
